@@ -53,7 +53,7 @@ def main(argv: list[str]) -> int:
 def _host(runtime: str | None, endpoint: str) -> hostchecks.Host:
     """Describe the cluster that ``up`` would create on this machine with this runtime, as input for the host checks."""
     chosen = runtime or ("containerd" if endpoint else "native")
-    why_not = network.possible()
+    why_not = network.netns_error()
     if chosen != "docker" and not has_root():
         os.environ["PATH"] = rootless.search_path()
         why_not = f"{why_not}, and {error}" if (error := rootless.probe()) else ""

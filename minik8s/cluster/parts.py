@@ -1,12 +1,12 @@
-"""The data types of a Plan, which lists the processes to run and the certificates and kubeconfigs to write for a
-cluster.
-"""
+"""The data types of a Plan: a cluster's processes, certificates and kubeconfigs."""
 
 import sys
 from dataclasses import dataclass, field
 
 #: Start-up tiers. Processes stop in reverse order, so each can still reach its dependencies while shutting down.
-STORE, API, REST = 0, 1, 2
+STORE = 0
+API = 1
+REST = 2
 
 
 @dataclass(frozen=True)
@@ -35,8 +35,9 @@ class Process:
 
 @dataclass(frozen=True)
 class Request:
-    """A certificate to issue. ``name`` is its path in the pki directory without suffix; ``sans`` are DNS names and IP
-    addresses.
+    """A certificate to issue.
+
+    ``name`` is its path in the pki directory, without suffix. ``sans`` are DNS names and IP addresses.
     """
 
     name: str
@@ -65,6 +66,8 @@ class Identity:
 
 @dataclass
 class Plan:
+    """Everything to run and to write for one cluster. The ``on_demand`` processes start when first needed."""
+
     processes: list[Process] = field(default_factory=list)
     certificates: list[Request] = field(default_factory=list)
     identities: list[Identity] = field(default_factory=list)

@@ -66,8 +66,8 @@ def _add_member(result: Plan, spec: Spec, home: Home, member: str) -> None:
     )
     if "hollow" in spec.settings:  # 150,000 pods and their recent versions exceed the default of 2 GiB
         flags += flags_of(quota_backend_bytes=8 << 30)
-    ready = url(member, "metrics", "http") + "/readyz"
-    result.processes.append(Process(member, "minik8s.etcd_raft", flags, STORE, ready))
+    readyz = url(member, "metrics", "http") + "/readyz"
+    result.processes.append(Process(member, "minik8s.etcd_raft", flags, STORE, readyz))
 
 
 def _add_api_server(result: Plan, spec: Spec, home: Home, number: int, name: str) -> None:
@@ -79,14 +79,14 @@ def _add_api_server(result: Plan, spec: Spec, home: Home, number: int, name: str
             Request("apiserver", "kube-apiserver", sans=api_sans(spec), server=True),
         ]
     pki = home.pki
-    store = spec.settings.get("store-elsewhere") or {
+    etcd_flags = spec.settings.get("store-elsewhere") or {
         "etcd_servers": ",".join(f"https://127.0.0.1:{spec.port(f'{m}/client')}" for m in spec.members),
         "etcd_cafile": pki / "etcd/ca.crt",
         "etcd_certfile": pki / "apiserver-etcd-client.crt",
         "etcd_keyfile": pki / "apiserver-etcd-client.key",
     }
     flags = flags_of(
-        **store,
+        **etcd_flags,
         bind_address="0.0.0.0" if spec.bridged else "127.0.0.1",
         secure_port=spec.port(name),
         advertise_address=spec.host_address,
@@ -144,7 +144,8 @@ def _add_scheduler(result: Plan, spec: Spec, home: Home) -> None:
 
 def _add_controllers(result: Plan, spec: Spec, home: Home) -> None:
     port = spec.port("controllers")
-    pki, user = home.pki, "system:kube-controller-manager"
+    pki = home.pki
+    user = "system:kube-controller-manager"
     result.certificates += [
         Request("controller-manager", user, client=True),
         Request("controller-manager-server", "kube-controller-manager", sans=("localhost", "127.0.0.1"), server=True),
@@ -167,8 +168,8 @@ def _add_controllers(result: Plan, spec: Spec, home: Home) -> None:
         cluster_signing_key_file=pki / "ca.key",
         use_service_account_credentials="true",
     )
-    ready = f"https://127.0.0.1:{port}/readyz"
-    result.processes.append(Process("controllers", "minik8s.controllers", flags, REST, ready))
+    readyz = f"https://127.0.0.1:{port}/readyz"
+    result.processes.append(Process("controllers", "minik8s.controllers", flags, REST, readyz))
 
 
 def _add_containerd(result: Plan, spec: Spec, home: Home) -> None:
@@ -196,9 +197,9 @@ def add_node(result: Plan, spec: Spec, home: Home, number: int, node: str) -> No
         Identity(f"proxy-{node}", "system:kube-proxy", "proxy", server),
     ]
     kubelet_port = spec.ports.get(f"kubelet-{node}", 10250)
-    health = spec.ports.get(f"proxy-{node}/health", 10256)
-    metrics = spec.ports.get(f"proxy-{node}/metrics", 10249)
-    kubelet = flags_of(
+    health_port = spec.ports.get(f"proxy-{node}/health", 10256)
+    metrics_port = spec.ports.get(f"proxy-{node}/metrics", 10249)
+    kubelet_flags = flags_of(
         kubeconfig=home.kubeconfigs / f"kubelet-{node}",
         hostname_override=node,
         node_ip=",".join(addresses),
@@ -215,7 +216,7 @@ def add_node(result: Plan, spec: Spec, home: Home, number: int, node: str) -> No
         tls_private_key_file=home.pki / f"kubelet-{node}-server.key",
         client_ca_file=home.pki / "ca.crt",
     )
-    proxy = flags_of(
+    proxy_flags = flags_of(
         kubeconfig=home.kubeconfigs / f"proxy-{node}",
         hostname_override=node,
         proxy_mode="iptables" if spec.bridged and spec.iptables else "userspace",
@@ -226,11 +227,13 @@ def add_node(result: Plan, spec: Spec, home: Home, number: int, node: str) -> No
         cluster_dns=spec.dns_address,
         host_address=spec.machine_address,
         **({"pod_bridge_interface": "pod+"} if spec.dual else {}),  # dual-stack pods each have their own link
-        healthz_bind_address=f"{address}:{health}",
-        metrics_bind_address=f"127.0.0.1:{metrics}",
+        healthz_bind_address=f"{address}:{health_port}",
+        metrics_bind_address=f"127.0.0.1:{metrics_port}",
     )
-    ready = f"https://{address}:{kubelet_port}/readyz"
+    readyz = f"https://{address}:{kubelet_port}/readyz"
     result.processes += [
-        Process(f"kubelet-{node}", "minik8s.kubelet", kubelet, REST, ready, namespace),
-        Process(f"proxy-{node}", "minik8s.proxy", proxy, REST, f"http://{address}:{health}/readyz", namespace),
+        Process(f"kubelet-{node}", "minik8s.kubelet", kubelet_flags, REST, readyz, namespace),
+        Process(
+            f"proxy-{node}", "minik8s.proxy", proxy_flags, REST, f"http://{address}:{health_port}/readyz", namespace
+        ),
     ]

@@ -15,8 +15,10 @@ from minik8s.cluster.home import Home, clusters
 from minik8s.componentbase import statefile
 from minik8s.componentbase._hostaddress import ROOTLESS_HOST_ADDRESS
 
-SERVICE_CIDR, SERVICE_CIDR6 = "10.96.0.0/16", "fd00:10:96::/112"
-KUBERNETES_SERVICE_IP, DNS_SERVICE_IP = "10.96.0.1", "10.96.0.10"
+SERVICE_CIDR = "10.96.0.0/16"
+SERVICE_CIDR6 = "fd00:10:96::/112"
+KUBERNETES_SERVICE_IP = "10.96.0.1"
+DNS_SERVICE_IP = "10.96.0.10"
 CLUSTER_DOMAIN = "cluster.local"
 #: Container runtime -> its default endpoint.
 RUNTIMES = {
@@ -47,9 +49,7 @@ class WireGuardSettings(TypedDict):
 
 
 class JoinedSettings(TypedDict):
-    """The settings stored on a host that joined a cluster with ``mk8s join``: how to reach the cluster, and its
-    networks.
-    """
+    """The settings of a host that ran ``mk8s join``: how to reach the cluster, and its networks."""
 
     server: str  # the API server's URL
     first: str  # the first host's address
@@ -124,7 +124,7 @@ class Spec:
             raise ClusterError(f"--etcd {self.etcd}: a store has 1, 3, 5 or 7 members")
         if not 1 <= self.apiservers <= 9:
             raise ClusterError(f"--apiservers {self.apiservers}: use 1 to 9")
-        for name in self.numbered if self.hollow_nodes else ():
+        for name in self.all_node_names if self.hollow_nodes else ():
             if name.startswith("hollow-") and name.removeprefix("hollow-").isdecimal():
                 raise ClusterError(f"node {name}: such names belong to the hollow nodes; choose another")
 
@@ -138,7 +138,7 @@ class Spec:
     @classmethod
     def of(cls, values: dict[str, Any]) -> "Spec":
         """Build a Spec from the content of ``cluster.json``, preserving unknown fields."""
-        known = {f.name for f in fields(cls)} - {"unknown"}
+        known = {spec_field.name for spec_field in fields(cls)} - {"unknown"}
         unknown = {name: value for name, value in values.items() if name not in known}
         return cls(**{name: value for name, value in values.items() if name in known}, unknown=unknown)
 
@@ -155,50 +155,48 @@ class Spec:
         return float(self.settings.get("validity", _ONE_YEAR))
 
     @property
-    def without(self) -> str:
+    def limitations(self) -> str:
         """A description of the features that this cluster lacks on this host; empty if none."""
         if self.bridged or "joined" in self.settings:  # a machine that has joined needs no bridge of the cluster
-            losses = {"rootless": self.without_root, "without iptables": self.without_iptables}
+            losses = {"rootless": self.rootless_limitations, "without iptables": self.iptables_limitations}
             return "\n".join(f"{cause}: {lost}" for cause, lost in losses.items() if lost)
         userspace = "Services are forwarded in userspace, NetworkPolicies are not enforced"
         from minik8s.componentbase.privileges import has_root
 
-        where = (
-            "are on Docker's bridge" if self.runtime == "docker" and not has_root() else "share this machine's network"
-        )
+        on_docker_bridge = self.runtime == "docker" and not has_root()
+        pod_network = "are on Docker's bridge" if on_docker_bridge else "share this machine's network"
         unreachable = "" if has_root() else "; Services answer on NodePorts only, not on ClusterIPs"
-        return f"pods {where}, {userspace}, and there is no cluster DNS{unreachable}"
+        return f"pods {pod_network}, {userspace}, and there is no cluster DNS{unreachable}"
 
     @property
-    def without_root(self) -> str:
+    def rootless_limitations(self) -> str:
         if not self.rootless:
             return ""
         from minik8s.componentbase import cgroups
 
-        limits = (
-            "no resource limits, and " if len(cgroups.missing_controllers(False)) == len(cgroups.CONTROLLERS) else ""
-        )
+        has_cgroups = len(cgroups.missing_controllers(False)) < len(cgroups.CONTROLLERS)
+        limits = "" if has_cgroups else "no resource limits, and "
         return f"pods have {limits}egress for TCP and DNS only; NodePorts answer on 127.0.0.1"
 
     @property
-    def without_iptables(self) -> str:
+    def iptables_limitations(self) -> str:
         if self.iptables or not self.bridged:
             return ""
         return (
-            "NetworkPolicies are not enforced; Services are forwarded in userspace (slower, no SCTP, no client addresses, "
-            "and hostNetwork pods cannot share their ports); no IPv6, and no other machine can join"
+            "NetworkPolicies are not enforced; Services are forwarded in userspace (slower, no SCTP, no client "
+            "addresses, and hostNetwork pods cannot share their ports); no IPv6, and no other machine can join"
         )
 
     @property
-    def numbered(self) -> list[str]:
+    def all_node_names(self) -> list[str]:
         """The names of all nodes, including removed ones. A node's position is its number, which is never reused."""
-        named = self.settings.get("names", [])
-        return [*named, *(f"node-{number}" for number in range(len(named) + 1, self.nodes + 1))]
+        custom_names = self.settings.get("names", [])
+        return [*custom_names, *(f"node-{number}" for number in range(len(custom_names) + 1, self.nodes + 1))]
 
     @property
     def node_names(self) -> list[str]:
         removed = self.settings.get("removed", ())
-        return [name for name in self.numbered if name not in removed]
+        return [name for name in self.all_node_names if name not in removed]
 
     @property
     def hollow_nodes(self) -> int:
@@ -208,12 +206,16 @@ class Spec:
     @property
     def hollow_processes(self) -> dict[str, range]:
         """The names of the processes that run hollow nodes, each with the numbers of its nodes."""
-        numbers, step = range(1, self.hollow_nodes + 1), _HOLLOW_NODES_PER_PROCESS
-        return {f"hollow-kubelet-{at // step}": numbers[at : at + step] for at in range(0, len(numbers), step)}
+        numbers = range(1, self.hollow_nodes + 1)
+        step = _HOLLOW_NODES_PER_PROCESS
+        return {f"hollow-kubelet-{i // step}": numbers[i : i + step] for i in range(0, len(numbers), step)}
 
     def _number(self, node: str) -> int:
-        last, numbered = node.rpartition("-")[2], self.numbered
-        return numbered.index(node) + 1 if node in numbered else int(last) if last.isdecimal() else 0
+        names = self.all_node_names
+        if node in names:
+            return names.index(node) + 1
+        suffix = node.rpartition("-")[2]
+        return int(suffix) if suffix.isdecimal() else 0
 
     @property
     def members(self) -> list[str]:
@@ -312,28 +314,28 @@ class Spec:
 
     def preferred_ports(self) -> dict[str, int]:
         """Return the preferred port, upstream's where there is one, for each endpoint in the host's network."""
-        wanted: dict[str, int] = {}
+        ports: dict[str, int] = {}
         for number, member in enumerate(self.members):
-            wanted[f"{member}/client"] = 2379 + 100 * number
-            wanted[f"{member}/peer"] = 2380 + 100 * number
-            wanted[f"{member}/metrics"] = 2381 + 100 * number
+            ports[f"{member}/client"] = 2379 + 100 * number
+            ports[f"{member}/peer"] = 2380 + 100 * number
+            ports[f"{member}/metrics"] = 2381 + 100 * number
         for number, name in enumerate(self.api_names):
-            wanted[name] = 6443 + number
-        wanted |= {"scheduler": 10259, "controllers": 10257, "published": 10255}
-        wanted |= {name: 10300 + number for number, name in enumerate(self.hollow_processes)}
+            ports[name] = 6443 + number
+        ports |= {"scheduler": 10259, "controllers": 10257, "published": 10255}
+        ports |= {name: 10300 + number for number, name in enumerate(self.hollow_processes)}
         if "machines" in self.settings:
-            wanted["keeper"] = 10253
+            ports["keeper"] = 10253
         if self.rootless:
-            wanted |= {"ingress/http": 8880, "ingress/https": 8843}
+            ports |= {"ingress/http": 8880, "ingress/https": 8843}
         if self.runtime == "containerd" and not self.endpoint:
-            wanted["containerd"] = 1338
+            ports["containerd"] = 1338
         if not self.bridged:
-            wanted |= {"ingress/http": 8880, "ingress/https": 8843, "ingress/health": 10254, "cloud": 10258}
-            for number, node in enumerate(self.numbered):
-                wanted[f"kubelet-{node}"] = 10250 if number == 0 else 11250 + 10 * number
-                wanted[f"proxy-{node}/health"] = 10256 if number == 0 else 11256 + 10 * number
-                wanted[f"proxy-{node}/metrics"] = 10249 if number == 0 else 11249 + 10 * number
-        return wanted
+            ports |= {"ingress/http": 8880, "ingress/https": 8843, "ingress/health": 10254, "cloud": 10258}
+            for number, node in enumerate(self.all_node_names):
+                ports[f"kubelet-{node}"] = 10250 if number == 0 else 11250 + 10 * number
+                ports[f"proxy-{node}/health"] = 10256 if number == 0 else 11256 + 10 * number
+                ports[f"proxy-{node}/metrics"] = 10249 if number == 0 else 11249 + 10 * number
+        return ports
 
     def port(self, endpoint: str) -> int:
         return self.ports[endpoint]

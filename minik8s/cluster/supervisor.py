@@ -36,7 +36,8 @@ from minik8s.cluster.processes.ondemand import OnDemandStarter
 from minik8s.componentbase import syscalls
 from minik8s.componentbase.backoff import Backoff
 
-BACKOFF, BACKOFF_MAX = 0.1, 10.0
+BACKOFF = 0.1
+BACKOFF_MAX = 10.0
 #: Seconds of uptime after which a process's restart back-off is reset.
 STABLE = 10.0
 #: Seconds between SIGTERM and SIGKILL.
@@ -62,7 +63,7 @@ class ManagedProcess:
     process: Process | None
     pid: int = 0
     pidfd: int = -1
-    ours: bool = False
+    is_child: bool = False
     started: float = 0.0
     restarts: int = 0
     failures: int = 0
@@ -77,19 +78,22 @@ class ManagedProcess:
 
 
 class Supervisor:
-    """Keeps the processes that ``planner`` returns running. ``successor`` holds the Python arguments that start a
-    replacement supervisor.
+    """Keeps the processes that ``planner`` returns running.
+
+    ``successor`` holds the Python arguments that start a replacement supervisor.
     """
 
     def __init__(self, home: Home, planner: Planner, successor: list[str]) -> None:
-        self.home, self._planner, self._successor = home, planner, successor
+        self.home = home
+        self._planner = planner
+        self._successor = successor
         self.managed: dict[str, ManagedProcess] = {}
         self.selector = selectors.DefaultSelector()
         self.stopping = False
         self._gate: tuple[int, int] | None = None
         self._api_ready: Callable[[], bool] = bool
-        self._ahead = deque(zygote.SHARED[REST])
-        self._preloading = 0.0
+        self._modules_to_preload = deque(zygote.SHARED[REST])
+        self._preload_seconds = 0.0
         #: Periodic task -> when it is next due. Each task returns the seconds until its next run.
         self.chores: dict[Callable[[], float], float] = {lambda: logrotate.rotation_task(home.logs): 0.0}
 
@@ -108,7 +112,7 @@ class Supervisor:
         if resume:
             self.reload()
         while not self.stopping:
-            if self._ahead and not self.selector.select(0):
+            if self._modules_to_preload and not self.selector.select(0):
                 self._preload_next()
             else:
                 self._run_once()
@@ -117,15 +121,15 @@ class Supervisor:
 
     def _preload_next(self) -> None:
         """Import the next shared module. One at a time, so that control requests are served in between."""
-        began = time.monotonic()
-        zygote.preload(self._ahead.popleft())
-        self._preloading += time.monotonic() - began
-        if not self._ahead:
-            log_line(f"preloaded the shared modules in {self._preloading:.2f} s")
+        start_time = time.monotonic()
+        zygote.preload(self._modules_to_preload.popleft())
+        self._preload_seconds += time.monotonic() - start_time
+        if not self._modules_to_preload:
+            log_line(f"preloaded the shared modules in {self._preload_seconds:.2f} s")
             self._ensure_guard()
 
     def _preload_for(self, tier: int) -> None:
-        while zygote.SHARED[tier][-1] in self._ahead:
+        while zygote.SHARED[tier][-1] in self._modules_to_preload:
             self._preload_next()
 
     def _watch_signals(self) -> None:
@@ -144,9 +148,9 @@ class Supervisor:
         for key, _ in self.selector.select(self._timeout()):
             key.data()
         now = time.monotonic()
-        for chore in [chore for chore, due in self.chores.items() if due <= now]:
-            self.chores[chore] = now + chore()
-        for entry in [m for m in self.managed.values() if not m.running]:
+        for task in [task for task, due in self.chores.items() if due <= now]:
+            self.chores[task] = now + task()
+        for entry in [entry for entry in self.managed.values() if not entry.running]:
             if not entry.wanted:
                 self._forget(entry)
             elif entry.due <= now:
@@ -157,56 +161,58 @@ class Supervisor:
     def _timeout(self) -> float:
         if self._gate:
             return 0.01
-        waiting = [*self.chores.values(), *(m.due for m in self.managed.values() if not m.running)]
-        return max(0.0, min(waiting) - time.monotonic())
+        deadlines = [*self.chores.values(), *(entry.due for entry in self.managed.values() if not entry.running)]
+        return max(0.0, min(deadlines) - time.monotonic())
 
     # -- processes ----------------------------------------------------------------------------------------------
 
-    def reload(self, *, as_it_is: bool = False) -> None:
-        """Start and stop processes to match ``cluster.json``. With ``as_it_is``, adopt running processes even if their
-        flags differ.
+    def reload(self, *, adopt_running: bool = False) -> None:
+        """Start and stop processes to match ``cluster.json``.
+
+        With ``adopt_running``, adopt running processes even if their flags differ.
         """
         processes, self._api_ready = self._planner(self.home)
-        wanted = {p.name: p for p in processes}
+        desired = {p.name: p for p in processes}
         for name, entry in list(self.managed.items()):
-            if entry.process and (name not in wanted or wanted[name].command != entry.command):
+            if entry.process and (name not in desired or desired[name].command != entry.command):
                 self._stop_and_remove(entry)
-        fresh = [p for name, p in wanted.items() if name not in self.managed or not self.managed[name].wanted]
-        for process in fresh:
+        added = [p for name, p in desired.items() if name not in self.managed or not self.managed[name].wanted]
+        for process in added:
             self.managed[process.name] = ManagedProcess(process.name, process, command=process.command)
-            self._adopt(self.managed[process.name], as_it_is)
-        missing = [self.managed[p.name] for p in fresh if not self.managed[p.name].running]
-        if any(m.process and m.process.tier < REST for m in missing) and self._gate is None:
+            self._adopt(self.managed[process.name], adopt_running)
+        missing = [self.managed[p.name] for p in added if not self.managed[p.name].running]
+        if any(entry.process and entry.process.tier < REST for entry in missing) and self._gate is None:
             self._gate = os.pipe2(os.O_CLOEXEC)
-        for entry in sorted(missing, key=lambda m: m.process.tier if m.process else 0):
+        for entry in sorted(missing, key=lambda entry: entry.process.tier if entry.process else 0):
             # The store and the API server import what only they need on the other core, while we go on importing here.
-            self._preload_for(wanted[entry.name].tier)
+            self._preload_for(desired[entry.name].tier)
             self._start(entry)
         self._ensure_guard()
 
-    def _adopt(self, entry: ManagedProcess, as_it_is: bool) -> None:
+    def _adopt(self, entry: ManagedProcess, adopt_running: bool) -> None:
         """Resume supervising the entry's process if an earlier supervisor left it running.
 
         If its command line differs from the desired one, kill it instead so that it is restarted, unless
-        ``as_it_is`` is set.
+        ``adopt_running`` is set.
         """
         record = pidfile.load(self.home.run / f"{entry.name}.pid")
         if record is None:
             return
-        entry.restarts, entry.last_exit = record.restarts, record.last_exit
+        entry.restarts = record.restarts
+        entry.last_exit = record.last_exit
         if not record.alive:
             return
-        if record.command != entry.command and not as_it_is:
+        if record.command != entry.command and not adopt_running:
             log_line(f"{entry.name} (pid {record.pid}) runs with other flags: replacing it")
             record.kill(signal.SIGTERM)
-            _await_end(record.pid, GRACE)
+            _await_exit(record.pid, GRACE)
             record.kill()
             return
         try:
             pidfd = syscalls.pidfd_open(record.pid)
         except ProcessLookupError:
             return
-        self._attach(entry, record.pid, pidfd, ours=False)
+        self._attach(entry, record.pid, pidfd, is_child=False)
         log_line(f"took over {entry.name} (pid {entry.pid})")
 
     def _start(self, entry: ManagedProcess) -> None:
@@ -217,26 +223,29 @@ class Supervisor:
             pid = zygote.fork(
                 entry.process, self.home.log(entry.name), lambda pid: self._record(entry.name, pid, entry), gate
             )
-        self._attach(entry, pid, syscalls.pidfd_open(pid), ours=True)
+        self._attach(entry, pid, syscalls.pidfd_open(pid), is_child=True)
 
-    def _attach(self, entry: ManagedProcess, pid: int, pidfd: int, *, ours: bool) -> None:
-        entry.pid, entry.pidfd, entry.ours, entry.started = pid, pidfd, ours, time.monotonic()
+    def _attach(self, entry: ManagedProcess, pid: int, pidfd: int, *, is_child: bool) -> None:
+        entry.pid = pid
+        entry.pidfd = pidfd
+        entry.is_child = is_child
+        entry.started = time.monotonic()
         self.selector.register(pidfd, selectors.EVENT_READ, lambda: self._on_exit(entry))
 
     def _on_exit(self, entry: ManagedProcess) -> None:
-        how = _reap(entry)
+        exit_status = _reap(entry)
         self.selector.unregister(entry.pidfd)
         os.close(entry.pidfd)
         entry.pidfd = -1
         if not entry.wanted:
             return
-        lived = time.monotonic() - entry.started
-        entry.failures = 0 if lived >= STABLE else entry.failures + 1
+        uptime = time.monotonic() - entry.started
+        entry.failures = 0 if uptime >= STABLE else entry.failures + 1
         delay = 0.0 if entry.failures == 0 else Backoff(BACKOFF, BACKOFF_MAX).delay(entry.failures - 1)
         entry.due = time.monotonic() + delay
         entry.restarts += 1
-        entry.last_exit = how
-        log_line(f"{entry.name} (pid {entry.pid}) {how} after {lived:.1f} s; starting it again in {delay:g} s")
+        entry.last_exit = exit_status
+        log_line(f"{entry.name} (pid {entry.pid}) {exit_status} after {uptime:.1f} s; starting it again in {delay:g} s")
 
     def _replace(self, name: str) -> None:
         from minik8s.cluster.processes.handover import Successor  # imported lazily: upgrades are rare
@@ -249,13 +258,13 @@ class Supervisor:
         with Successor(entry.process, self.home.log(name), entry.pid) as successor:
             self.selector.unregister(entry.pidfd)
             _signal(entry, signal.SIGTERM)
-            if not _await_end(entry.pid, GRACE, entry.pidfd):
+            if not _await_exit(entry.pid, GRACE, entry.pidfd):
                 _signal(entry, signal.SIGKILL)
-                _await_end(entry.pid, GRACE, entry.pidfd)
+                _await_exit(entry.pid, GRACE, entry.pidfd)
             _reap(entry)
             os.close(entry.pidfd)
             self._record(name, successor.pid, entry)
-            self._attach(entry, successor.pid, syscalls.pidfd_open(successor.pid), ours=True)
+            self._attach(entry, successor.pid, syscalls.pidfd_open(successor.pid), is_child=True)
             successor.begin()
         log_line(f"{name} (pid {entry.pid}) replaced its predecessor")
 
@@ -263,7 +272,7 @@ class Supervisor:
         entry.wanted = False
         if entry.running:
             _signal(entry, signal.SIGTERM)
-            _await_end(entry.pid, GRACE)
+            _await_exit(entry.pid, GRACE)
             _signal(entry, signal.SIGKILL)
         else:
             self._forget(entry)
@@ -276,7 +285,9 @@ class Supervisor:
     def _record(self, name: str, pid: int, entry: ManagedProcess | None = None) -> None:
         record = pidfile.Record(pid, pidfile.start_time(pid))
         if entry:
-            record.restarts, record.last_exit, record.command = entry.restarts, entry.last_exit, entry.command
+            record.restarts = entry.restarts
+            record.last_exit = entry.last_exit
+            record.command = entry.command
         pidfile.save(self.home.run / f"{name}.pid", record)
 
     def _ensure_guard(self) -> None:
@@ -285,7 +296,7 @@ class Supervisor:
         Do nothing until the shared modules are preloaded and there is a process to supervise. By then the supervisor
         is in its systemd scope, which the guard inherits.
         """
-        if self._ahead or not self.managed or "guard" in self.managed:
+        if self._modules_to_preload or not self.managed or "guard" in self.managed:
             return
         entry = ManagedProcess("guard", None)
         record = pidfile.load(self.home.run / "guard.pid")
@@ -304,42 +315,46 @@ class Supervisor:
 
     # -- stopping -----------------------------------------------------------------------------------------------
 
-    def stop(self, tell: Any, number: int = signal.SIGTERM) -> None:
-        """Stop all processes in reverse start-up order, with signal ``number`` and then SIGKILL after the grace period.
+    def stop(self, report: Callable[[dict[str, Any]], None], signal_number: int = signal.SIGTERM) -> None:
+        """Stop all processes in reverse start-up order, with ``signal_number`` and after the grace period SIGKILL.
 
-        ``tell`` is called with a status message for each stopped process.
+        ``report`` is called with a status message for each stopped process.
         """
         self.stopping = True
         self._open_gate()
-        watcher = self.managed.pop("guard", None)
-        if watcher:
-            watcher.wanted = False
-            _signal(watcher, signal.SIGKILL)
-            _reap(watcher)
+        guard_entry = self.managed.pop("guard", None)
+        if guard_entry:
+            guard_entry.wanted = False
+            _signal(guard_entry, signal.SIGKILL)
+            _reap(guard_entry)
             (self.home.run / "guard.pid").unlink(missing_ok=True)
-        entries = [m for m in self.managed.values() if m.process]
-        for tier in sorted({m.process.tier for m in entries if m.process}, reverse=True):
-            self._stop_tier([m for m in entries if m.process and m.process.tier == tier], tell, number)
+        entries = [entry for entry in self.managed.values() if entry.process]
+        for tier in sorted({entry.process.tier for entry in entries if entry.process}, reverse=True):
+            self._stop_tier(
+                [entry for entry in entries if entry.process and entry.process.tier == tier], report, signal_number
+            )
         for file in ("supervisor.sock", "supervisor.pid"):
             (self.home.run / file).unlink(missing_ok=True)
         log_line("everything stopped")
 
-    def _stop_tier(self, entries: list[ManagedProcess], tell: Any, number: int) -> None:
+    def _stop_tier(
+        self, entries: list[ManagedProcess], report: Callable[[dict[str, Any]], None], signal_number: int
+    ) -> None:
         for entry in entries:
             entry.wanted = False
-            _signal(entry, number)
+            _signal(entry, signal_number)
         deadline = time.monotonic() + GRACE
         for entry in entries:
-            how = "was not running"
+            exit_status = "was not running"
             if entry.running:
-                ended = _await_end(entry.pid, max(0.0, deadline - time.monotonic()), entry.pidfd)
-                if not ended:
+                exited = _await_exit(entry.pid, max(0.0, deadline - time.monotonic()), entry.pidfd)
+                if not exited:
                     log_line(f"{entry.name} (pid {entry.pid}) did not end within {GRACE:g} s of SIGTERM")
                     _signal(entry, signal.SIGKILL)
-                    _await_end(entry.pid, 5.0, entry.pidfd)
-                how = _reap(entry)
+                    _await_exit(entry.pid, 5.0, entry.pidfd)
+                exit_status = _reap(entry)
             (self.home.run / f"{entry.name}.pid").unlink(missing_ok=True)
-            tell({"stopped": entry.name, "how": how})
+            report({"stopped": entry.name, "how": exit_status})
 
     # -- control ------------------------------------------------------------------------------------------------
 
@@ -361,65 +376,65 @@ class Supervisor:
     def _serve(self, connection: socket.socket) -> None:
         import orjson
 
-        def tell(line: dict[str, Any]) -> None:
+        def report(line: dict[str, Any]) -> None:
             with contextlib.suppress(OSError):
                 connection.sendall(orjson.dumps(line) + b"\n")
 
         request = orjson.loads(connection.makefile("rb").readline())
         match request.get("do"):
             case "status":
-                tell(self.status())
-            case "reload" | "replace" as what:
+                report(self.status())
+            case "reload" | "replace" as verb:
                 try:
-                    if what == "reload":
-                        self.reload(as_it_is=request.get("as_it_is", False))
+                    if verb == "reload":
+                        self.reload(adopt_running=request.get("as_it_is", False))
                     else:
                         self._replace(request["name"])
                 except Exception as error:  # a bad spec must not take down the running cluster
-                    tell({"error": str(error)})
+                    report({"error": str(error)})
                 else:
-                    tell({"done": True})
+                    report({"done": True})
             case "stop":
-                self.stop(tell, request.get("signal", signal.SIGTERM))
-                tell({"done": True})
+                self.stop(report, request.get("signal", signal.SIGTERM))
+                report({"done": True})
                 sys.exit(0)
             case unknown:
-                tell({"error": f"cannot do {unknown!r}"})
+                report({"error": f"cannot do {unknown!r}"})
 
     def status(self) -> dict[str, Any]:
         now = time.monotonic()
         rows = [
             {
-                "name": m.name,
-                "pid": m.pid if m.running else 0,
-                "restarts": m.restarts,
+                "name": entry.name,
+                "pid": entry.pid if entry.running else 0,
+                "restarts": entry.restarts,
                 # A process that has been stable for long enough no longer counts as failing.
-                "failures": 0 if m.running and now - m.started >= STABLE else m.failures,
-                "last_exit": m.last_exit,
-                "age": now - m.started if m.running else 0.0,
-                "waiting": 0.0 if m.running else max(0.0, m.due - now),
+                "failures": 0 if entry.running and now - entry.started >= STABLE else entry.failures,
+                "last_exit": entry.last_exit,
+                "age": now - entry.started if entry.running else 0.0,
+                "waiting": 0.0 if entry.running else max(0.0, entry.due - now),
             }
-            for m in self.managed.values()
+            for entry in self.managed.values()
         ]
         return {"pid": os.getpid(), "processes": rows}
 
 
 def log_line(text: str) -> None:
-    clock = time.strftime("%m%d %H:%M:%S")
+    timestamp = time.strftime("%m%d %H:%M:%S")
     with contextlib.suppress(OSError):  # a full disk must not kill the supervisor
-        print(f"I{clock} {os.getpid()} cluster.supervisor] {text}", file=sys.stderr, flush=True)
+        print(f"I{timestamp} {os.getpid()} cluster.supervisor] {text}", file=sys.stderr, flush=True)
 
 
-def _signal(entry: ManagedProcess, number: int) -> None:
+def _signal(entry: ManagedProcess, signal_number: int) -> None:
     if entry.running:
         with contextlib.suppress(ProcessLookupError):
-            syscalls.pidfd_send_signal(entry.pidfd, number)
+            syscalls.pidfd_send_signal(entry.pidfd, signal_number)
             syscalls.pidfd_send_signal(entry.pidfd, signal.SIGCONT)  # a paused process handles no SIGTERM
 
 
 def _reap(entry: ManagedProcess) -> str:
     """Reap an exited process and return a description of its exit status."""
-    if not entry.ours:
+    if not entry.is_child:
         return "ended"
     try:
         result = os.waitid(os.P_PID, entry.pid, os.WEXITED)
@@ -432,23 +447,24 @@ def _reap(entry: ManagedProcess) -> str:
     return f"was killed by {signal.Signals(result.si_status).name}"
 
 
-def _await_end(pid: int, seconds: float, pidfd: int = -1) -> bool:
+def _await_exit(pid: int, seconds: float, pidfd: int = -1) -> bool:
     """Wait up to ``seconds`` for a process to exit; return whether it did."""
     import select
 
-    opened = -1
+    own_pidfd = -1
     if pidfd < 0:
         try:
-            opened = pidfd = syscalls.pidfd_open(pid)
+            own_pidfd = syscalls.pidfd_open(pid)
         except ProcessLookupError:
             return True
+        pidfd = own_pidfd
     try:
         poller = select.poll()
         poller.register(pidfd, select.POLLIN)
         return bool(poller.poll(int(seconds * 1000)))
     finally:
-        if opened >= 0:
-            os.close(opened)
+        if own_pidfd >= 0:
+            os.close(own_pidfd)
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -457,10 +473,10 @@ def main(argv: list[str] | None = None) -> int:
     [folder] = [a for a in arguments if a != "--resume"]
     successor = ["-P", "-m", "minik8s.cluster.supervisor", "--resume", folder]
     home = Home.at(folder)
-    demand = OnDemandStarter(home, log_line)
-    supervisor = Supervisor(home, demand.plan, successor)
+    on_demand = OnDemandStarter(home, log_line)
+    supervisor = Supervisor(home, on_demand.plan, successor)
     supervisor.chores[credentials.renewal_task(home, log_line)] = time.monotonic() + _FIRST_RENEWAL_CHECK
-    demand.begin(supervisor)
+    on_demand.begin(supervisor)
     return supervisor.run(resume)
 
 

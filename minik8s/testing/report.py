@@ -69,7 +69,7 @@ class FailureReporter:
         if self._cluster.own is None:
             return ""
         spec = self._cluster.own.spec
-        host = hostchecks.Host(spec, "" if spec.bridged else network.possible(), accept_less=True)
+        host = hostchecks.Host(spec, "" if spec.bridged else network.netns_error(), accept_less=True)
         return "\n".join(line for finding in hostchecks.findings(host) for line in finding.lines())
 
     def _events(self) -> str:

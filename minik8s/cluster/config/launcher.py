@@ -97,7 +97,7 @@ def _check_names(options: UpOptions) -> None:
     home = Home(options.name, options.parent)
     if not home.exists():
         return
-    before, names = Spec.load(home).numbered, options.settings["names"]
+    before, names = Spec.load(home).all_node_names, options.settings["names"]
     if before[: len(names)] != names[: len(before)]:
         raise ClusterError(
             f"cluster {home.name} has nodes {', '.join(before)}; nodes are not renamed: start over with "

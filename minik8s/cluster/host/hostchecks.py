@@ -93,7 +93,7 @@ def _unshare_error() -> str:
 def _node_network(host: Host) -> Finding | None:
     if host.spec.bridged:
         return None
-    lost = host.spec.without + ("; two pods cannot listen on one port" if host.native else "")
+    lost = host.spec.limitations + ("; two pods cannot listen on one port" if host.native else "")
     if not host.why_not:
         return Finding("this cluster was created without node networks", lost, "mk8s down --purge && mk8s up")
     if has_root():
@@ -108,11 +108,11 @@ def _node_network(host: Host) -> Finding | None:
 
 
 def _root(host: Host) -> Finding | None:
-    return Finding("not root", host.spec.without_root, "sudo mk8s up") if host.spec.rootless else None
+    return Finding("not root", host.spec.rootless_limitations, "sudo mk8s up") if host.spec.rootless else None
 
 
 def _iptables(host: Host) -> Finding | None:
-    lost = host.spec.without_iptables
+    lost = host.spec.iptables_limitations
     if not lost:
         return None
     if network.has_iptables():
@@ -159,7 +159,8 @@ def _controllers(host: Host) -> Finding | None:
 def _delegation(host: Host) -> Finding | None:
     if not (missing := cgroups.missing_controllers(False)):
         return None
-    lost, found = _lost_limits(missing), cgroups.mounted()
+    lost = _lost_limits(missing)
+    found = cgroups.mounted()
     if found.version != 2:
         return Finding("without root, limits need cgroup v2", lost, "sudo mk8s up")
     if not Path("/run/systemd/system").is_dir():

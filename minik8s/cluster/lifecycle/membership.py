@@ -28,7 +28,8 @@ def scale_up(spec: Spec, count: int) -> tuple[int, Settings]:
     Return the new ``Spec.nodes``, which counts removed nodes too, and a settings update that lists the nodes that
     stay removed.
     """
-    missing, removed = count - len(spec.node_names), spec.settings.get("removed", [])
+    missing = count - len(spec.node_names)
+    removed = spec.settings.get("removed", [])
     return spec.nodes + max(0, missing - len(removed)), {"removed": removed[missing:]} if removed else {}
 
 
@@ -97,7 +98,7 @@ def remove(home: Home, node: str) -> None:
 def _remove(home: Home, spec: Spec, node: str) -> None:
     from minik8s.cluster.lifecycle import down
 
-    spec.settings["removed"] = [name for name in spec.numbered if name not in spec.node_names or name == node]
+    spec.settings["removed"] = [name for name in spec.all_node_names if name not in spec.node_names or name == node]
     if "published" in spec.settings:
         spec.settings["published"] = [way for way in spec.settings["published"] if way[3] != node]
     spec.save(home)
@@ -119,7 +120,8 @@ def reboot(home: Home, node: str) -> None:
     """Simulate a power cycle of a node: kill its processes and containers, and let the supervisor restart its kubelet."""
     from minik8s.cluster.lifecycle import down
 
-    spec, supervisor = running(home), pidfile.load(home.run / "supervisor.pid")
+    spec = running(home)
+    supervisor = pidfile.load(home.run / "supervisor.pid")
     assert supervisor
     supervisor.kill(signal.SIGSTOP)  # or it would restart the kubelet before its containers are removed
     try:

@@ -204,7 +204,7 @@ async def _fail_on_deadline(spec: Spec, home: Home, plan_: Plan, deadline: Deadl
         for name in home.processes_recorded():
             if record := pidfile.load(home.run / f"{name}.pid"):
                 deadline.observe((name, peak_memory(record.pid) >> 20))
-    lines = (await describe_unhealthy(home, plan_, deadline), network.blocked(spec))
+    lines = (await describe_unhealthy(home, plan_, deadline), network.firewall_error(spec))
     raise ClusterError("\n".join(filter(None, lines)))
 
 

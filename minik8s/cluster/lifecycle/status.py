@@ -90,7 +90,7 @@ def status(name: str) -> Status:
 
 async def collect(home: Home) -> Status:
     spec = Spec.load(home)
-    result = Status(home.name, str(home.path), str(home.kubeconfig), without=spec.without)
+    result = Status(home.name, str(home.path), str(home.kubeconfig), without=spec.limitations)
     records = {n: r for n in home.processes_recorded() if (r := pidfile.load(home.run / f"{n}.pid")) and r.alive}
     if not records:
         result.problems.append(f"not running; start it with: mk8s up --name {home.name}")

@@ -99,12 +99,12 @@ def _take_over(home: Home, spec: Spec, progress: Progress, timeout: float) -> No
     if "joined" in spec.settings:
         from minik8s.cluster.machines import joining
 
-        joining.start(home, spec, progress, timeout, as_it_is=True)
+        joining.start(home, spec, progress, timeout, adopt_running=True)
         return
-    why_not = "" if spec.rootless else network.possible()
+    why_not = "" if spec.rootless else network.netns_error()
     try:
         # Quietly: `up` would report a supervisor that is gone.
-        start(UpOptions(home.name, as_it_is=True), home, spec, Progress(quiet=True), why_not)
+        start(UpOptions(home.name, adopt_running=True), home, spec, Progress(quiet=True), why_not)
     finally:
         ports.release()
     progress.done(f"the supervisor of cluster {home.name} runs {BUILD}")

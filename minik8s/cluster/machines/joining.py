@@ -41,7 +41,7 @@ class JoinOptions:
 
 def join(options: JoinOptions, progress: Progress) -> Spec:
     """Join a cluster and wait until the node is Ready. A failure before any process starts leaves nothing behind."""
-    if why_not := network.possible() or network.missing():
+    if why_not := network.netns_error() or network.missing_program():
         raise ClusterError(f"a node of a cluster on several machines needs a network of its own, and here {why_not}")
     if wrong := naming.dns1123_subdomain(options.node) or naming.label_value(options.node):
         raise ClusterError(f"{options.node!r} cannot be a node's name: {wrong[0]}")
@@ -86,7 +86,8 @@ def _resolve_server(given: str) -> tuple[str, str]:
     server = given if "://" in given else f"https://{given}"
     try:
         parts = urlsplit(server)
-        host, port = parts.hostname, parts.port or 6443
+        host = parts.hostname
+        port = parts.port or 6443
         address = socket.getaddrinfo(host, port, socket.AF_INET, socket.SOCK_STREAM)[0][4][0]
     except (ValueError, OSError) as error:
         raise ClusterError(f"{given}: {error}") from None
@@ -95,14 +96,14 @@ def _resolve_server(given: str) -> tuple[str, str]:
     return f"https://{host}:{port}", str(address)
 
 
-def start(home: Home, spec: Spec, progress: Progress, timeout: float, *, as_it_is: bool = False) -> None:
+def start(home: Home, spec: Spec, progress: Progress, timeout: float, *, adopt_running: bool = False) -> None:
     """Start this host's missing processes and wait until its node is Ready.
 
-    With ``as_it_is``, adopt running processes even if their flags differ (used by upgrades).
+    With ``adopt_running``, adopt running processes even if their flags differ (used by upgrades).
     """
     from minik8s.cluster.machines.supervisor import MODULE
 
-    network.forward()
+    network.enable_forwarding()
     [node] = spec.node_names
     if "wireguard" in spec.settings["joined"]:  # the kubelet listens on the WireGuard address
         wireguard.ensure(spec, home, wireguard.spoke_interface(spec))
@@ -112,11 +113,11 @@ def start(home: Home, spec: Spec, progress: Progress, timeout: float, *, as_it_i
     if joined.is_control_plane(spec):
         joined.ensure_certificates(spec, home)
         joined.write_kubeconfigs(spec, home)
-    control.ask_once(home, {"do": "reload", "as_it_is": as_it_is})
+    control.ask_once(home, {"do": "reload", "as_it_is": adopt_running})
     if joined.is_control_plane(spec) and "votes" not in spec.settings["joined"]:
         _promote_member(home, spec, progress)
     asyncio.run(_await_ready(home, node, time.time() - 1, timeout))
-    if not as_it_is:  # an upgrade may be the fix for unhealthy processes
+    if not adopt_running:  # an upgrade may be the fix for unhealthy processes
         asyncio.run(_await_processes(home, spec, timeout))
     ports.release()
     progress.done(f"node {node} is Ready")
@@ -178,7 +179,8 @@ async def leave_store(home: Home) -> None:
     if joined.is_control_plane(spec):
         [node] = spec.node_names
         # A learner cannot serve this request, so use the member that added it.
-        votes, local = "votes" in spec.settings["joined"], f"https://127.0.0.1:{spec.port(f'etcd-{node}/client')}"
+        votes = "votes" in spec.settings["joined"]
+        local = f"https://127.0.0.1:{spec.port(f'etcd-{node}/client')}"
         try:
             await store.remove(home, local if votes else spec.settings["joined"]["store"], node, joined.peer_url(spec))
         except (ApiError, TransportError) as error:

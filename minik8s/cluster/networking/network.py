@@ -1,11 +1,11 @@
-"""The network of a cluster on one machine: a bridge, and a network namespace with a cable to it for each node.
+"""The network of a cluster on one machine: a bridge, and a network namespace with a veth pair to it for each node.
 
     host ── mk8s0 (10.64.0.1) ──┬── mk8s0-demo-node-1: eth0 10.64.0.11 ── cbr0, pods
                                 └── mk8s0-demo-node-2: eth0 10.64.0.12 ── cbr0, pods
 
-The kubelet and the proxy manage the inside of a node (cbr0, pods, Services). This module manages the veth pairs, the addresses,
-the host's routes to the pods and the host's packet filter. It uses netlink, so it needs no ``ip``, and it writes the filter
-rules through nf_tables where ``iptables`` is not installed.
+The kubelet and the proxy manage the inside of a node (cbr0, pods, Services). This module manages the veth pairs, the
+addresses, the host's routes to the pods and the host's packet filter. It uses netlink, so it needs no ``ip``, and it
+writes the filter rules through nf_tables where ``iptables`` is not installed.
 """
 
 import contextlib
@@ -26,22 +26,22 @@ from minik8s.componentbase.rtnetlink import BOOT, Link, Route, Rtnetlink
 
 NETNS = Path("/run/netns")
 #: Symlinks from each reserved subnet's number to the directory of its cluster.
-_HELD = Path("/run/mk8s-subnets")
+_RESERVATIONS = Path("/run/mk8s-subnets")
 _MTU = 1500
 
 
-def possible() -> str:
+def netns_error() -> str:
     """Return why this host or user cannot create node network namespaces, or an empty string if it can."""
     if not has_root():
         return "not root" if os.geteuid() else "root has no privileges in this container"
-    return no_packet_filter()
+    return packet_filter_error()
 
 
 def has_iptables() -> bool:
     return shutil.which("iptables-restore") is not None
 
 
-def no_packet_filter() -> str:
+def packet_filter_error() -> str:
     """Return why NAT rules cannot be written in this network namespace, or an empty string if they can."""
     if has_iptables():
         return ""
@@ -55,7 +55,7 @@ def no_packet_filter() -> str:
     return ""
 
 
-def missing() -> str:
+def missing_program() -> str:
     """Name a missing program that a cluster on several machines needs; empty when all are installed."""
     if shutil.which("ip") is None:
         return "the command ip is missing (Debian package iproute2)"
@@ -64,18 +64,17 @@ def missing() -> str:
 
 def run(command: list[str], stdin: str = "") -> str:
     try:
-        done = subprocess.run(command, input=stdin, capture_output=True, text=True, check=False, timeout=300)
+        result = subprocess.run(command, input=stdin, capture_output=True, text=True, check=False, timeout=300)
     except FileNotFoundError:
         raise ClusterError(f"the command {command[0]} is missing") from None
-    if done.returncode:
-        raise ClusterError(f"{' '.join(command)}: {done.stderr.strip() or f'exit {done.returncode}'}")
-    return done.stdout
+    if result.returncode:
+        raise ClusterError(f"{' '.join(command)}: {result.stderr.strip() or f'exit {result.returncode}'}")
+    return result.stdout
 
 
 @contextlib.contextmanager
 def configuring(namespace: str = "") -> Iterator[Rtnetlink]:
-    """Enter the named network namespace (empty: stay in this one) for the block, and yield an rtnetlink connection to
-    it.
+    """Enter the named network namespace (empty: stay in this one), and yield an rtnetlink connection to it.
 
     An OSError becomes a ClusterError.
     """
@@ -112,14 +111,15 @@ def free_slots(reserved: set[int], owner: str) -> list[int]:
     The bridge of the cluster in directory ``owner`` does not count as a use.
     """
     with configuring() as netlink:
-        links, routes = netlink.links(), netlink.routes(all_kinds=True)
+        links = netlink.links()
+        routes = netlink.routes(all_kinds=True)
     taken = set(reserved)
     for link in links:
         number = link.name.removeprefix("mk8s")
         if link.name != number and number.isdigit() and _is_foreign(link, owner):
             taken.add(int(number))
-    ours = {link.index for link in links if link.name.startswith("mk8s")}
-    networks = [route.network for route in routes if route.network.prefixlen and route.index not in ours]
+    own_indexes = {link.index for link in links if link.name.startswith("mk8s")}
+    networks = [route.network for route in routes if route.network.prefixlen and route.index not in own_indexes]
     for slot in range(SLOTS):
         subnet = ip_network(f"10.{64 + slot}.0.0/16")
         if any(subnet.overlaps(network) for network in networks):
@@ -127,35 +127,31 @@ def free_slots(reserved: set[int], owner: str) -> list[int]:
     return [slot for slot in range(SLOTS) if slot not in taken]
 
 
-def held_slots() -> set[int]:
+def reserved_slots() -> set[int]:
     """Return the subnet numbers reserved by existing clusters, running or not, in any ``MK8S_HOME``."""
-    held = _HELD.iterdir() if _HELD.is_dir() else ()
-    return {int(link.name) for link in held if (link / "cluster.json").exists()}
+    links = _RESERVATIONS.iterdir() if _RESERVATIONS.is_dir() else ()
+    return {int(link.name) for link in links if (link / "cluster.json").exists()}
 
 
-def hold(slot: int, owner: str) -> None:
-    """Reserve a subnet for the cluster in directory ``owner``, for as long as it exists. The caller holds the machine
-    lock.
-    """
-    _HELD.mkdir(mode=0o700, exist_ok=True)
+def reserve(slot: int, owner: str) -> None:
+    """Reserve a subnet for as long as the cluster in directory ``owner`` exists. Call under the machine lock."""
+    _RESERVATIONS.mkdir(mode=0o700, exist_ok=True)
     release(owner)
-    for link in list(_HELD.iterdir()):
+    for link in list(_RESERVATIONS.iterdir()):
         if link.name == str(slot) or not (link / "cluster.json").exists():
             link.unlink()
-    (_HELD / str(slot)).symlink_to(owner)
+    (_RESERVATIONS / str(slot)).symlink_to(owner)
 
 
 def release(owner: str) -> None:
     """Release the subnet reserved for the cluster in directory ``owner``."""
-    for link in list(_HELD.iterdir()) if _HELD.is_dir() else ():
+    for link in list(_RESERVATIONS.iterdir()) if _RESERVATIONS.is_dir() else ():
         if str(link.readlink()) == owner:
             link.unlink(missing_ok=True)
 
 
 def ensure(spec: Spec, owner: str) -> None:
-    """Create the bridge, node namespaces and filter rules that are missing. Idempotent, also after an interrupted
-    ``up``.
-    """
+    """Create the missing bridge, node namespaces and filter rules. Idempotent, also after an interrupted ``up``."""
     from minik8s.cluster.networking import firewall
 
     _ensure_bridge(spec, owner)
@@ -163,13 +159,12 @@ def ensure(spec: Spec, owner: str) -> None:
     with configuring():
         _ensure_filter(spec)
         tables = firewall.allow(spec)
-    if tables and (problem := blocked(spec, tables)):
+    if tables and (problem := firewall_error(spec, tables)):
         raise ClusterError(problem)
 
 
-def blocked(spec: Spec, tables: list[str] | None = None) -> str:
-    """Test a TCP connection from the first node to the host. If it fails, return an error message with a fix, else an
-    empty string.
+def firewall_error(spec: Spec, tables: list[str] | None = None) -> str:
+    """Test a TCP connection from the first node to the host. Return an error with its fix; empty if it connects.
 
     ``tables`` names the nftables tables suspected of blocking it; None looks them up.
     """
@@ -219,9 +214,7 @@ def _configure_node(spec: Spec, node: str) -> None:
 
 
 def _is_namespace(path: Path) -> bool:
-    """Return whether a network namespace is mounted on ``path``. The file alone is no proof, since it is created before
-    the mount.
-    """
+    """Return whether a network namespace is mounted on ``path``. The file itself is created before the mount."""
     return path.exists() and path.stat().st_dev != path.parent.stat().st_dev
 
 
@@ -241,7 +234,7 @@ def _ensure_bridge(spec: Spec, owner: str) -> None:
         netlink.set_alias(bridge.index, owner)
         netlink.add_address(bridge.index, ip_interface(f"{spec.host_address}/24"))
         netlink.set_up(bridge.index)
-        forward()
+        enable_forwarding()
         if not spec.dual:
             ipv6.disable(spec.bridge)  # or the host would accept router advertisements from the bridge
             return
@@ -252,14 +245,14 @@ def _ensure_bridge(spec: Spec, owner: str) -> None:
             ipv6.make_router()
 
 
-def forward() -> None:
+def enable_forwarding() -> None:
     """Enable IPv4 forwarding on the host.
 
     If it was off, first set the FORWARD policy to DROP, as Docker does, so that the host does not start routing
     other traffic.
     """
-    switch = Path("/proc/sys/net/ipv4/ip_forward")
-    if switch.read_text().strip() != "0":
+    sysctl = Path("/proc/sys/net/ipv4/ip_forward")
+    if sysctl.read_text().strip() != "0":
         return
     if has_iptables():
         run(["iptables", "-w", "5", "-P", "FORWARD", "DROP"])
@@ -268,7 +261,7 @@ def forward() -> None:
 
         with nftables.Nftables() as netlink:  # the very chain that iptables would use, should it be installed later
             netlink.put_chain(nftables.Chain("filter", "FORWARD", nftables.FORWARD, drops=True))
-    switch.write_text("1")
+    sysctl.write_text("1")
 
 
 def sync_routes(spec: Spec, nodes: list[dict[str, Any]]) -> None:
@@ -284,19 +277,21 @@ def sync_routes(spec: Spec, nodes: list[dict[str, Any]]) -> None:
 def _sync_routes(spec: Spec, nodes: list[dict[str, Any]], version: int) -> None:
     from minik8s.apimachinery import addresses, podnetworks
 
-    cluster, address = (
-        (spec.cluster_cidr, spec.node_address) if version == 4 else (spec.cluster_cidr6, spec.node_address6)
-    )
-    granted = podnetworks.granted(nodes, addresses.network(cluster, version), family=version)
-    wanted = {granted[name]: ip_address(address(name)) for name in spec.node_names if name in granted}
+    cluster_cidr = spec.cluster_cidr if version == 4 else spec.cluster_cidr6
+    node_address = spec.node_address if version == 4 else spec.node_address6
+    pod_cidrs = podnetworks.granted(nodes, addresses.network(cluster_cidr, version), family=version)
+    desired = {pod_cidrs[name]: ip_address(node_address(name)) for name in spec.node_names if name in pod_cidrs}
     with configuring() as netlink:
-        bridge, others = index_of(netlink, spec.bridge), (None, ip_address(address("gateway-0")))
-        found = {r.network: r for r in netlink.routes(version) if r.index == bridge and r.gateway not in others}
-        for cidr, route in found.items():
-            if cidr not in wanted:
+        bridge = index_of(netlink, spec.bridge)
+        other_gateways = (None, ip_address(node_address("gateway-0")))
+        current = {
+            r.network: r for r in netlink.routes(version) if r.index == bridge and r.gateway not in other_gateways
+        }
+        for cidr, route in current.items():
+            if cidr not in desired:
                 netlink.delete_route(Route(cidr, route.gateway, 0, route.protocol))
-        for cidr, gateway in wanted.items():
-            if cidr not in found or found[cidr].gateway != gateway:
+        for cidr, gateway in desired.items():
+            if cidr not in current or current[cidr].gateway != gateway:
                 netlink.put_route(Route(cidr, gateway, 0, BOOT))
 
 
@@ -327,7 +322,7 @@ def remove(spec: Spec, owner: str) -> list[str]:
         bridge = netlink.link(spec.bridge)
     if bridge and _is_foreign(bridge, owner):
         return []  # another cluster has reused the name since a reboot
-    nodes = {*spec.node_names, *_nodes_left(spec)}
+    nodes = {*spec.node_names, *_nodes_with_namespace(spec)}
     for node in sorted(nodes):
         try:
             remove_node(spec, node)
@@ -342,7 +337,7 @@ def remove(spec: Spec, owner: str) -> list[str]:
     return problems
 
 
-def _nodes_left(spec: Spec) -> list[str]:
+def _nodes_with_namespace(spec: Spec) -> list[str]:
     """List the nodes that have a network namespace, including any that the spec no longer names."""
     prefix = spec.namespace("")
     return [path.name.removeprefix(prefix) for path in NETNS.glob(f"{prefix}*")] if NETNS.is_dir() else []

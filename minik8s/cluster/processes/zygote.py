@@ -23,9 +23,8 @@ from minik8s.cluster.parts import API, REST, STORE, Process
 from minik8s.componentbase import lazyimport, netns
 
 #: Modules that nearly all components import, ordered so that preloading can pause between any two. None starts a
-#: thread.
-#: Measure before adding one: every fork copies part of it, used or not. Protobuf costs less when loaded twice.
-FIRST = (
+#: thread. Measure before adding one: every fork copies part of it, used or not. Protobuf costs less when loaded twice.
+_COMMON_MODULES = (
     "argparse",
     "shutil",  # argparse imports it late
     "logging",
@@ -48,7 +47,7 @@ FIRST = (
     "minik8s.kubeclient.leaderelection",
 )
 #: Modules that both the API server and its clients import.
-SECOND = (
+_API_MODULES = (
     "uvicorn.lifespan.off",
     "minik8s.apimachinery.resources",
     "minik8s.apimachinery.errors",
@@ -60,7 +59,7 @@ SECOND = (
     "minik8s.apimachinery.resourcequota",
 )
 #: Modules that at least two of the remaining components import.
-THIRD = (
+_CLIENT_MODULES = (
     "minik8s.componentbase.health",
     "prometheus_client",
     "minik8s.kubeclient.http",
@@ -71,7 +70,11 @@ THIRD = (
     "minik8s.apimachinery.volumes",
 )
 #: Tier -> modules to import before forking a process of that tier.
-SHARED: dict[int, tuple[str, ...]] = {STORE: FIRST, API: FIRST + SECOND, REST: FIRST + SECOND + THIRD}
+SHARED: dict[int, tuple[str, ...]] = {
+    STORE: _COMMON_MODULES,
+    API: _COMMON_MODULES + _API_MODULES,
+    REST: _COMMON_MODULES + _API_MODULES + _CLIENT_MODULES,
+}
 
 
 def preload(module: str) -> None:
@@ -139,8 +142,8 @@ def _run(process: Process, log: Path, record: Callable[[int], None], gate: int, 
 
     # The supervisor never runs two of one name, so a restarted leader need not wait for its own Lease to expire.
     os.environ[IDENTITY_VARIABLE] = f"{socket.gethostname()}_{process.name}_{log.parent.parent.name}"
-    if (moved := log.parent.parent / "run" / "clock").exists():
-        os.environ[clock.VARIABLE] = str(moved)
+    if (clock_file := log.parent.parent / "run" / "clock").exists():
+        os.environ[clock.VARIABLE] = str(clock_file)
     sys.argv = [process.module, *process.flags]
     if predecessor:
         import_ahead(process.module)
@@ -149,8 +152,9 @@ def _run(process: Process, log: Path, record: Callable[[int], None], gate: int, 
             return 1  # the supervisor died; the predecessor keeps running
         os.close(gate)
     elif process.tier == API or gate >= 0:
+        affinity = _one_cpu_spared() if gate >= 0 else contextlib.nullcontext()
         # Whatever cannot be imported here fails again, and loudly, when the component runs.
-        with contextlib.suppress(Exception), _one_cpu_spared() if gate >= 0 else contextlib.nullcontext():
+        with contextlib.suppress(Exception), affinity:
             import_ahead(process.module)
         if gate >= 0:
             os.read(gate, 1)
@@ -197,10 +201,10 @@ def _exit_code(main: Callable[[], object]) -> int:
     """Call ``main`` and return the exit code that the interpreter would give."""
     try:
         main()
-    except SystemExit as end:
-        if end.code is None or isinstance(end.code, int):
-            return end.code or 0
-        print(end.code, file=sys.stderr)
+    except SystemExit as exit_request:
+        if exit_request.code is None or isinstance(exit_request.code, int):
+            return exit_request.code or 0
+        print(exit_request.code, file=sys.stderr)
         return 1
     except KeyboardInterrupt:
         return 128 + signal.SIGINT
@@ -235,7 +239,9 @@ def set_title(module: str, name: str) -> None:
     """
     Path("/proc/self/comm").write_text(name[:15])
     fields = Path("/proc/self/stat").read_text().rpartition(")")[2].split()
-    start, end = int(fields[45]), int(fields[46])  # arg_start and arg_end, fields 48 and 49 of proc(5)
+    # arg_start and arg_end, fields 48 and 49 of proc(5)
+    start = int(fields[45])
+    end = int(fields[46])
     if not 0 < start < end:
         return
     title = f"python -m {module} [{name}]".encode()[: end - start - 1]

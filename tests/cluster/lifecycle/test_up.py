@@ -10,11 +10,12 @@ from minik8s.cli.local import lifecycle
 from minik8s.cluster import ClusterError
 from minik8s.cluster.config import launcher
 from minik8s.cluster.home import Home
-from minik8s.cluster.lifecycle import up
+from minik8s.cluster.lifecycle._allocation import allocate_network
+from minik8s.cluster.lifecycle._desiredspec import desired_spec
 from minik8s.cluster.lifecycle.progress import Progress
-from minik8s.cluster.lifecycle.up import UpOptions, _desired_spec
+from minik8s.cluster.lifecycle.up import UpOptions
 from minik8s.cluster.machines import tokens
-from minik8s.cluster.networking import ipv6, network, rootless
+from minik8s.cluster.networking import ipv6, network, ports, rootless
 from minik8s.cluster.spec import Spec
 from tests.ports import free_port
 
@@ -22,7 +23,7 @@ DUAL = {"dual": True}
 
 
 def shape(options: UpOptions, before: Spec | None = None, why_not: str = "") -> Spec:
-    return _desired_spec(options, before, Home("demo", Path("/nowhere")), Progress(quiet=True), why_not)
+    return desired_spec("demo", options, before, why_not)
 
 
 @pytest.mark.binary("ip6tables")
@@ -57,14 +58,15 @@ def test_a_rootless_cluster_keeps_its_ports_when_resumed(tmp_path: Path, monkeyp
     for module, name in ((rootless, "enter_host"), (rootless, "share_loopback"), (network, "ensure")):
         monkeypatch.setattr(module, name, lambda *_, **__: None)
     monkeypatch.setenv("MK8S_HOME", str(tmp_path))
-    home, spec = Home("demo"), Spec("demo", rootless=True)
+    home = Home("demo")
+    spec = Spec("demo", rootless=True)
     home.create()
     spec.ports = {endpoint: free_port() for endpoint in spec.preferred_ports()}
     before = dict(spec.ports)
     try:
-        up._claim(spec, home, os.getpid(), set(), UpOptions(), Progress(quiet=True))
+        allocate_network(spec, home, os.getpid(), set(), UpOptions(), Progress(quiet=True))
     finally:
-        up.ports.release()
+        ports.release()
     assert spec.ports == before
 
 

@@ -163,18 +163,18 @@ def test_a_subnet_with_another_owner_is_rejected_and_not_modified(spec: Spec) ->
 
 
 def test_subnet_stays_reserved_while_its_cluster_exists(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(network, "_HELD", tmp_path / "held")
-    assert network.held_slots() == set()
+    monkeypatch.setattr(network, "_RESERVATIONS", tmp_path / "held")
+    assert network.reserved_slots() == set()
     for slot, name in enumerate(("one", "two")):
         (tmp_path / name).mkdir()
         (tmp_path / name / "cluster.json").touch()
-        network.hold(slot, str(tmp_path / name))
-    network.hold(2, str(tmp_path / "two"))
-    assert network.held_slots() == {0, 2}
+        network.reserve(slot, str(tmp_path / name))
+    network.reserve(2, str(tmp_path / "two"))
+    assert network.reserved_slots() == {0, 2}
     (tmp_path / "one" / "cluster.json").unlink()
-    assert network.held_slots() == {2}
+    assert network.reserved_slots() == {2}
     network.release(str(tmp_path / "two"))
-    assert network.held_slots() == set()
+    assert network.reserved_slots() == set()
 
 
 def test_pod_routes_are_updated_when_nodes_change(spec: Spec) -> None:
@@ -213,8 +213,8 @@ def test_a_process_starts_in_its_nodes_network_namespace(spec: Spec) -> None:
 @pytest.mark.binary("unshare")
 def test_unprivileged_root_gets_no_node_networks() -> None:
     """As in a CI container, which has the tools but not the capabilities."""
-    ask = "import os; from minik8s.cluster.networking import network; print(os.geteuid(), network.possible())"
+    ask = "import os; from minik8s.cluster.networking import network; print(os.geteuid(), network.netns_error())"
     command = ["unshare", "--user", "--map-root-user", sys.executable, "-c", ask]
     said = subprocess.run(command, capture_output=True, text=True, check=True).stdout
     assert said == "0 root has no privileges in this container\n"
-    assert network.possible() == ""
+    assert network.netns_error() == ""
