@@ -1,0 +1,73 @@
+"""Compares upstream's components with ours on generated scripts. Exits with 1 unless all of them show the same."""
+
+import argparse
+import asyncio
+import itertools
+import json
+import shutil
+import signal
+import sys
+import tempfile
+import time
+from importlib import import_module
+from pathlib import Path
+
+from tests.comparisons.comparison import Comparison
+from tests.comparisons.engine import Engine, Outcome, summary
+
+
+def _names():
+    modules = Path(__file__).parent.glob("[a-z]*.py")
+    return sorted(path.stem for path in modules if "\nCOMPARISON = " in path.read_text())
+
+
+def _arguments():
+    parser = argparse.ArgumentParser(prog="python -m tests.comparisons", description=__doc__)
+    parser.add_argument("name", choices=_names())
+    parser.add_argument("--real", type=Path, required=True, metavar="DIR", help="folder with upstream's binaries")
+    parser.add_argument("--seed", type=int, default=1, help="the first seed")
+    parser.add_argument("--seeds", type=int, default=100, help="how many seeds")
+    parser.add_argument("--minutes", type=float, default=float("inf"), help="start no seed after this time")
+    parser.add_argument("--parallel", type=int, help="scripts that run at once")
+    parser.add_argument("--shrink", type=int, default=30, metavar="RUNS", help="most runs for shrinking one script")
+    parser.add_argument("--replay", type=Path, nargs="+", metavar="FILE", help="play saved scripts instead of seeds")
+    return parser.parse_args()
+
+
+async def _compare(comparison: Comparison, given, folder: Path) -> list[Outcome]:
+    def report(outcome: Outcome) -> None:
+        print(f"seed {outcome.seed}: {outcome.verdict}", flush=True)
+        if outcome.verdict != "same":
+            steps = ",\n".join(map(json.dumps, outcome.script))
+            (folder / f"{outcome.seed}.json").write_text(f"[\n{steps}\n]\n")
+            print(steps, outcome.detail, sep="\n", flush=True)
+
+    async with comparison.targets(given.real.resolve(), folder) as targets:
+        engine = Engine(comparison, targets, given.shrink)
+        if given.replay:
+            scripts = enumerate(json.loads(file.read_text()) for file in given.replay)
+            outcomes = await asyncio.gather(*itertools.starmap(engine.judge, scripts))
+            for outcome in outcomes:
+                report(outcome)
+            return outcomes
+        end = time.monotonic() + 60 * given.minutes
+        seeds = itertools.takewhile(lambda _: time.monotonic() < end, range(given.seed, given.seed + given.seeds))
+        return await engine.run(seeds, given.parallel or comparison.parallel, report)
+
+
+def main() -> int:
+    given = _arguments()
+    signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))  # so that the targets are stopped
+    comparison = import_module(f"tests.comparisons.{given.name}").COMPARISON
+    folder = Path(tempfile.mkdtemp(prefix="mk8s-cmp-"))
+    print(f"logs, and the scripts that differ: {folder}", flush=True)
+    outcomes = asyncio.run(_compare(comparison, given, folder))
+    print(summary(outcomes))
+    if any(outcome.verdict != "same" for outcome in outcomes):
+        return 1
+    shutil.rmtree(folder)
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,80 @@
+"""Runs the seeds of a comparison, and sorts out what differs."""
+
+import asyncio
+import itertools
+import traceback
+from collections import Counter
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from random import Random
+from typing import Literal
+
+from tests.comparisons.comparison import Comparison, Difference, Script, Targets
+from tests.comparisons.shrinker import shrink
+
+#: ``unstable``: a difference that a second run did not show, so at least one side depends on timing.
+#: ``error``: the script could not be played.
+Verdict = Literal["same", "differs", "unstable", "error"]
+
+
+@dataclass(frozen=True)
+class Outcome:
+    seed: int
+    verdict: Verdict
+    script: Script
+    detail: str = ""
+
+
+class Engine:
+    """``attempts`` limits the runs that the shrinker may spend on a difference. Each signature is shrunk only once."""
+
+    def __init__(self, comparison: Comparison, targets: Targets, attempts: int) -> None:
+        self._comparison = comparison
+        self._targets = targets
+        self._attempts = attempts
+        self._numbers = itertools.count(1)
+        self._shrunk: list[frozenset[str]] = []
+
+    async def attempt(self, script: Script) -> Difference | None:
+        return await self._comparison.compare(self._targets, script, f"ns-{next(self._numbers):08x}")
+
+    async def judge(self, seed: int, script: Script) -> Outcome:
+        try:
+            return await self._judge(seed, script)
+        except Exception:
+            return Outcome(seed, "error", script, traceback.format_exc(limit=-4))
+
+    async def _judge(self, seed: int, script: Script) -> Outcome:
+        first = await self.attempt(script)
+        if first is None:
+            return Outcome(seed, "same", script)
+        script = script[: first.steps]
+        second = await self.attempt(script)
+        if second is None or not first.signature & second.signature:
+            return Outcome(seed, "unstable", script, first.diff())
+        if second.signature not in self._shrunk:
+            self._shrunk.append(second.signature)
+            script, second = await shrink(script, second, self.attempt, self._comparison.simpler, self._attempts)
+        return Outcome(seed, "differs", script, second.diff())
+
+    async def run(self, seeds: Iterable[int], parallel: int, report: Callable[[Outcome], None]) -> list[Outcome]:
+        """Judge the seeds, ``parallel`` at a time. Report each outcome when it is known, and return them by seed."""
+        waiting = iter(seeds)
+        outcomes = []
+
+        async def work() -> None:
+            for seed in waiting:
+                outcome = await self.judge(seed, self._comparison.generate(Random(seed)))
+                outcomes.append(outcome)
+                report(outcome)
+
+        await asyncio.gather(*(work() for _ in range(parallel)))
+        return sorted(outcomes, key=lambda outcome: outcome.seed)
+
+
+def summary(outcomes: list[Outcome]) -> str:
+    """Count the verdicts of outcomes that are ordered by seed, and the last seeds in a row without a difference."""
+    counts = Counter(outcome.verdict for outcome in outcomes)
+    streak = len(list(itertools.takewhile(lambda outcome: outcome.verdict == "same", reversed(outcomes))))
+    verdicts = ", ".join(f"{counts[verdict]} {verdict}" for verdict in ("same", "differs", "unstable", "error"))
+    return f"{len(outcomes)} seeds: {verdicts}; the last {streak} in a row are the same"

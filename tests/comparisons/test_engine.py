@@ -1,0 +1,68 @@
+"""The engine finds, confirms and shrinks differences between two toy targets."""
+
+import asyncio
+from contextlib import nullcontext
+from random import Random
+
+from tests.comparisons.comparison import Comparison, Listed, Targets
+from tests.comparisons.engine import Engine, summary
+
+
+class Sums(Comparison):
+    """A target is a function of a script's numbers."""
+
+    def generate(self, random):
+        return [{"add": random.randrange(10)} for _ in range(12)]
+
+    def targets(self, real, folder):
+        return nullcontext()
+
+    async def observe(self, target, script, name):
+        return f"sum {target([step['add'] for step in script])}\n"
+
+    def simpler(self, step):
+        return iter([{"add": 0}] if step["add"] else [])
+
+
+def forgets_sevens(numbers):
+    return sum(number for number in numbers if number != 7)
+
+
+def outcomes_of(ours, seeds=range(20), comparison=None):
+    engine = Engine(comparison or Sums(), Targets(sum, ours), attempts=50)
+    return asyncio.run(engine.run(seeds, 4, lambda outcome: None))
+
+
+def test_equal_targets_give_a_streak_of_all_seeds():
+    expected = "20 seeds: 20 same, 0 differs, 0 unstable, 0 error; the last 20 in a row are the same"
+    assert summary(outcomes_of(sum)) == expected
+
+
+def test_a_difference_is_shrunk_to_the_step_that_causes_it():
+    first = next(outcome for outcome in outcomes_of(forgets_sevens) if outcome.verdict == "differs")
+    assert first.script == [{"add": 7}]
+    assert first.detail.splitlines()[-2:] == ["-sum 7", "+sum 0"]
+
+
+def test_a_seed_differs_exactly_when_its_script_meets_the_fault():
+    expected = [{"add": 7} in Sums().generate(Random(seed)) for seed in range(20)]
+    assert [outcome.verdict == "differs" for outcome in outcomes_of(forgets_sevens)] == expected
+    assert 0 < sum(expected) < 20
+
+
+def test_a_listed_difference_is_not_reported():
+    comparison = Sums()
+    comparison.listed = [Listed("ours counts in floats", r"\.0$")]
+    assert {o.verdict for o in outcomes_of(lambda numbers: float(sum(numbers)), comparison=comparison)} == {"same"}
+
+
+def test_a_difference_that_does_not_repeat_is_unstable_and_ends_the_streak():
+    answers = iter([1, 0])
+    outcomes = outcomes_of(lambda numbers: sum(numbers) + next(answers), [1])
+    assert summary(outcomes) == "1 seeds: 0 same, 0 differs, 1 unstable, 0 error; the last 0 in a row are the same"
+
+
+def test_a_script_that_cannot_be_played_is_an_error():
+    [outcome] = outcomes_of(lambda numbers: 1 / 0, [1])
+    assert outcome.verdict == "error"
+    assert "ZeroDivisionError" in outcome.detail
