@@ -1,4 +1,4 @@
-"""What is remembered from one pod's creation never changes the result for another."""
+"""One pod's creation never changes the result for another."""
 
 import copy
 
@@ -40,7 +40,7 @@ SPEC = {
         {"containers": [{**SPEC["containers"][0], "volumeMounts": [{"name": "other", "mountPath": "/data"}]}]},
     ],
 )
-def test_container_validation_cache_does_not_hide_errors_that_depend_on_the_pod(change):
+def test_validity_of_a_container_depends_on_its_pod(change):
     assert validate_pod_spec(SPEC) == []
     assert validate_pod_spec({**SPEC, **change})
 
@@ -52,7 +52,7 @@ def test_equal_pods_get_their_own_managed_fields():
         pod = {"metadata": {"labels": {"app": "web"}, **metadata}, "spec": copy.deepcopy(SPEC)}
         return fields.update(None, pod, manager, now="2030-01-01T00:00:00Z")["metadata"]["managedFields"]
 
-    expected = create("one", managedFields=[])  # an explicit reset takes the general path
+    expected = create("one", managedFields=[])
     for name in ("a", "b", "c"):
         entries = create("one", name=name)
         assert entries == expected

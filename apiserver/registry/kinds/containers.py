@@ -1,10 +1,8 @@
 """Validation of containers, init containers and ephemeral containers. Upstream: ``validateContainers`` and its
 siblings.
 
-Parts of a container are validated in ``environment``, ``mounts``, ``probes``, ``amounts`` and ``security``.
+Parts of a container are validated in ``environment``, ``mounts``, ``probes``, ``resource_rules`` and ``security``.
 """
-
-import orjson
 
 from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import (
@@ -109,29 +107,13 @@ def validate_containers(spec: Object, volumes: Volumes, path: str) -> list[Field
     return found
 
 
-#: Recently validated containers that had no errors: a controller creates many pods with the same ones.
-_valid: dict[bytes, None] = {}
-_VALID_COUNT, _VALID_BYTES = 64, 8 * 1024
-
-
 def _regular(container: Object, around: PodContext, seen: set[str], path: str) -> list[FieldError]:
-    """Validate a regular container. For one that was valid recently, check only its name and its use of volumes.
-
-    Mounts are not part of the comparison, because the service account's volume has a random name in each pod.
-    """
-    context = (around.grace_period, around.restart_policy, around.host_users, sorted(around.claims))
-    key = orjson.dumps(({**container, "volumeMounts": None}, context))
-    if key in _valid:
-        return _volume_use(container, around, path) + _name_is_new(container, seen, path)
+    """Validate a container that is neither an init container nor ephemeral."""
     found = _container(container, around, path)
     found += _name_is_new(container, seen, path)
     found += validate_lifecycle(container, around.grace_period, path)
     found += validate_probes(container, path)
     found += _restart(container, path)
-    if not found and len(key) <= _VALID_BYTES:
-        if len(_valid) >= _VALID_COUNT:
-            del _valid[next(iter(_valid))]
-        _valid[key] = None
     return found
 
 

@@ -33,8 +33,6 @@ _NEVER_OWNED_METADATA = frozenset(
     | {"resourceVersion"}
 )
 _METADATA = "f:metadata"
-#: How many new objects' field sets are remembered, and the largest such object.
-_CREATED_COUNT, _CREATED_BYTES = 32, 16 * 1024
 
 
 class FieldManager:
@@ -73,7 +71,6 @@ class FieldManager:
         self.only = only or {}
         self.convert = convert
         self.zero: Object = decode(schema, {})[0] if schema is not None else {}
-        self._created: dict[bytes, bytes] = {}
 
     def written(self, fields: FieldSet, version: str) -> FieldSet:
         """Filter a field set down to the fields that this endpoint may write."""
@@ -87,12 +84,6 @@ class FieldManager:
         Valid managedFields sent by the client are accepted, and an empty list clears all owners. If they are absent
         or invalid, the live object's are used.
         """
-        if live is None and self.kind == "Pod" and "managedFields" not in new.get("metadata", ()):
-            fields = self._created_fields(new)
-            if fields:
-                identity = managed.manager_of(manager, UPDATE, self.api_version, self.subresource)
-                owned = Owned(fields, self.api_version, now or now_rfc3339())
-                return _with_entries(new, managed.encode({identity: owned}))
         entries, trusted = self._entries(live, new)
         if not entries and (live or {}).get("metadata", {}).get("uid"):
             return _with_entries(new, [])  # ownership is not tracked again until the next apply
@@ -103,28 +94,6 @@ class FieldManager:
             # An object with malformed lists is still written, with its owners unchanged.
             return _with_entries(new, (live or {}).get("metadata", {}).get("managedFields") or [])
         return _with_entries(new, managed.encode(owners))
-
-    def _created_fields(self, new: Object) -> FieldSet | None:
-        """Return the fields that the creator of ``new`` owns, or None if its lists are malformed.
-
-        The last few results are kept, because a controller creates many pods that differ only in their names.
-        """
-        ownable = _ownable(new)
-        key = orjson.dumps(ownable)
-        fields: FieldSet
-        if (known := self._created.get(key)) is not None:
-            fields = orjson.loads(known)
-            return fields
-        try:
-            changed, _ = compare(_ownable(self.zero), ownable, self.shape)
-        except ElementError:
-            return None
-        fields = fieldset.difference(self.written(changed, self.api_version), _STRIPPED)
-        if len(key) <= _CREATED_BYTES:
-            if len(self._created) >= _CREATED_COUNT:
-                del self._created[next(iter(self._created))]
-            self._created[key] = orjson.dumps(fields)
-        return fields
 
     def _entries(self, live: Object | None, new: Object) -> tuple[list[Object], bool]:
         """Choose the managedFields that an update starts from: the client's if it sent valid, changed ones, none if it
