@@ -3,14 +3,14 @@
 Upstream: ``k8s.io/apiserver/pkg/admission``. The plugins are in ``admission``.
 """
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from typing import Any
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apiserver.user import User
-from minik8s.componentbase import tracehooks
 
 
 class Attributes:
@@ -19,8 +19,8 @@ class Attributes:
     """
 
     __slots__ = (
-        "again", "annotations", "changed", "dry_run", "name", "namespace", "obj", "old", "operation", "options", "resource", "rounds",
-        "subresource", "user", "verb", "warnings",
+        "again", "annotations", "changed", "dry_run", "name", "namespace", "obj", "old", "operation", "options",
+        "resource", "rounds", "subresource", "user", "verb", "warnings",
     )  # fmt: skip
 
     def __init__(
@@ -88,51 +88,62 @@ class Plugin:
         """Run the validating phase, which must not change the object."""
 
 
-def _by_resource(plugins: list[Plugin]) -> dict[str, list[Plugin]]:
-    """Return the plugins to run for each resource that one of them names, and under "" those for all other resources."""
-    plurals = {""}.union(*(plugin.resources for plugin in plugins))
-    return {plural: [p for p in plugins if not p.resources or plural in p.resources] for plural in plurals}
+#: A plugin's bound ``admit`` or ``validate`` method.
+Step = Callable[[Attributes], Awaitable[None]]
+#: Given a phase's steps and whether they mutate, returns a context that lasts for the phase and yields the steps.
+_PhaseObserver = Callable[[Sequence[Step], bool], AbstractContextManager[Sequence[Step]]]
+_OPERATIONS = ("CREATE", "UPDATE", "DELETE", "CONNECT")
+
+
+def unobserved(steps: Sequence[Step], mutating: bool) -> AbstractContextManager[Sequence[Step]]:
+    """Yield the steps as they are. This is ``Chain.observe_phase`` while tracing is off."""
+    return nullcontext(steps)
+
+
+class _Phase:
+    """The steps of the mutating or the validating phase, by operation and resource. ``method`` names the phase."""
+
+    def __init__(self, plugins: list[Plugin], method: str) -> None:
+        implementing = [plugin for plugin in plugins if getattr(type(plugin), method) is not getattr(Plugin, method)]
+        self._plurals = frozenset[str]().union(*(plugin.resources for plugin in implementing))
+        self._steps: dict[tuple[str, str], list[Step]] = {}
+        for operation in _OPERATIONS:
+            for plural in ("", *self._plurals):  # "" stands for every resource that no plugin names
+                self._steps[operation, plural] = [
+                    getattr(plugin, method)
+                    for plugin in implementing
+                    if operation in plugin.handles and (not plugin.resources or plural in plugin.resources)
+                ]
+
+    def steps(self, attributes: Attributes) -> list[Step]:
+        plural = attributes.resource.plural
+        return self._steps[attributes.operation, plural if plural in self._plurals else ""]
 
 
 class Chain:
     """Runs admission plugins in order, and reinvokes the mutating ones if a webhook or policy changed the object."""
 
     def __init__(self, plugins: list[Plugin]) -> None:
-        self.traced_phase: Callable[..., Awaitable[None]] | None = None
-        """While tracing is on, runs one phase of a traced request and records its spans."""
-        self._admit: dict[str, list[Plugin]] = {}
-        self._validate: dict[str, list[Plugin]] = {}
-        for operation in ("CREATE", "UPDATE", "DELETE", "CONNECT"):
-            handling = [p for p in plugins if operation in p.handles]
-            self._admit[operation] = [p for p in handling if type(p).admit is not Plugin.admit]
-            self._validate[operation] = [p for p in handling if type(p).validate is not Plugin.validate]
-        self._admit_by_resource = {operation: _by_resource(found) for operation, found in self._admit.items()}
-        self._validate_by_resource = {operation: _by_resource(found) for operation, found in self._validate.items()}
+        self.observe_phase: _PhaseObserver = unobserved
+        self._mutating = _Phase(plugins, "admit")
+        self._validating = _Phase(plugins, "validate")
 
     async def admit(self, attributes: Attributes) -> None:
         """Run the mutating phase, and once more if a webhook or policy changed the object."""
-        plugins = self._admit[attributes.operation]
-        for again in (False, True):
-            if self.traced_phase is not None and tracehooks.active() is not None:
-                await self.traced_phase([plugin.admit for plugin in plugins], attributes, mutating=True)
-            else:
-                concerned = self._admit_by_resource[attributes.operation]
-                for plugin in concerned.get(attributes.resource.plural) or concerned[""]:
-                    await plugin.admit(attributes)
-            if again or not attributes.changed:
-                return
+        await self._run(self._mutating, attributes)
+        if attributes.changed:
             attributes.again = True
+            await self._run(self._mutating, attributes)
 
     async def validate(self, attributes: Attributes) -> None:
         """Run the validating phase."""
-        given = attributes.name
-        if not given and attributes.obj is not None:
+        requested_name = attributes.name
+        if not requested_name and attributes.obj is not None:
             attributes.name = attributes.obj["metadata"].get("name") or ""  # the name may have been generated by now
-        plugins = self._validate[attributes.operation]
-        if self.traced_phase is not None and tracehooks.active() is not None:
-            await self.traced_phase([plugin.validate for plugin in plugins], attributes, mutating=False)
-        else:
-            concerned = self._validate_by_resource[attributes.operation]
-            for plugin in concerned.get(attributes.resource.plural) or concerned[""]:
-                await plugin.validate(attributes)
-        attributes.name = given
+        await self._run(self._validating, attributes)
+        attributes.name = requested_name
+
+    async def _run(self, phase: _Phase, attributes: Attributes) -> None:
+        with self.observe_phase(phase.steps(attributes), phase is self._mutating) as steps:
+            for step in steps:
+                await step(attributes)

@@ -56,7 +56,8 @@ class App(FastAPI):
             telemetry={"tracing": False, "metrics": False, "logs": False},
         )
         self.router.default = NotFound(context)
-        self._context, self._auditor = context, auditor
+        self._context = context
+        self._auditor = auditor
         self._tracing = LazyTracing(context, self._rebuild_filters)
         self._faults: Middleware | None = None
         for router in (*routers(context), self._tracing.router(), *self._enable_faults()):

@@ -79,10 +79,9 @@ class Endpoint:
 
     def fields(self, subresource: str = "") -> FieldManager:
         """Return the field manager for writes to this resource or one of its subresources."""
-        found = self._fields.get(subresource)
-        if found is None:
-            found = self._fields[subresource] = field_manager(self.resource, self.strategy, subresource)
-        return found
+        if subresource not in self._fields:
+            self._fields[subresource] = field_manager(self.resource, self.strategy, subresource)
+        return self._fields[subresource]
 
     def owned(self, live: Object | None, new: Object, manager: str, subresource: str = "") -> Object:
         """Return ``new`` with ``managedFields`` updated for a write by ``manager``. Both objects are in the storage
@@ -94,7 +93,9 @@ class Endpoint:
         served = None if live is None else self.to_served(live)
         owners = fields.update(served, self.to_served(new), manager)["metadata"].get("managedFields")
         metadata = {k: v for k, v in new["metadata"].items() if k != "managedFields"}
-        return {**new, "metadata": {**metadata, "managedFields": owners} if owners else metadata}
+        if owners:
+            metadata["managedFields"] = owners
+        return {**new, "metadata": metadata}
 
     def encode(self, obj: Object) -> bytes:
         """Encode an object for the store."""
@@ -105,8 +106,8 @@ class Endpoint:
 
     async def live(self, key: str) -> tuple[Object, int] | None:
         """Read an object and its revision from the store, bypassing the cache; return None if it does not exist."""
-        found = await self.store.get(self.storage_key(key))
-        return None if found is None else (self.decode_value(found.value, found.revision), found.revision)
+        stored = await self.store.get(self.storage_key(key))
+        return None if stored is None else (self.decode_value(stored.value, stored.revision), stored.revision)
 
 
 def copy_of(obj: Object) -> Object:

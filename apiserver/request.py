@@ -3,11 +3,10 @@
 Upstream: ``k8s.io/apiserver/pkg/endpoints/request``.
 """
 
-import functools
 import time
 from collections.abc import Awaitable, Callable, MutableMapping
 from typing import Any, Protocol
-from urllib.parse import unquote_plus
+from urllib.parse import parse_qsl
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.resources import Resource, lookup
@@ -50,67 +49,78 @@ class RequestInfo:
     """
 
     __slots__ = (
-        "group", "malformed", "name", "namespace", "path", "plural", "resource", "rest", "subresource", "verb", "version",
+        "group", "malformed", "name", "namespace", "path", "plural", "resource", "rest", "subresource", "verb",
+        "version",
     )  # fmt: skip
 
     def __init__(self, method: str, path: str) -> None:
         self.path = path
-        self.group = self.version = self.plural = self.namespace = self.name = self.subresource = self.rest = ""
+        self.group = ""
+        self.version = ""
+        self.plural = ""
+        self.namespace = ""
+        self.name = ""
+        self.subresource = ""
+        self.rest = ""
         self.resource: Resource | None = None
         self.malformed = False
         self.verb = method.lower()
-        parts = path.split("/")
-        if len(parts) > 3 and parts[1] == "api":
-            group, version, parts = "", parts[2], parts[3:]
-        elif len(parts) > 4 and parts[1] == "apis":
-            group, version, parts = parts[2], parts[3], parts[4:]
+        segments = path.split("/")
+        if len(segments) > 3 and segments[1] == "api":
+            group = ""
+            version, *segments = segments[2:]
+        elif len(segments) > 4 and segments[1] == "apis":
+            group, version, *segments = segments[2:]
             self.malformed = not group
         else:
             return
-        if parts == [""]:
+        if segments == [""]:
             return  # a version's discovery path with a trailing slash
-        self.group, self.version = group, version
-        self._parse(method, parts)
+        self.group = group
+        self.version = version
+        self._parse(method, segments)
 
-    def _parse(self, method: str, parts: list[str]) -> None:
+    def _parse(self, method: str, segments: list[str]) -> None:
         """Set the verb, resource, namespace and name from the path segments after the version."""
-        slash = () if parts[-1] else (parts.pop(),)
-        path_verb = parts.pop(0) if parts[0] in _PATH_VERBS else ""
-        within = False
-        if len(parts) > 1 and parts[0] == "namespaces":
-            self.namespace = parts[1]
-            if len(parts) > 2 and parts[2] not in _NAMESPACE_SUBRESOURCES:
-                within, parts = True, parts[2:]
-        count = len(parts)
-        if not count or parts[0] in _NAMELESS:
+        trailing_slash = () if segments[-1] else (segments.pop(),)
+        path_verb = segments.pop(0) if segments[0] in _PATH_VERBS else ""
+        in_namespace = False
+        if len(segments) > 1 and segments[0] == "namespaces":
+            self.namespace = segments[1]
+            if len(segments) > 2 and segments[2] not in _NAMESPACE_SUBRESOURCES:
+                in_namespace = True
+                segments = segments[2:]
+        count = len(segments)
+        if not count or segments[0] in _NAMELESS:
             self.malformed = True
             return
-        self.plural = parts[0]
+        self.plural = segments[0]
         if count > 1:
-            self.name = parts[1]
+            self.name = segments[1]
         if count > 2:
-            self.subresource = parts[2]
-            if parts[2] == "proxy":
-                self.rest = "/".join(("", *parts[3:], *slash))
+            self.subresource = segments[2]
+            if segments[2] == "proxy":
+                self.rest = "/".join(("", *segments[3:], *trailing_slash))
         self.verb = path_verb or (_OBJECT_VERBS if count > 1 else _COLLECTION_VERBS).get(method, "")
         resource = lookup(self.group, self.version, self.plural)
         if resource is not None:
-            self.malformed = self.malformed or not self._is_served(resource, method, path_verb, within, parts)
+            self.malformed = self.malformed or not self._is_served(resource, method, path_verb, in_namespace, segments)
             self.resource = None if self.malformed else resource
 
-    def _is_served(self, resource: Resource, method: str, path_verb: str, within: bool, parts: list[str]) -> bool:
-        """Return whether upstream routes a path of this shape. ``within`` is true if the path is inside a namespace."""
-        count = len(parts)
-        if within is not resource.namespaced and (within or count > 1 or "list" not in resource.verbs):
+    def _is_served(
+        self, resource: Resource, method: str, path_verb: str, in_namespace: bool, segments: list[str]
+    ) -> bool:
+        """Return whether upstream routes a path of this shape. ``segments`` begin with the resource."""
+        count = len(segments)
+        if in_namespace is not resource.namespaced and (in_namespace or count > 1 or "list" not in resource.verbs):
             return False  # without a namespace, a namespaced resource can only be listed
-        if count > 2 and (parts[2] not in resource.subresources or (count > 3 and parts[2] != "proxy")):
+        if count > 2 and (segments[2] not in resource.subresources or (count > 3 and segments[2] != "proxy")):
             return False
         if path_verb and (path_verb != "watch" or method != "GET" or count > 2 or "watch" not in resource.verbs):
             return False
-        if "//" not in self.path and "/." not in self.path and "%" not in self.path:
-            return True
-        # Segments after ``proxy`` are arbitrary; those before it must be valid names.
-        return all(map(is_path_segment, [*parts[:2], *([self.namespace] if within else ())]))
+        if in_namespace and not is_path_segment(self.namespace):
+            return False
+        return all(map(is_path_segment, segments[:2]))  # the segments after ``proxy`` are arbitrary
 
     @property
     def is_resource(self) -> bool:
@@ -141,23 +151,7 @@ def parse_int(text: str) -> int | None:
 
 
 def _parse_query(raw: bytes) -> list[tuple[str, str]]:
-    """Split a query string as ``parse_qsl`` does with blank values kept, but faster."""
-    pairs = [pair.partition("=")[::2] for pair in raw.decode("latin-1").split("&") if pair]
-    if b"%" in raw or b"+" in raw:
-        return [(unquote_plus(key), unquote_plus(value)) for key, value in pairs]
-    return pairs
-
-
-def _first_values(raw: bytes) -> dict[str, str]:
-    found: dict[str, str] = {}
-    for key, value in _parse_query(raw):
-        found.setdefault(key, value)
-    return found
-
-
-#: Clients repeat their queries.
-_cached_first_values = functools.lru_cache(maxsize=128)(_first_values)
-_CACHED_QUERY_BYTES = 256
+    return parse_qsl(raw.decode("latin-1"), keep_blank_values=True)
 
 
 class AuditRecorder(Protocol):
@@ -223,14 +217,16 @@ class Request:
     def query(self) -> dict[str, str]:
         """Return the first value of each query parameter, like Go's ``Values.Get``."""
         if self._query is None:
-            raw = self.scope["query_string"]
-            parse = _cached_first_values if len(raw) <= _CACHED_QUERY_BYTES else _first_values
-            self._query = parse(raw).copy() if raw else {}
+            self._query = {}
+            if self.scope["query_string"]:
+                for key, value in _parse_query(self.scope["query_string"]):
+                    self._query.setdefault(key, value)
         return self._query
 
     def replace_query(self, raw: bytes) -> None:
         """Make the handlers see another query string."""
-        self.scope["query_string"], self._query = raw, None
+        self.scope["query_string"] = raw
+        self._query = None
 
     def query_all(self, name: str) -> list[str]:
         return [value for key, value in _parse_query(self.scope["query_string"]) if key == name]
@@ -246,10 +242,10 @@ class Request:
     def header(self, name: bytes) -> str:
         """Return a header by its lower-case name, with repeated values joined by commas; empty if absent."""
         if self._headers is None:
-            found: dict[bytes, bytes] = {}
+            headers: dict[bytes, bytes] = {}
             for key, value in self.scope["headers"]:
-                found[key] = found[key] + b", " + value if key in found else value
-            self._headers = found
+                headers[key] = headers[key] + b", " + value if key in headers else value
+            self._headers = headers
         return self._headers.get(name, b"").decode("latin-1")
 
     async def body(self) -> bytes:
@@ -267,7 +263,8 @@ class Request:
         data: bytes = message.get("body", b"")
         if not message.get("more_body"):
             return data
-        chunks, size = [data], len(data)
+        chunks = [data]
+        size = len(data)
         while message.get("more_body"):
             message = await self.receive()
             if message["type"] == "http.disconnect":

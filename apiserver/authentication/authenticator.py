@@ -39,14 +39,9 @@ class Authenticator:
 
     async def authenticate(self, request: Request) -> User:
         """Return the request's user, who may be anonymous. Raises 401 for invalid credentials."""
-        connection = request.scope.get("connection")
-        if connection is not None:
-            front = self._front_proxy
-            user: User | None = (
-                connection.user(x509.user_of) if front is None else front.authenticate(connection, request)
-            )
-            if user is not None:
-                return user
+        user = self._certificate_user(request)
+        if user is not None:
+            return user
         authorization = request.header(b"authorization")
         if authorization:
             scheme, _, token = authorization.partition(" ")
@@ -61,37 +56,47 @@ class Authenticator:
             log.info("unable to authenticate the request: %s", error)
             raise errors.unauthorized() from None
 
+    def _certificate_user(self, request: Request) -> User | None:
+        """Return the user that the client certificate names or, for a front proxy's, the one in its headers."""
+        connection = request.scope.get("connection")
+        if connection is None:
+            return None
+        if self._front_proxy is not None:
+            return self._front_proxy.authenticate(connection, request)
+        return connection.user(x509.user_of)
+
     async def authenticate_token(self, token: str, audiences: Sequence[str] = ()) -> tuple[User, tuple[str, ...]]:
         """Return a token's user, and the requested audiences that it is valid for. Raises ``InvalidToken`` with
         upstream's message.
         """
-        given = token.encode("utf-8", "surrogateescape")
-        for known, user in self._tokens.items():
-            if hmac.compare_digest(known, given):
-                meant = self._intersect_audiences(audiences, ())
-                if not meant:
+        presented = token.encode("utf-8", "surrogateescape")
+        for static_token, user in self._tokens.items():
+            if hmac.compare_digest(static_token, presented):
+                valid_audiences = self._intersect_audiences(audiences, ())
+                if not valid_audiences:
                     break
-                return user, meant
-        wrong = []
+                return user, valid_audiences
+        failures = []
         if self._accounts.enabled:
             try:
                 return await self._accounts.authenticate(token, audiences)
             except InvalidToken as error:
-                wrong.append(str(error))
-        for other in self._others:
+                failures.append(str(error))
+        for authenticator in self._others:
             try:
-                found = await other.identify(token, audiences)
+                identity = await authenticator.identify(token, audiences)
             except InvalidToken as error:
-                wrong.append(str(error))
+                failures.append(str(error))
                 continue
-            if found is not None and (meant := self._intersect_audiences(audiences, found[1])):
-                return found[0], meant
-        wrong = list(filter(None, wrong))
-        raise InvalidToken(f"[{', '.join(['invalid bearer token', *wrong])}]" if wrong else "invalid bearer token")
+            if identity is None:
+                continue
+            user, token_audiences = identity
+            if valid_audiences := self._intersect_audiences(audiences, token_audiences):
+                return user, valid_audiences
+        messages = ["invalid bearer token", *filter(None, failures)]
+        raise InvalidToken(f"[{', '.join(messages)}]" if len(messages) > 1 else messages[0])
 
-    def _intersect_audiences(self, wanted: Sequence[str], given: Sequence[str]) -> tuple[str, ...]:
-        """Return the ``wanted`` audiences that are among a token's audiences, ``given``. An empty argument stands for
-        the API server's own audiences.
-        """
-        ours = self._accounts.audiences
-        return tuple(audience for audience in wanted or ours if audience in (given or ours))
+    def _intersect_audiences(self, requested: Sequence[str], token_audiences: Sequence[str]) -> tuple[str, ...]:
+        """Return the requested audiences that the token has. An empty argument stands for the API server's own."""
+        defaults = self._accounts.audiences
+        return tuple(audience for audience in requested or defaults if audience in (token_audiences or defaults))

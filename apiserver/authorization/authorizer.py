@@ -25,9 +25,9 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 #: Paths that anyone may read, as in upstream's ``system:public-info-viewer``.
-_PUBLIC = frozenset(("/healthz", "/livez", "/readyz", "/version", "/version/"))
+_PUBLIC_PATHS = frozenset(("/healthz", "/livez", "/readyz", "/version", "/version/"))
 MODES = ("AlwaysAllow", "AlwaysDeny", "Node", "RBAC", "Webhook")
-_EVERYTHING: Object = {
+_ALL_RULES: Object = {
     "resourceRules": [{"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"]}],
     "nonResourceRules": [{"verbs": ["*"], "nonResourceURLs": ["*"]}],
     "incomplete": False,
@@ -36,7 +36,7 @@ _EVERYTHING: Object = {
 
 def is_public(request: Request) -> bool:
     """Return whether the request reads a health or version path that needs no permission."""
-    return request.info.path in _PUBLIC and request.info.verb == "get"
+    return request.info.path in _PUBLIC_PATHS and request.info.verb == "get"
 
 
 class Authorizer:
@@ -57,12 +57,13 @@ class Authorizer:
             raise ValueError(f"--authorization-mode: {','.join(modes)} has a mode more than once")
         if "Webhook" in modes[:-1]:
             raise ValueError("--authorization-mode: Webhook must come last")
-        self.modes, self._webhook = modes, webhook
+        self.modes = modes
+        self._webhook = webhook
         self._resolving: _Resolution | None = None
         self.rbac = Rbac()
         self.pods = PodGraph()
         self._cacher = cacher
-        self._open = "AlwaysAllow" in modes
+        self._always_allow = "AlwaysAllow" in modes
         self._node: NodeAuthorizer | None = None
         if self.uses_roles:
             self._follow_rbac()
@@ -105,7 +106,7 @@ class Authorizer:
             raise forbidden(user, action, self.decide(user, action)[1])
 
     async def resolve(self, function: Callable[[], T]) -> T:
-        """Run synchronous code that calls ``allows`` or ``decide``, such as a CEL expression, with the webhook's decisions.
+        """Run synchronous code that calls ``allows`` or ``decide``, such as CEL, with the webhook's decisions.
 
         If the code needs a decision that is not cached, its outcome is discarded and it is run again once the webhook
         has answered. It must therefore have no side effects.
@@ -114,7 +115,8 @@ class Authorizer:
             return function()
         resolution = _Resolution()
         while True:
-            self._resolving, resolution.missing = resolution, None
+            self._resolving = resolution
+            resolution.missing = None
             try:
                 result = function()
                 if resolution.missing is None:
@@ -128,13 +130,13 @@ class Authorizer:
             resolution.decisions[request_key(user, action)] = await self._webhook.authorize(user, action)
 
     def check(self, request: Request) -> None:
-        """Raise 403 unless the request is allowed, or 401 if it is also anonymous. Uses only cached webhook decisions."""
+        """Raise 403 unless the request is allowed, or 401 if it is anonymous. Uses only cached webhook decisions."""
         user = request.user
         if user.name == ANONYMOUS:
             if is_public(request) or self.rbac.allows(user, actions.action_of(request)):
                 return
             raise errors.unauthorized()
-        if self._open or MASTERS_GROUP in user.groups:
+        if self._always_allow or MASTERS_GROUP in user.groups:
             return
         action = actions.action_of(request)
         if not self.allows(user, action) and not is_public(request):
@@ -146,7 +148,7 @@ class Authorizer:
 
     def decide(self, user: User, action: Action) -> Decision:
         """Return whether the action is allowed and why. Uses only cached webhook decisions: see ``authorize``."""
-        if MASTERS_GROUP in user.groups or (self._open and user.name != ANONYMOUS):
+        if MASTERS_GROUP in user.groups or (self._always_allow and user.name != ANONYMOUS):
             return True, ""
         reasons: list[str] = []
         for mode in (self._node and self._node.decide, self.rbac.decide, self._webhook_decision):
@@ -160,7 +162,7 @@ class Authorizer:
         return False, "\n".join(reasons)
 
     def _allows_locally(self, user: User, action: Action) -> bool:
-        if MASTERS_GROUP in user.groups or (self._open and user.name != ANONYMOUS):
+        if MASTERS_GROUP in user.groups or (self._always_allow and user.name != ANONYMOUS):
             return True
         return (self._node is not None and self._node.decide(user, action)[0]) or self.rbac.allows(user, action)
 
@@ -177,21 +179,21 @@ class Authorizer:
 
     def rules(self, user: User, namespace: str) -> Object:
         """Return the user's rules in a namespace, as the status of a ``SelfSubjectRulesReview``."""
-        if self._open and user.name != ANONYMOUS:
-            return _EVERYTHING
-        held = self.rbac.rules_for(user, namespace)
-        answer: Object = {
-            "resourceRules": [rule.json() for rule in held if rule.resources],
-            "nonResourceRules": [rule.json() for rule in held if rule.urls],
+        if self._always_allow and user.name != ANONYMOUS:
+            return _ALL_RULES
+        rules = self.rbac.rules_for(user, namespace)
+        status: Object = {
+            "resourceRules": [rule.json() for rule in rules if rule.resources],
+            "nonResourceRules": [rule.json() for rule in rules if rule.urls],
             "incomplete": False,
         }
         if self._node is not None and node_name(user) is not None:
-            answer["incomplete"] = True
-            answer["evaluationError"] = "node authorizer does not support user rule resolution"
+            status["incomplete"] = True
+            status["evaluationError"] = "node authorizer does not support user rule resolution"
         if self._webhook is not None:
-            answer["incomplete"] = True
-            answer["evaluationError"] = "webhook authorizer does not support user rule resolution"
-        return answer
+            status["incomplete"] = True
+            status["evaluationError"] = "webhook authorizer does not support user rule resolution"
+        return status
 
     # --- tracking the watch cache
 
@@ -199,9 +201,9 @@ class Authorizer:
         rbac = self.rbac
         self._cacher.on_expiry.append(rbac.clear_decisions)
         for plural in ("roles", "clusterroles"):
-            _follow(_cache(self._cacher, GROUP, plural), _Feed(rbac.put_role, rbac.remove_role))
+            _follow(_cache(self._cacher, GROUP, plural), _IndexUpdater(rbac.put_role, rbac.remove_role))
         for plural in ("rolebindings", "clusterrolebindings"):
-            _follow(_cache(self._cacher, GROUP, plural), _Feed(rbac.put_binding, rbac.remove_binding))
+            _follow(_cache(self._cacher, GROUP, plural), _IndexUpdater(rbac.put_binding, rbac.remove_binding))
 
     def _read(self, plural: str, key: str) -> Any:
         group = {"volumeattachments": "storage.k8s.io", "resourceslices": "resource.k8s.io"}.get(plural, "")
@@ -231,12 +233,12 @@ class _CachedPodGraph(PodGraph):
 
     def references(self, node: str, load: Any) -> Iterator[tuple[str, References]]:
         for entry in self._cache.entries("", (NODE_NAME, node)):
-            known = self._decoded.get(entry.key)
-            if known is None:
+            if entry.key not in self._decoded:
                 pod = load(entry.key)
-                known = self._decoded[entry.key] = pod["spec"].get("nodeName", ""), references(pod)
-            if known[0] == node:
-                yield entry.key.partition("/")[0], known[1]
+                self._decoded[entry.key] = pod["spec"].get("nodeName", ""), references(pod)
+            node_of_pod, referenced = self._decoded[entry.key]
+            if node_of_pod == node:
+                yield entry.key.partition("/")[0], referenced
 
 
 class _Resolution:
@@ -252,15 +254,15 @@ class _Resolution:
         self.missing: tuple[User, Action] | None = None
 
 
-class _Feed:
+class _IndexUpdater:
     """Applies a watch cache's changes to an index through its ``put`` and ``remove`` functions."""
 
     def __init__(self, put: Any, remove: Any) -> None:
         self._put = put
         self._remove = remove
 
-    def __call__(self, cache: ResourceCache, key: str, there: bool) -> None:
-        entry = cache.get(key) if there else None
+    def __call__(self, cache: ResourceCache, key: str, exists: bool) -> None:
+        entry = cache.get(key) if exists else None
         if entry is None:
             namespace, _, name = key.rpartition("/")
             self._remove((namespace, name))
@@ -268,28 +270,31 @@ class _Feed:
             self._put(cache.codec.decode_body(entry.body))
 
 
-def _follow(cache: ResourceCache, changed: Any) -> None:
-    """Call ``changed(cache, key, exists)`` whenever an object in the cache is added, updated or deleted."""
-    known: set[str] = set()
+def _follow(cache: ResourceCache, on_change: Any) -> None:
+    """Call ``on_change(cache, key, exists)`` whenever an object in the cache is added, updated or deleted."""
+    known_keys: set[str] = set()
 
     def listen(change: Change | None) -> None:
         if change is not None:
-            there = change.entry is not None
-            (known.add if there else known.discard)(change.key)
-            changed(cache, change.key, there)
+            exists = change.entry is not None
+            if exists:
+                known_keys.add(change.key)
+            else:
+                known_keys.discard(change.key)
+            on_change(cache, change.key, exists)
             return
-        now = {entry.key for entry in cache.entries()}
-        for key in known - now:
-            changed(cache, key, False)
-        for key in now:
-            changed(cache, key, True)
-        known.clear()
-        known.update(now)
+        listed_keys = {entry.key for entry in cache.entries()}
+        for key in known_keys - listed_keys:
+            on_change(cache, key, False)
+        for key in listed_keys:
+            on_change(cache, key, True)
+        known_keys.clear()
+        known_keys.update(listed_keys)
 
     cache.listeners.append(listen)
 
 
 def _cache(cacher: Cacher, group: str, plural: str) -> ResourceCache:
-    row = lookup(group, "v1", plural)
-    assert row is not None, f"{plural} is a row of the resource table"
-    return cacher.cache(row)
+    resource = lookup(group, "v1", plural)
+    assert resource is not None, f"{plural} is a row of the resource table"
+    return cacher.cache(resource)

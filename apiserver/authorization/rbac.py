@@ -18,10 +18,12 @@ GROUP = "rbac.authorization.k8s.io"
 Key = tuple[str, str]
 #: ``("User", name)`` or ``("Group", name)``. A service account is indexed by its user name.
 Subject = tuple[str, str]
-_Who = tuple[str, tuple[str, ...]]
+#: A user's name and groups.
+_Identity = tuple[str, tuple[str, ...]]
 
 #: Cache limits: users, and decisions per user.
-_MAX_USERS, _MAX_DECISIONS = 4096, 4096
+_MAX_USERS = 4096
+_MAX_DECISIONS = 4096
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,55 +37,60 @@ class Binding:
 
     def describe(self, subject: Subject) -> str:
         namespace, name = self.key
-        kind, shown = ("RoleBinding", f"{name}/{namespace}") if namespace else ("ClusterRoleBinding", name)
-        return f"{kind} {quote(shown)} of {self.role_kind} {quote(self.role[1])} to {self.subjects[subject]}"
+        kind = "RoleBinding" if namespace else "ClusterRoleBinding"
+        qualified_name = f"{name}/{namespace}" if namespace else name
+        return f"{kind} {quote(qualified_name)} of {self.role_kind} {quote(self.role[1])} to {self.subjects[subject]}"
 
     @property
-    def absent(self) -> str:
+    def role_not_found(self) -> str:
+        """Upstream's message for a binding whose role does not exist."""
         return f"{self.role_kind.lower()}.{GROUP} {quote(self.role[1])} not found"
 
 
 def binding_of(obj: Object) -> Binding:
-    metadata, reference = obj["metadata"], obj["roleRef"]
+    metadata = obj["metadata"]
+    role_ref = obj["roleRef"]
     namespace = metadata.get("namespace") or ""
     subjects: dict[Subject, str] = {}
     for subject in obj.get("subjects") or ():
-        kind, name = subject.get("kind", ""), subject.get("name", "")
+        kind = subject.get("kind", "")
+        name = subject.get("name", "")
         if kind in ("User", "Group"):
             subjects[kind, name] = f"{kind} {quote(name)}"
         elif kind == "ServiceAccount":
-            where = subject.get("namespace") or namespace
-            if where:
-                subjects["User", f"system:serviceaccount:{where}:{name}"] = f"{kind} {quote(f'{name}/{where}')}"
-    kind = reference.get("kind", "")
-    role = (namespace if kind == "Role" else "", reference.get("name", ""))
+            account_namespace = subject.get("namespace") or namespace
+            if account_namespace:
+                user_name = f"system:serviceaccount:{account_namespace}:{name}"
+                subjects["User", user_name] = f"{kind} {quote(f'{name}/{account_namespace}')}"
+    kind = role_ref.get("kind", "")
+    role = (namespace if kind == "Role" else "", role_ref.get("name", ""))
     return Binding((namespace, metadata["name"]), kind, role, subjects)
 
 
 @dataclass(slots=True)
-class _Held:
+class _UserRules:
     """A user's rules in one namespace or cluster-wide, with the cached decisions derived from them."""
 
     rules: tuple[Rule, ...]
-    decided: dict[tuple[str, str, str, str], "bool | frozenset[str]"] = field(default_factory=dict)
+    decisions: dict[tuple[str, str, str, str], "bool | frozenset[str]"] = field(default_factory=dict)
 
     def allows(self, action: Action) -> bool:
-        """Return whether the rules allow the action. ``decided`` caches True, False, or the object names that are
+        """Return whether the rules allow the action. ``decisions`` caches True, False, or the object names that are
         allowed.
         """
-        what = (action.verb, action.group, action.resource, action.subresource)
-        answer = self.decided.get(what)
-        if answer is None:
-            answer = self._decide(what)
-            if len(self.decided) >= _MAX_DECISIONS:
-                self.decided.clear()
-            self.decided[what] = answer
-        return answer if isinstance(answer, bool) else action.name in answer
+        access = (action.verb, action.group, action.resource, action.subresource)
+        decision = self.decisions.get(access)
+        if decision is None:
+            decision = self._decide(access)
+            if len(self.decisions) >= _MAX_DECISIONS:
+                self.decisions.clear()
+            self.decisions[access] = decision
+        return decision if isinstance(decision, bool) else action.name in decision
 
-    def _decide(self, what: tuple[str, str, str, str]) -> "bool | frozenset[str]":
+    def _decide(self, access: tuple[str, str, str, str]) -> "bool | frozenset[str]":
         names: set[str] = set()
         for rule in self.rules:
-            if rule.matches_resource(*what):
+            if rule.matches_resource(*access):
                 if not rule.names:
                     return True
                 names.update(rule.names)
@@ -97,23 +104,23 @@ class Rbac:
         self._roles: dict[Key, tuple[Rule, ...]] = {}
         self._bindings: dict[Key, Binding] = {}
         self._by_subject: dict[Subject, dict[str, dict[Key, Binding]]] = {}
-        self._held: dict[tuple[_Who, str], _Held] = {}
+        self._user_rules: dict[tuple[_Identity, str], _UserRules] = {}
 
     # --- changes
 
     def clear_decisions(self) -> None:
         """Drop the cached rules and decisions of all users."""
-        self._held.clear()
+        self._user_rules.clear()
 
     def put_role(self, obj: Object) -> None:
         metadata = obj["metadata"]
         rules = tuple(Rule.of(r) for r in obj.get("rules") or ())
         self._roles[metadata.get("namespace") or "", metadata["name"]] = rules
-        self._held.clear()
+        self._user_rules.clear()
 
     def remove_role(self, key: Key) -> None:
         self._roles.pop(key, None)
-        self._held.clear()
+        self._user_rules.clear()
 
     def put_binding(self, obj: Object) -> None:
         binding = binding_of(obj)
@@ -123,7 +130,7 @@ class Rbac:
             self._by_subject.setdefault(subject, {}).setdefault(binding.key[0], {})[binding.key] = binding
 
     def remove_binding(self, key: Key) -> None:
-        self._held.clear()
+        self._user_rules.clear()
         binding = self._bindings.pop(key, None)
         for subject in binding.subjects if binding is not None else ():
             by_namespace = self._by_subject[subject]
@@ -139,49 +146,49 @@ class Rbac:
         """Return a role's rules, or None if it does not exist."""
         return self._roles.get(key)
 
-    def applying(self, user: User, namespace: str) -> Iterator[tuple[Binding, Subject]]:
+    def bindings_for(self, user: User, namespace: str) -> Iterator[tuple[Binding, Subject]]:
         """Yield the bindings that apply to a user, each with the matching subject: cluster-wide ones first, sorted by
         name.
         """
         subjects = _subjects(user)
-        for place in ("", namespace) if namespace else ("",):
-            found: dict[Key, tuple[Binding, Subject]] = {}
+        for scope in ("", namespace) if namespace else ("",):
+            matches: dict[Key, tuple[Binding, Subject]] = {}
             for subject in subjects:
-                for key, binding in self._by_subject.get(subject, {}).get(place, {}).items():
-                    found.setdefault(key, (binding, subject))
-            yield from (found[key] for key in sorted(found))
+                for key, binding in self._by_subject.get(subject, {}).get(scope, {}).items():
+                    matches.setdefault(key, (binding, subject))
+            yield from (matches[key] for key in sorted(matches))
 
     def rules_for(self, user: User, namespace: str) -> tuple[Rule, ...]:
         """Return all of a user's rules in a namespace, or the cluster-wide ones if ``namespace`` is empty."""
-        return self._of(user, namespace).rules
+        return self._rules_of(user, namespace).rules
 
     def allows(self, user: User, action: Action) -> bool:
-        held = self._of(user, action.namespace)
+        user_rules = self._rules_of(user, action.namespace)
         if action.path:
-            return any(rule.allows_path(action.verb, action.path) for rule in held.rules)
-        return held.allows(action)
+            return any(rule.allows_path(action.verb, action.path) for rule in user_rules.rules)
+        return user_rules.allows(action)
 
     def decide(self, user: User, action: Action) -> tuple[bool, str]:
         """Return the decision with upstream's reason: the binding that allowed it, or the roles that were not found."""
-        absent: list[str] = []
-        for binding, subject in self.applying(user, action.namespace):
+        missing_roles: list[str] = []
+        for binding, subject in self.bindings_for(user, action.namespace):
             rules = self._roles.get(binding.role)
             if rules is None:
-                absent.append(binding.absent)
+                missing_roles.append(binding.role_not_found)
             elif _any_allows(rules, action):
                 return True, f"RBAC: allowed by {binding.describe(subject)}"
-        return False, f"RBAC: {aggregate(absent)}" if absent else ""
+        return False, f"RBAC: {aggregate(missing_roles)}" if missing_roles else ""
 
-    def _of(self, user: User, namespace: str) -> _Held:
+    def _rules_of(self, user: User, namespace: str) -> _UserRules:
         key = ((user.name, user.groups), namespace)
-        held = self._held.get(key)
-        if held is None:
-            rules = (self._roles.get(binding.role, ()) for binding, _ in self.applying(user, namespace))
-            held = _Held(tuple(dict.fromkeys(rule for some in rules for rule in some)))
-            if len(self._held) >= _MAX_USERS:
-                self._held.clear()
-            self._held[key] = held
-        return held
+        user_rules = self._user_rules.get(key)
+        if user_rules is None:
+            roles = (self._roles.get(binding.role, ()) for binding, _ in self.bindings_for(user, namespace))
+            user_rules = _UserRules(tuple(dict.fromkeys(rule for role in roles for rule in role)))
+            if len(self._user_rules) >= _MAX_USERS:
+                self._user_rules.clear()
+            self._user_rules[key] = user_rules
+        return user_rules
 
 
 def _subjects(user: User) -> list[Subject]:
@@ -191,11 +198,11 @@ def _subjects(user: User) -> list[Subject]:
 def _any_allows(rules: Iterable[Rule], action: Action) -> bool:
     if action.path:
         return any(rule.allows_path(action.verb, action.path) for rule in rules)
-    what = (action.verb, action.group, action.resource, action.subresource, action.name)
-    return any(rule.allows(*what) for rule in rules)
+    access = (action.verb, action.group, action.resource, action.subresource, action.name)
+    return any(rule.allows(*access) for rule in rules)
 
 
 def aggregate(messages: list[str]) -> str:
     """Join error messages as Go's ``Aggregate`` does: deduplicated, and in brackets if there are several."""
-    once = list(dict.fromkeys(messages))
-    return once[0] if len(once) == 1 else f"[{', '.join(once)}]"
+    unique = list(dict.fromkeys(messages))
+    return unique[0] if len(unique) == 1 else f"[{', '.join(unique)}]"

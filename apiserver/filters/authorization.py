@@ -26,36 +26,17 @@ class AuthorizationFilter:
         self._app = app
         self._context = context
 
-    def __call__(self, scope: Scope, receive: Receive, send: Send) -> Awaitable[None]:
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request: Request = scope[REQUEST]
-        allowed = self._allows_at_once(request)
-        if allowed and request.audit is None:
-            return self._app(scope, receive, send)
-        return self._enforce(scope, receive, send, allowed=allowed)
-
-    async def _enforce(self, scope: Scope, receive: Receive, send: Send, *, allowed: bool) -> None:
-        """Authorize the request unless it is ``allowed`` already, audit the decision, and pass the request on."""
-        request: Request = scope[REQUEST]
-        if not allowed:
-            await enforce(self._context, request, self._authorize)
+        await enforce(self._context, request, self._authorize)
         if request.audit is not None:
             request.audit.record_decision(True, _reason(self._context, request))
         await self._app(scope, receive, send)
 
-    def _allows_at_once(self, request: Request) -> bool:
-        """Return whether the request is allowed without waiting for anything, as nearly all are."""
-        if not self._context.informed.is_set():
-            return False
-        try:
-            self._context.authorizer.check(request)
-        except StatusError:
-            return False
-        return True
-
     async def _authorize(self, request: Request) -> None:
         authorizer = self._context.authorizer
-        if authorizer.has_webhook and request.user.name != ANONYMOUS:
-            await authorizer.authorize(request.user, action_of(request))  # caches the webhook's decision for check()
+        if authorizer.has_webhook and request.user.name != ANONYMOUS and not is_public(request):
+            await authorizer.permits(request.user, action_of(request))  # caches the webhook's decision for check()
         authorizer.check(request)
 
 

@@ -10,7 +10,7 @@ from minik8s.apimachinery.schema import DecodeError, decode_typed, parse_json, p
 from minik8s.apiserver.admission_chain import Chain
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
-from minik8s.apiserver.handlers.create import create_object, place, written
+from minik8s.apiserver.handlers.create import create_object, object_response, set_namespace
 from minik8s.apiserver.handlers.decode import Options
 from minik8s.apiserver.handlers.update import CheckCreate, Prepare, admitted_update, check_name
 from minik8s.apiserver.negotiation import negotiate
@@ -53,7 +53,7 @@ async def apply(
             updated = await commit.update(
                 endpoint, key, info.name, modify, dry_run=options.dry_run, lease=lease, shed=False
             )
-            return written(request, endpoint, updated)
+            return object_response(request, endpoint, updated)
         except StatusError as error:
             if error.code != 404 or check_create is None:
                 raise
@@ -66,7 +66,7 @@ async def apply(
         new["metadata"].pop("resourceVersion", None)
         try:
             created = await create_object(request, endpoint, chain, new, options, lease=lease, applied=True)
-            return written(request, endpoint, created, 201)
+            return object_response(request, endpoint, created, 201)
         except StatusError as error:
             if error.reason != "AlreadyExists" or attempt + 1 == _ATTEMPTS:
                 raise
@@ -111,6 +111,6 @@ def _merged(request: Request, endpoint: Endpoint, live: Object | None, config: O
         why = f"failed to convert new object ({what}) to proper version ({fields.api_version}): {error.converting}"
         raise StatusError(500, "", why) from None
     new = endpoint.to_stored(new)
-    place(new, endpoint, request.info.namespace)
+    set_namespace(new, endpoint, request.info.namespace)
     check_name(new, request.info.name)
     return new

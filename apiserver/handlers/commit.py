@@ -6,6 +6,7 @@ current.
 """
 
 from collections.abc import Awaitable, Callable
+from functools import partial
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.apply import equal_ignoring_timestamps
@@ -27,20 +28,20 @@ async def create(endpoint: Endpoint, key: str, obj: Object, *, lease: int = 0, d
     """Write a new object and return it with its resourceVersion. Raises 409 if it already exists."""
     name = obj["metadata"]["name"]
     storage_key = endpoint.storage_key(key)
-    also: ExtraKeys | None = None
-    asked = copy_of(obj) if endpoint.allocate is not None else obj
+    extra_keys: ExtraKeys | None = None
+    unallocated = copy_of(obj) if endpoint.allocate is not None else obj
     for _ in range(MAX_ALLOCATIONS):
         if endpoint.allocate is not None:
-            obj = copy_of(asked)  # discard the allocation of an earlier attempt
-            also = await endpoint.allocate(obj, None)
+            obj = copy_of(unallocated)  # discard the allocation of an earlier attempt
+            extra_keys = await endpoint.allocate(obj, None)
         if dry_run:
             if endpoint.cache.get(key) is not None or await endpoint.live(key) is not None:
                 raise errors.already_exists(endpoint.resource, name)
             return obj
         try:
-            revision = await _create(endpoint, storage_key, obj, lease, also)
-        except KeyExists as taken:
-            if taken.key == storage_key:
+            revision = await _create(endpoint, storage_key, obj, lease, extra_keys)
+        except KeyExists as error:
+            if error.key == storage_key:
                 raise errors.already_exists(endpoint.resource, name) from None
             continue
         obj["metadata"]["resourceVersion"] = str(revision)
@@ -48,16 +49,16 @@ async def create(endpoint: Endpoint, key: str, obj: Object, *, lease: int = 0, d
     raise errors.server_timeout(endpoint.resource, "create", 1)
 
 
-async def _create(endpoint: Endpoint, key: str, obj: Object, lease: int, also: ExtraKeys | None) -> int:
+async def _create(endpoint: Endpoint, key: str, obj: Object, lease: int, extra_keys: ExtraKeys | None) -> int:
     try:
-        return await endpoint.store.create(key, endpoint.encode(obj), lease=lease, also=also)
+        return await endpoint.store.create(key, endpoint.encode(obj), lease=lease, also=extra_keys)
     except StatusError as error:
-        if not _shed(obj, error):
+        if not _drop_managed_fields(obj, error):
             raise
-    return await endpoint.store.create(key, endpoint.encode(obj), lease=lease, also=also)
+    return await endpoint.store.create(key, endpoint.encode(obj), lease=lease, also=extra_keys)
 
 
-def _shed(obj: Object, error: StatusError) -> bool:
+def _drop_managed_fields(obj: Object, error: StatusError) -> bool:
     """Remove the object's ``managedFields`` if ``error`` says that it is too large to store, as upstream does. Return
     True if they were removed, so that the write is worth retrying.
     """
@@ -82,35 +83,37 @@ async def update(
     """
     entry = endpoint.cache.get(key)
     if entry is not None:
-        current, revision, fresh = endpoint.decode_entry(entry), entry.revision, False
+        current = endpoint.decode_entry(entry)
+        revision = entry.revision
     else:
-        current, revision = await _live(endpoint, key, name)
-        fresh = True
+        current, revision = await _read_from_store(endpoint, key, name)
+    is_from_store = entry is None
     for _ in range(MAX_RACES):
-        refusal: StatusError | None = None
+        rejection: StatusError | None = None
         try:
             new = await modify(current)
-            same = _same(new, current)
+            is_unchanged = _is_unchanged(new, current)
         except StatusError as error:
-            refusal, same = error, True
-        if same and not fresh:
-            seen = revision
-            current, revision = await _live(endpoint, key, name)
-            fresh = True
-            if revision != seen:
+            rejection = error
+            is_unchanged = True
+        if is_unchanged and not is_from_store:
+            cached_revision = revision
+            current, revision = await _read_from_store(endpoint, key, name)
+            is_from_store = True
+            if revision != cached_revision:
                 continue
-        if refusal is not None:
-            raise refusal
-        if same and not await _is_outdated(endpoint, key):
+        if rejection is not None:
+            raise rejection
+        if is_unchanged and not await _is_outdated(endpoint, key):
             return new
         try:
             return await _write(endpoint, key, new, current, revision, dry_run=dry_run, lease=lease, shed=shed)
-        except RevisionConflict as changed:
-            if changed.current is None:
+        except RevisionConflict as conflict:
+            if conflict.current is None:
                 raise endpoint.not_found(name) from None
-            revision = changed.current.revision
-            current = endpoint.decode_value(changed.current.value, revision)
-            fresh = True
+            revision = conflict.current.revision
+            current = endpoint.decode_value(conflict.current.value, revision)
+            is_from_store = True
         except KeyExists:
             continue
     raise errors.conflict(endpoint.resource, name)
@@ -127,29 +130,30 @@ async def _write(
     lease: int,
     shed: bool,
 ) -> Object:
-    if may_remove(endpoint, new, old):
+    if should_delete_during_update(endpoint, new, old):
         if not dry_run:
-            also = endpoint.release(new) if endpoint.release is not None else ()
-            revision = await endpoint.store.delete(endpoint.storage_key(key), revision, also=also)
+            released_keys = endpoint.release(new) if endpoint.release is not None else ()
+            revision = await endpoint.store.delete(endpoint.storage_key(key), revision, also=released_keys)
             new["metadata"]["resourceVersion"] = str(revision)
         return new
-    also_set: ExtraKeys | None = None
+    extra_keys: ExtraKeys | None = None
     if endpoint.allocate is not None:
-        also_set = await endpoint.allocate(new, old)
+        extra_keys = await endpoint.allocate(new, old)
     if dry_run:
         return new
     storage_key = endpoint.storage_key(key)
+    replace = partial(endpoint.store.replace, storage_key, revision=revision, lease=lease, also=extra_keys)
     try:
-        written = await endpoint.store.replace(storage_key, endpoint.encode(new), revision, lease=lease, also=also_set)
+        new_revision = await replace(endpoint.encode(new))
     except StatusError as error:
-        if not shed or not _shed(new, error):
+        if not shed or not _drop_managed_fields(new, error):
             raise
-        written = await endpoint.store.replace(storage_key, endpoint.encode(new), revision, lease=lease, also=also_set)
-    new["metadata"]["resourceVersion"] = str(written)
+        new_revision = await replace(endpoint.encode(new))
+    new["metadata"]["resourceVersion"] = str(new_revision)
     return new
 
 
-def may_remove(endpoint: Endpoint, new: Object, old: Object) -> bool:
+def should_delete_during_update(endpoint: Endpoint, new: Object, old: Object) -> bool:
     """Return whether an update completes a pending deletion (upstream's ``ShouldDeleteDuringUpdate``)."""
     if not old["metadata"].get("deletionTimestamp") or new["metadata"].get("finalizers"):
         return False
@@ -162,30 +166,34 @@ async def _is_outdated(endpoint: Endpoint, key: str) -> bool:
     """Return whether the stored value has an old version or encryption key, so that even an unchanged object must be
     rewritten.
     """
-    store, full = endpoint.store, endpoint.storage_key(key)
-    several = endpoint.strategy.has_versions
-    return store.is_stale(full) or (several and await store.version(full) != endpoint.resource.storage_version)
+    storage_key = endpoint.storage_key(key)
+    if endpoint.store.is_stale(storage_key):
+        return True
+    if not endpoint.strategy.has_versions:
+        return False
+    return await endpoint.store.version(storage_key) != endpoint.resource.storage_version
 
 
-async def _live(endpoint: Endpoint, key: str, name: str) -> tuple[Object, int]:
-    found = await endpoint.live(key)
-    if found is None:
+async def _read_from_store(endpoint: Endpoint, key: str, name: str) -> tuple[Object, int]:
+    stored = await endpoint.live(key)
+    if stored is None:
         raise endpoint.not_found(name)
-    return found
+    return stored
 
 
-def _same(new: Object, current: Object) -> bool:
+def _is_unchanged(new: Object, current: Object) -> bool:
     """Return whether two objects are equal, ignoring an omitted resourceVersion and the timestamps in
     ``managedFields``.
     """
-    metadata, now = new["metadata"], current["metadata"]
-    if metadata.get("resourceVersion") != now.get("resourceVersion"):
-        metadata["resourceVersion"] = now["resourceVersion"]
+    metadata = new["metadata"]
+    current_metadata = current["metadata"]
+    if metadata.get("resourceVersion") != current_metadata.get("resourceVersion"):
+        metadata["resourceVersion"] = current_metadata["resourceVersion"]
     if any(new.get(k) != v for k, v in current.items() if k != "metadata") or len(new) != len(current):
         return False
-    if metadata == now:
+    if metadata == current_metadata:
         return True
-    if "managedFields" not in now or not equal_ignoring_timestamps(current, new):
+    if "managedFields" not in current_metadata or not equal_ignoring_timestamps(current, new):
         return False
-    metadata["managedFields"] = now["managedFields"]
+    metadata["managedFields"] = current_metadata["managedFields"]
     return True

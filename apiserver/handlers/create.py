@@ -26,7 +26,7 @@ async def create(request: Request, endpoint: Endpoint, chain: Chain, lease: int 
     options = decode.options(request)
     obj = endpoint.to_stored(await decode.read(request, endpoint.resource, options.validation))
     created = await create_object(request, endpoint, chain, obj, options, lease=lease)
-    return written(request, endpoint, created, 201)
+    return object_response(request, endpoint, created, 201)
 
 
 async def create_object(
@@ -43,13 +43,14 @@ async def create_object(
 
     ``applied`` means that server-side apply has already set ``managedFields``.
     """
-    strategy, info = endpoint.strategy, request.info
-    place(obj, endpoint, info.namespace)
+    strategy = endpoint.strategy
+    info = request.info
+    set_namespace(obj, endpoint, info.namespace)
     metadata = obj["metadata"]
-    has_version = _is_version(metadata.pop("resourceVersion", ""))
+    has_resource_version = _is_resource_version(metadata.pop("resourceVersion", ""))
     for field in _SYSTEM_FIELDS:
         metadata.pop(field, None)
-    generated = bool(metadata.get("generateName")) and not metadata.get("name")
+    name_is_generated = bool(metadata.get("generateName")) and not metadata.get("name")
     strategy.default(obj)
     dedup_owner_references(request, obj)
     if not applied:
@@ -64,11 +65,11 @@ async def create_object(
     metadata = obj["metadata"]
     dedup_owner_references(request, obj, admitted=True)
     for attempt in range(_NAME_ATTEMPTS):
-        if generated and attempt:
+        if name_is_generated and attempt:
             metadata.pop("name", None)
         strategy.before_create(obj)
         await chain.validate(attributes)
-        if has_version and not options.dry_run:  # upstream's storage layer checks this, after admission
+        if has_resource_version and not options.dry_run:  # upstream's storage layer checks this, after admission
             raise errors.bad_request("resourceVersion should not be set on objects to be created")
         name = metadata["name"]
         key = endpoint.key(info.namespace, name)
@@ -77,7 +78,7 @@ async def create_object(
         except StatusError as error:
             if error.reason != "AlreadyExists":
                 raise
-            if generated:
+            if name_is_generated:
                 continue
             raise await _describe_name_conflict(endpoint, key, error) from None
         request.warnings += endpoint.warnings(created)
@@ -86,7 +87,7 @@ async def create_object(
     raise errors.generate_name_conflict(endpoint.resource, metadata["name"])
 
 
-def _is_version(text: str) -> bool:
+def _is_resource_version(text: str) -> bool:
     """Return whether the text is a valid resourceVersion. A new object must not have one; other text is ignored, as
     upstream.
     """
@@ -94,20 +95,20 @@ def _is_version(text: str) -> bool:
 
 
 async def _describe_name_conflict(endpoint: Endpoint, key: str, error: StatusError) -> StatusError:
-    found = await endpoint.live(key)
-    if found is not None and found[0]["metadata"].get("deletionTimestamp"):
+    existing = await endpoint.live(key)
+    if existing is not None and existing[0]["metadata"].get("deletionTimestamp"):
         error.message = f"object is being deleted: {error.message}"
     return error
 
 
-def place(obj: Object, endpoint: Endpoint, namespace: str) -> None:
+def set_namespace(obj: Object, endpoint: Endpoint, namespace: str) -> None:
     """Set the object's namespace from the URL. Raises 400 if the object names a different one."""
     metadata = obj.setdefault("metadata", {})
     if not endpoint.resource.namespaced:
         metadata.pop("namespace", None)
         return
-    given = metadata.get("namespace") or namespace
-    if given != namespace:
+    object_namespace = metadata.get("namespace") or namespace
+    if object_namespace != namespace:
         raise errors.bad_request(
             "the namespace of the provided object does not match the namespace sent on the request"
         )
@@ -119,27 +120,27 @@ def dedup_owner_references(request: Request, obj: Object, *, admitted: bool = Fa
     owners = obj["metadata"].get("ownerReferences")
     if not owners or len(owners) == 1:
         return
-    kept: dict[frozenset[tuple[str, Any]], Object] = {}
-    twice = []
+    unique: dict[frozenset[tuple[str, Any]], Object] = {}
+    duplicate_uids = []
     for owner in owners:
-        if kept.setdefault(frozenset(owner.items()), owner) is not owner:
-            twice.append(owner.get("uid", ""))
-    if not twice:
+        if unique.setdefault(frozenset(owner.items()), owner) is not owner:
+            duplicate_uids.append(owner.get("uid", ""))
+    if not duplicate_uids:
         return
-    obj["metadata"]["ownerReferences"] = list(kept.values())
+    obj["metadata"]["ownerReferences"] = list(unique.values())
     when = " after mutating admission happens" if admitted else ""
     request.warnings.append(
         f".metadata.ownerReferences contains duplicate entries{when}; API server dedups owner references in 1.20+, "
         f"and may reject such requests as early as 1.24; please fix your requests; duplicate UID(s) observed: "
-        f"{', '.join(twice)}"
+        f"{', '.join(duplicate_uids)}"
     )
 
 
-def written(request: Request, endpoint: Endpoint, obj: Object, status: int = 200) -> Response:
+def object_response(request: Request, endpoint: Endpoint, obj: Object, status: int = 200) -> Response:
     """Build the response to a write, with the object in the form that the client negotiated."""
     form = negotiate(request.header(b"accept"), collection=False)
     if not form.as_kind:
         return json_response(endpoint.to_served(obj), request, status)
-    shaped = endpoint.form(form, TableOptions.of(request).include_object)
+    representation = endpoint.form(form, TableOptions.of(request).include_object)
     revision = int(obj["metadata"].get("resourceVersion") or 0)
-    return Response(shaped.object(endpoint.codec.body(endpoint.encode(obj), revision)), status)
+    return Response(representation.object(endpoint.codec.body(endpoint.encode(obj), revision)), status)

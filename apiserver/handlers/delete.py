@@ -16,7 +16,7 @@ from minik8s.apimachinery.schema import DecodeError, parse_json, parse_yaml
 from minik8s.apiserver.admission_chain import Attributes, Chain
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
-from minik8s.apiserver.handlers.create import written
+from minik8s.apiserver.handlers.create import object_response
 from minik8s.apiserver.handlers.read import listing
 from minik8s.apiserver.negotiation import negotiate
 from minik8s.apiserver.queryoptions import DeleteOptions
@@ -72,7 +72,7 @@ async def delete(request: Request, endpoint: Endpoint, chain: Chain) -> Response
     if gone and endpoint.resource.group_resource not in _ANSWER_WITH_OBJECT:
         return json_response(success(endpoint, obj), request)
     asked_to_wait = options.get("orphanDependents") is False or options.get("propagationPolicy") == "Foreground"
-    return written(request, endpoint, obj, 202 if not gone and asked_to_wait else 200)
+    return object_response(request, endpoint, obj, 202 if not gone and asked_to_wait else 200)
 
 
 async def delete_collection(request: Request, endpoint: Endpoint, chain: Chain) -> Response:

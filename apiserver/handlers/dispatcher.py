@@ -54,8 +54,9 @@ class ResourceDispatcher:
         if resource is None or (resource.definition is not None and resource not in self._context.endpoints):
             resource = await self._context.resolve_resource(request)  # its CRD may just have been created or changed
         if resource is None:
-            led_away = self._context.is_aggregated(request.info.path)  # its APIService may be new
-            return await self._context.aggregation.serve(request) if led_away else not_found_response(request)
+            if self._context.is_aggregated(request.info.path):  # its APIService may be new
+                return await self._context.aggregation.serve(request)
+            return not_found_response(request)
         info = request.info
         if only_protobuf(request.header(b"accept")):
             _check_protobuf(resource)
@@ -97,16 +98,20 @@ class ResourceDispatcher:
         return await reviews.create(request, self._context)
 
     async def _create(self, request: Request, endpoint: Endpoint) -> Result:
-        lease = await self._events.lease() if endpoint.resource.storage_prefix == "events" else 0
+        lease = await self._lease(endpoint)
         return await create(request, endpoint, self._chain, lease)
 
     async def _update(self, request: Request, endpoint: Endpoint) -> Result:
-        lease = await self._events.lease() if endpoint.resource.storage_prefix == "events" else 0
+        lease = await self._lease(endpoint)
         return await update(request, endpoint, self._chain, lease=lease, check_create=self._check_create)
 
     async def _patch(self, request: Request, endpoint: Endpoint) -> Result:
-        lease = await self._events.lease() if endpoint.resource.storage_prefix == "events" else 0
+        lease = await self._lease(endpoint)
         return await patch_object(request, endpoint, self._chain, lease=lease, check_create=self._check_create)
+
+    async def _lease(self, endpoint: Endpoint) -> int:
+        """Return the etcd lease with which Events expire, or 0 for any other resource."""
+        return await self._events.lease() if endpoint.resource.storage_prefix == "events" else 0
 
     async def _check_create(self, request: Request) -> None:
         """Raise 403 unless the user also has the create verb, which create-on-update and pod streams require."""

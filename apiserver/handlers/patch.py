@@ -12,7 +12,7 @@ from minik8s.apimachinery.schema import DecodeError, Schema, decode_typed, not_a
 from minik8s.apiserver.admission_chain import Chain
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
-from minik8s.apiserver.handlers.create import place, written
+from minik8s.apiserver.handlers.create import object_response, set_namespace
 from minik8s.apiserver.handlers.decode import Options
 from minik8s.apiserver.handlers.update import CheckCreate, Prepare, admitted_update, check_name
 from minik8s.apiserver.negotiation import negotiate
@@ -52,12 +52,12 @@ async def patch_object(
     async def modify(current: Object) -> Object:
         del request.warnings[before:]  # from an attempt that lost a race
         new = endpoint.to_stored(sent.patched(request, endpoint.to_served(current), endpoint.resource))
-        place(new, endpoint, info.namespace)
+        set_namespace(new, endpoint, info.namespace)
         check_name(new, info.name)
         return await admitted_update(request, endpoint, chain, new, current, prepare, options)
 
     updated = await commit.update(endpoint, key, info.name, modify, dry_run=options.dry_run, lease=lease)
-    return written(request, endpoint, updated)
+    return object_response(request, endpoint, updated)
 
 
 def applies(request: Request, resource: Resource) -> bool:

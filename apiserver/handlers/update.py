@@ -8,7 +8,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.admission_chain import Attributes, Chain
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers import commit, decode
-from minik8s.apiserver.handlers.create import create_object, dedup_owner_references, place, written
+from minik8s.apiserver.handlers.create import create_object, dedup_owner_references, object_response, set_namespace
 from minik8s.apiserver.handlers.decode import Options
 from minik8s.apiserver.negotiation import negotiate
 from minik8s.apiserver.registry import unsupported
@@ -44,7 +44,7 @@ async def update(
 
     async def read() -> Object:
         obj = endpoint.to_stored(await decode.read(request, endpoint.resource, options.validation))
-        place(obj, endpoint, info.namespace)
+        set_namespace(obj, endpoint, info.namespace)
         check_name(obj, info.name)
         dedup_owner_references(request, obj)
         return obj
@@ -69,8 +69,8 @@ async def update(
         if check := check_create(request):
             await check
         created = await create_object(request, endpoint, chain, new, options, lease=lease)
-        return written(request, endpoint, created, 201)
-    return written(request, endpoint, updated)
+        return object_response(request, endpoint, created, 201)
+    return object_response(request, endpoint, updated)
 
 
 async def admitted_update(

@@ -80,7 +80,7 @@ class Strategy:
 
     def prepare_for_update(self, new: Object, old: Object) -> None:
         if self.has_status:
-            _keep(new, old, "status")
+            _restore_field(new, old, "status")
         if self.has_generation and new.get("spec") != old.get("spec"):
             new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
 
@@ -88,7 +88,7 @@ class Strategy:
         """Reset the spec to the stored one, so that a status update changes only status and metadata. Some kinds also
         reset labels.
         """
-        _keep(new, old, "spec")
+        _restore_field(new, old, "spec")
 
     # --- rules ---
 
@@ -98,8 +98,8 @@ class Strategy:
 
     def validate_update(self, new: Object, old: Object) -> list[FieldError]:
         """Return the validation errors of an update: those of the metadata, ``rules`` and ``update_rules``."""
-        found = objectmeta.validate_update(new["metadata"], old["metadata"])
-        return found + self.rules(new) + self.update_rules(new, old)
+        field_errors = objectmeta.validate_update(new["metadata"], old["metadata"])
+        return field_errors + self.rules(new) + self.update_rules(new, old)
 
     def validate_status_update(self, new: Object, old: Object) -> list[FieldError]:
         return objectmeta.validate_update(new["metadata"], old["metadata"]) + self.status_rules(new, old)
@@ -144,26 +144,26 @@ class Strategy:
         """
         self._carry_over(new, old)
         self.prepare_for_update(new, old)
-        self._raise_if_invalid(
-            new, address_rules.without_existing_errors(self.validate_update(new, old), lambda: self.rules(old))
-        )
+        field_errors = self.validate_update(new, old)
+        self._raise_if_invalid(new, address_rules.without_existing_errors(field_errors, lambda: self.rules(old)))
 
     def before_status_update(self, new: Object, old: Object) -> None:
         self._carry_over(new, old)
         self.prepare_for_status_update(new, old)
-        found = self.validate_status_update(new, old)
-        self._raise_if_invalid(new, address_rules.without_existing_errors(found, lambda: self.status_rules(old, old)))
+        field_errors = self.validate_status_update(new, old)
+        new_errors = address_rules.without_existing_errors(field_errors, lambda: self.status_rules(old, old))
+        self._raise_if_invalid(new, new_errors)
 
     def _carry_over(self, new: Object, old: Object) -> None:
         objectmeta.carry_over(new["metadata"], old["metadata"])
         if self.allow_unconditional_update and not new["metadata"].get("resourceVersion"):
             new["metadata"]["resourceVersion"] = old["metadata"].get("resourceVersion", "")
 
-    def _raise_if_invalid(self, obj: Object, found: list[FieldError]) -> None:
+    def _raise_if_invalid(self, obj: Object, field_errors: list[FieldError]) -> None:
         if self._finalizers_have_domains and "finalizers" in obj["metadata"]:
-            found = objectmeta.validate_finalizer_domains(obj["metadata"]) + found
-        if found:
-            raise errors.invalid(self.resource, obj["metadata"].get("name") or "", found)
+            field_errors = objectmeta.validate_finalizer_domains(obj["metadata"]) + field_errors
+        if field_errors:
+            raise errors.invalid(self.resource, obj["metadata"].get("name") or "", field_errors)
 
     # --- reading ---
 
@@ -207,8 +207,8 @@ class Strategy:
     def unsupported_field_label(self, label: str) -> StatusError:
         if self._field_selector_error is not None:
             return errors.bad_request(self._field_selector_error.format(label))
-        known = 'only "metadata.name", "metadata.namespace"'
-        return errors.bad_request(f"{errors.quote(label)} is not a known field selector: {known}")
+        supported = 'only "metadata.name", "metadata.namespace"'
+        return errors.bad_request(f"{errors.quote(label)} is not a known field selector: {supported}")
 
     # --- deletion ---
 
@@ -220,7 +220,7 @@ class Strategy:
         return None
 
 
-def _keep(new: Object, old: Object, field: str) -> None:
+def _restore_field(new: Object, old: Object, field: str) -> None:
     """Reset a top-level field of ``new`` to its stored value."""
     if field in old:
         new[field] = old[field]

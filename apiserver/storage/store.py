@@ -8,9 +8,9 @@ Keys are upstream's, such as ``/registry/pods/default/web-0``. Store failures be
 upstream's code and message (``store_error``), which fails the request but not the process.
 """
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Sequence
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Protocol
 
 import orjson
 
@@ -23,6 +23,7 @@ from minik8s.etcd_raft.client import (
     EtcdError,
     FutureRevision,
     RequestTooLarge,
+    TxnResult,
     Unavailable,
     Watcher,
     op_delete,
@@ -72,13 +73,19 @@ class RevisionConflict(Exception):
 
 @dataclass(slots=True)
 class ExtraKeys:
-    """Extra keys changed in an object's transaction: ``take`` are created and must not exist yet, ``free`` are deleted."""
+    """Other keys that an object's transaction changes: ``take`` are created and must be new, ``free`` are deleted."""
 
     take: dict[str, bytes] = field(default_factory=dict)
     free: list[str] = field(default_factory=list)
 
     def __bool__(self) -> bool:
         return bool(self.take or self.free)
+
+
+class _Transactions(Protocol):
+    """Runs etcd transactions: the client, or tracing's wrapper around it."""
+
+    def txn(self, compare: Sequence[Any], success: Sequence[Any], failure: Sequence[Any]) -> Awaitable[TxnResult]: ...
 
 
 def store_error(error: EtcdError) -> StatusError:
@@ -113,15 +120,14 @@ class Store:
     def __init__(self, client: EtcdClient, prefix: str = "/registry") -> None:
         self.client = client
         self.prefix = "/" + prefix.strip("/") + "/"
-        self._encoded = self.prefix.encode()
-        self.traced_txn: Callable[[list[Any], list[Any], list[Any]], Awaitable[Any]] | None = None
-        """While tracing is on, runs the transactions in place of ``client.txn``."""
+        self.transactions: _Transactions = client
+        self._encoded_prefix = self.prefix.encode()
 
     def full(self, key: str) -> bytes:
-        return self._encoded + key.encode()
+        return self._encoded_prefix + key.encode()
 
     def relative(self, key: bytes) -> str:
-        return key[len(self._encoded) :].decode()
+        return key[len(self._encoded_prefix) :].decode()
 
     async def get(self, key: str) -> KeyValue | None:
         """Return a key's latest committed value with a linearizable read, or None."""
@@ -134,7 +140,7 @@ class Store:
     async def revision(self, *, timeout: float | None = None) -> int:
         """Return the store's current revision with a linearizable read."""
         try:
-            result = await self.client.get(self._encoded, limit=1, keys_only=True, timeout=timeout)
+            result = await self.client.get(self._encoded_prefix, limit=1, keys_only=True, timeout=timeout)
         except EtcdError as error:
             raise store_error(error) from error
         return result.revision
@@ -157,67 +163,49 @@ class Store:
 
     async def create(self, key: str, value: bytes, *, lease: int = 0, also: ExtraKeys | None = None) -> int:
         """Create a key and return its revision. Raise ``KeyExists`` if it is taken."""
-        if not also and self.traced_txn is None:
-            try:
-                created, _ = await self.client.compare_and_put(self.full(key), value, 0, lease=lease)
-            except EtcdError as error:
-                raise store_error(error) from error
-            if not created:
-                raise KeyExists(key)
-            return created
-        taken = {key: value, **(also.take if also else {})}
-        keys = [self.full(k) for k in taken]
-        puts = [
-            op_put(full, data, lease=lease if i == 0 else 0)
-            for i, (full, data) in enumerate(zip(keys, taken.values(), strict=True))
-        ]
-        checks = [op_get(full, keys_only=True) for full in keys] if len(keys) > 1 else []
-        result = await self._txn([Compare.mod_revision(k, "=", 0) for k in keys], puts, checks)
+        full_key = self.full(key)
+        compare = [Compare.mod_revision(full_key, "=", 0)]
+        success = [op_put(full_key, value, lease=lease)]
+        failure: list[Any] = []
+        if also:
+            failure.append(op_get(full_key, keys_only=True))
+            self._add_extra_keys(also, compare, success, failure)
+        result = await self._txn(compare, success, failure)
         if result.succeeded:
-            return int(result.revision)
-        raise KeyExists(self._first_existing_key(result.responses, list(taken)))
+            return result.revision
+        raise KeyExists(self._first_existing_key(result.responses) or key)
 
     async def replace(
         self, key: str, value: bytes, revision: int, *, lease: int = 0, also: ExtraKeys | None = None
     ) -> int:
-        """Replace a key that is still at ``revision`` and return the new revision. Raise ``RevisionConflict``, or ``KeyExists``
-        for an extra key.
+        """Replace a key that is still at ``revision`` and return the new revision.
+
+        Raise ``RevisionConflict``, or ``KeyExists`` for an extra key.
         """
-        full = self.full(key)
-        if revision and not also and self.traced_txn is None:
-            try:
-                written, found = await self.client.compare_and_put(full, value, revision, lease=lease)
-            except EtcdError as error:
-                raise store_error(error) from error
-            if not written:
-                raise RevisionConflict(None if found is None else self._pair(found))
-            return written
-        compare = [Compare.mod_revision(full, "=", revision)]
-        puts = [op_put(full, value, lease=lease)]
-        checks = [op_get(full)]
-        taken = list(also.take) if also else []
+        full_key = self.full(key)
+        compare = [Compare.mod_revision(full_key, "=", revision)]
+        success = [op_put(full_key, value, lease=lease)]
+        failure = [op_get(full_key)]
         if also:
-            compare += [Compare.mod_revision(self.full(k), "=", 0) for k in taken]
-            puts += [op_put(self.full(k), v) for k, v in also.take.items()]
-            puts += [op_delete(self.full(k)) for k in also.free]
-            checks += [op_get(self.full(k), keys_only=True) for k in taken]
-        result = await self._txn(compare, puts, checks)
+            self._add_extra_keys(also, compare, success, failure)
+        result = await self._txn(compare, success, failure)
         if result.succeeded:
-            return int(result.revision)
+            return result.revision
         current = result.responses[0].kvs
         if not current or current[0].mod_revision != revision:
             raise RevisionConflict(self._pair(current[0]) if current else None)
-        raise KeyExists(self._first_existing_key(result.responses[1:], taken))
+        raise KeyExists(self._first_existing_key(result.responses[1:]) or key)
 
     async def delete(self, key: str, revision: int, *, also: Sequence[str] = ()) -> int:
-        """Delete a key that is still at ``revision`` and return the revision of the deletion. Raise ``RevisionConflict``
-        otherwise.
+        """Delete a key that is still at ``revision`` and return the revision of the deletion.
+
+        Raise ``RevisionConflict`` if the key is at another revision.
         """
-        full = self.full(key)
-        deletes = [op_delete(full), *(op_delete(self.full(k)) for k in also)]
-        result = await self._txn([Compare.mod_revision(full, "=", revision)], deletes, [op_get(full)])
+        full_key = self.full(key)
+        deletes = [op_delete(full_key), *(op_delete(self.full(extra)) for extra in also)]
+        result = await self._txn([Compare.mod_revision(full_key, "=", revision)], deletes, [op_get(full_key)])
         if result.succeeded:
-            return int(result.revision)
+            return result.revision
         current = result.responses[0].kvs
         raise RevisionConflict(self._pair(current[0]) if current else None)
 
@@ -236,31 +224,39 @@ class Store:
 
     async def version(self, key: str) -> str:
         """Return the ``apiVersion`` in which an object is stored, or an empty string if it does not exist."""
-        found = await self.get(key)
-        return "" if found is None else str(orjson.loads(found.value).get("apiVersion", ""))
+        stored = await self.get(key)
+        return "" if stored is None else str(orjson.loads(stored.value).get("apiVersion", ""))
 
     def watch(self, start_revision: int) -> Watcher:
         """Watch all changes below the prefix from ``start_revision`` on, with progress notifications."""
         return self.client.watch(
-            self._encoded, prefix_end(self._encoded), start_revision=start_revision, progress_notify=True
+            self._encoded_prefix, prefix_end(self._encoded_prefix), start_revision=start_revision, progress_notify=True
         )
 
     def history(self, start_revision: int) -> Watcher:
         """Watch like ``watch``, with each key's previous value in the event's ``prev_kv``."""
-        return self.client.watch(self._encoded, prefix_end(self._encoded), start_revision=start_revision, prev_kv=True)
+        return self.client.watch(
+            self._encoded_prefix, prefix_end(self._encoded_prefix), start_revision=start_revision, prev_kv=True
+        )
 
-    async def _txn(self, compare: list[Any], success: list[Any], failure: list[Any]) -> Any:
+    def _add_extra_keys(self, extra: ExtraKeys, compare: list[Any], success: list[Any], failure: list[Any]) -> None:
+        """Extend a transaction by the extra keys. If it fails, it reads each key that it was to create."""
+        for key, value in extra.take.items():
+            full_key = self.full(key)
+            compare.append(Compare.mod_revision(full_key, "=", 0))
+            success.append(op_put(full_key, value))
+            failure.append(op_get(full_key, keys_only=True))
+        success += [op_delete(self.full(key)) for key in extra.free]
+
+    async def _txn(self, compare: list[Any], success: list[Any], failure: list[Any]) -> TxnResult:
         try:
-            return await (self.traced_txn or self.client.txn)(compare, success, failure)
+            return await self.transactions.txn(compare, success, failure)
         except EtcdError as error:
             raise store_error(error) from error
 
     def _pair(self, kv: Any) -> KeyValue:
         return KeyValue(self.relative(kv.key), kv.value, kv.mod_revision)
 
-    @staticmethod
-    def _first_existing_key(responses: Sequence[Any], keys: Sequence[str]) -> str:
-        for key, response in zip(keys, responses, strict=False):
-            if response.kvs:
-                return key
-        return keys[0]
+    def _first_existing_key(self, responses: Sequence[Any]) -> str | None:
+        """Return the first key that the reads of a failed transaction found."""
+        return next((self.relative(response.kvs[0].key) for response in responses if response.kvs), None)

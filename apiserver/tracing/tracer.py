@@ -19,9 +19,10 @@ import orjson
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.admission_chain import unobserved
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.storage.store import KeyValue
-from minik8s.apiserver.tracing.admission import run_phase
+from minik8s.apiserver.tracing.admission import traced_steps
 from minik8s.apiserver.tracing.buffer import TraceBuffer
 from minik8s.apiserver.tracing.documents import Settings
 from minik8s.apiserver.tracing.filters import Sampler
@@ -128,9 +129,9 @@ class Tracer:
     def _install(self, propagation: Propagation | None) -> None:
         """Set all hooks of the API server, or remove them if ``propagation`` is None."""
         context, self._propagation = self._context, propagation
-        context.store.traced_txn = propagation.txn if propagation else None
+        context.store.transactions = propagation or context.store.client
         context.cacher.outbox.stamp = propagation.stamp if propagation else None
-        context.admission.traced_phase = run_phase if propagation else None
+        context.admission.observe_phase = traced_steps if propagation else unobserved
         self._on_switch()
         log.info("tracing is %s", "on" if propagation else "off")
         for pending in (self._timer, self._sharing):

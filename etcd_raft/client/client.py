@@ -19,6 +19,7 @@ from minik8s.etcd_raft import environment
 from minik8s.etcd_raft.client.connection import Connection, Stream
 from minik8s.etcd_raft.client.errors import DeadlineExceeded, EtcdError, Unavailable
 from minik8s.etcd_raft.client.results import (
+    Compare,
     DeleteResult,
     KeyValue,
     LeaseGrant,
@@ -28,12 +29,13 @@ from minik8s.etcd_raft.client.results import (
     RangeResult,
     Status,
     TxnResult,
+    op_get,
+    op_put,
 )
 from minik8s.etcd_raft.client.watch import Watcher, WatchStream
 from minik8s.etcd_raft.proto import rpc_pb2 as pb
 
 # Short enough to go unnoticed, long enough not to hammer a store that is down.
-_MOD = pb.Compare.MOD
 _BACKOFF = Backoff(initial=0.02, cap=0.5)
 _READS = frozenset({"Range", "Status", "MemberList", "LeaseTimeToLive", "LeaseLeases", "LeaseKeepAlive", "HashKV"})
 
@@ -125,21 +127,16 @@ class EtcdClient:
     async def compare_and_put(
         self, key: bytes, value: bytes, mod_revision: int, *, lease: int = 0
     ) -> tuple[int, KeyValue | None]:
-        """Put a key if its last change is at ``mod_revision`` (0: if it does not exist). Cheaper than ``txn``.
+        """Put a key if its last change is at ``mod_revision`` (0: if it does not exist).
 
         Return the new revision and None. If the condition fails, return 0 and the key's current state, which is None
         if it does not exist or ``mod_revision`` is 0.
         """
-        request = pb.TxnRequest()
-        compare, put = request.compare.add(), request.success.add().request_put
-        compare.target, compare.key, compare.mod_revision = _MOD, key, mod_revision
-        put.key, put.value, put.lease = key, value, lease
-        if mod_revision:
-            request.failure.add().request_range.key = key
-        response = await self._call("KV", "Txn", request, pb.TxnResponse, None, repeatable=False)
-        if response.succeeded:
-            return response.header.revision, None
-        found = response.responses[0].response_range.kvs if mod_revision else ()
+        compare = Compare.mod_revision(key, "=", mod_revision)
+        result = await self.txn([compare], [op_put(key, value, lease)], [op_get(key)] if mod_revision else [])
+        if result.succeeded:
+            return result.revision, None
+        found = result.responses[0].kvs if mod_revision else ()
         return 0, found[0] if found else None
 
     async def compact(self, revision: int, physical: bool = False, *, timeout: float | None = None) -> int:
@@ -244,10 +241,16 @@ class EtcdClient:
         repeatable: bool | None = None,
         stream: bool = False,
     ) -> Any:
-        path = f"/etcdserverpb.{service}/{method}"
-        data = request.SerializeToString()
         if repeatable is None:
             repeatable = method in _READS
+        path = f"/etcdserverpb.{service}/{method}"
+        return response_type.FromString(await self._send(path, request, timeout, repeatable=repeatable, stream=stream))
+
+    async def _send(
+        self, path: str, request: Any, timeout: float | None, *, repeatable: bool, stream: bool = False
+    ) -> bytes:
+        """Send a request, with retries and failover, and return the encoded response."""
+        data = request.SerializeToString()
         total = self.timeout if timeout is None else timeout
         deadline = environment.current().monotonic() + total
         remaining = total
@@ -256,10 +259,8 @@ class EtcdClient:
             connection = self.connection
             try:
                 if stream:
-                    reply = await _stream_once(connection, path, data, remaining)
-                else:
-                    reply = await connection.unary(path, data, remaining)
-                return response_type.FromString(reply)
+                    return await _stream_once(connection, path, data, remaining)
+                return await connection.unary(path, data, remaining)
             except EtcdError as error:
                 if not isinstance(error, Unavailable):
                     raise

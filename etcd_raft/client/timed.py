@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from minik8s.etcd_raft.client.client import EtcdClient
-from minik8s.etcd_raft.client.errors import EtcdError, Unavailable
+from minik8s.etcd_raft.client.errors import EtcdError
 from minik8s.etcd_raft.client.results import TxnResult
 from minik8s.etcd_raft.proto import rpc_pb2 as pb
 
@@ -20,16 +20,11 @@ class TimedTransactions:
     async def txn(
         self, compare: Sequence[Any], success: Sequence[Any], failure: Sequence[Any]
     ) -> tuple[TxnResult, dict[str, Any]]:
-        """Run a transaction that writes, like ``EtcdClient.txn``. Return its result and its times, which may be empty."""
-        client, connection = self._client, self._client.connection
+        """Run a transaction that writes, like ``EtcdClient.txn``. Return its result and its times, if any."""
         if self._offered:
             request = pb.TxnRequest(compare=compare, success=success, failure=failure)
             try:
-                reply = await connection.unary("/minik8s.Timed/Txn", request.SerializeToString(), client.timeout)
-            except Unavailable as error:
-                client.leave(connection)
-                if error.maybe_applied:
-                    raise
+                reply = await self._client._send("/minik8s.Timed/Txn", request, None, repeatable=False)
             except EtcdError as error:
                 if error.code != "UNIMPLEMENTED":
                     raise
@@ -37,4 +32,4 @@ class TimedTransactions:
             else:
                 times, _, response = reply.partition(b"\n")
                 return TxnResult(pb.TxnResponse.FromString(response)), json.loads(times)
-        return await client.txn(compare, success, failure), {}
+        return await self._client.txn(compare, success, failure), {}

@@ -15,7 +15,6 @@ from minik8s.etcd_raft.proto import rpc_pb2 as pb
 from minik8s.etcd_raft.proto.kv_pb2 import KeyValue
 
 MAX_OPS = 128
-_MOD, _EQUAL = pb.Compare.MOD, pb.Compare.EQUAL
 
 
 @dataclass(slots=True)
@@ -81,14 +80,6 @@ class KVExecutor:
 
     def txn(self, request: Any) -> Applied:
         self.txns += 1
-        if is_swap(request):
-            compare, put = request.compare[0], request.success[0].request_put
-            record = self.store.index.get_raw(compare.key)
-            if compare.mod_revision == (0 if record is None or record[-1] else int.from_bytes(record[:8], "big")):
-                self.lessor.check(put.lease)
-                with self.store.writing() as write:
-                    self._put(put, write)
-                return Applied(wire.swap_body(write.main), write.main, write.changes)
         path: list[bool] = []
         self._choose(request, path)
         self._check_branch(request, iter(path), puts=True)
@@ -197,20 +188,6 @@ class KVExecutor:
                 self._check_branch(op.request_txn, path, puts=puts)
 
 
-def is_swap(request: Any) -> bool:
-    """Report whether a transaction is one plain put, conditional on one key's ``mod_revision`` being equal to a number.
-
-    Nearly all of an API server's writes are, so they skip the general checks. The failure branch is not looked at.
-    """
-    compares, ops = request.compare, request.success
-    if len(compares) != 1 or len(ops) != 1:
-        return False
-    compare, put = compares[0], ops[0].request_put
-    if compare.target != _MOD or compare.result != _EQUAL or compare.range_end or not compare.key:
-        return False
-    return bool(put.key) and not (put.prev_kv or put.ignore_value or put.ignore_lease)
-
-
 def is_read_only(request: Any) -> bool:
     """Report whether a transaction has no writes in any branch."""
     if (success := request.success) and success[0].HasField("request_put"):
@@ -261,13 +238,6 @@ def check_txn(request: Any, room: int = MAX_OPS) -> None:
 
     Duplicate keys are checked last; the order decides which error is reported.
     """
-    if room > 0 and is_swap(request):
-        failure = request.failure
-        if not failure:
-            return
-        if len(failure) == 1 and failure[0].HasField("request_range"):
-            check_range(failure[0].request_range)
-            return
     _check_ops(request, room)
     _check_intervals(request.success)
     _check_intervals(request.failure)

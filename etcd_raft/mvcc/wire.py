@@ -60,13 +60,6 @@ def txn_body(succeeded: bool, responses: Iterable[bytes]) -> bytes:
     return number(0x10, succeeded) + b"".join(nested(0x1A, response) for response in responses)
 
 
-def swap_body(revision: int) -> bytes:
-    """Encode the body of a successful transaction with one put, which returns no previous value."""
-    varint = encode_varint(revision)
-    size = len(varint)
-    return b"\x10\x01\x1a%c\x12%c\x0a%c\x18%b" % (size + 5, size + 3, size + 1, varint)
-
-
 def event(deleted: bool, kv: bytes, previous: bytes | None) -> bytes:
     """Encode an ``mvccpb.Event``."""
     return number(0x08, deleted) + nested(0x12, kv) + (nested(0x1A, previous) if previous is not None else b"")

@@ -3,6 +3,7 @@
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, TypeVar
 
+from minik8s.apiserver.admission_chain import Attributes, Step
 from minik8s.apiserver.app import App
 from minik8s.apiserver.audit import auditor
 from minik8s.apiserver.audit.event import Backend
@@ -14,6 +15,7 @@ from minik8s.apiserver.metrics import Histogram, Labels
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response
 from minik8s.apiserver.routes import groups
+from minik8s.apiserver.tracing.admission import traced_steps
 from minik8s.apiserver.user import User
 
 T = TypeVar("T")
@@ -105,3 +107,10 @@ def render_histogram(out: list[str], name: str, names: Labels, key: Labels, hist
         out.append(f"{name}_bucket{labels(names, key, le)} {count}")
     out.append(f"{name}_sum{labels(names, key)} {histogram.total:.6f}")
     out.append(f"{name}_count{labels(names, key)} {sum(histogram.counts)}")
+
+
+async def run_phase(steps: Sequence[Step], attributes: Attributes, *, mutating: bool) -> None:
+    """Call the plugins' bound ``admit`` or ``validate`` methods in order, as a child of the active span."""
+    with traced_steps(steps, mutating) as traced:
+        for step in traced:
+            await step(attributes)

@@ -1,4 +1,4 @@
-"""The shortcut for conditional puts gives the same responses and state as the general transaction code."""
+"""A conditional put, which is nearly every write of an API server."""
 
 import random
 
@@ -9,27 +9,30 @@ from minik8s.etcd_raft.proto import rpc_pb2 as pb
 from minik8s.etcd_raft.server.apply import State
 
 
-def test_compare_and_swap_fast_path_matches_the_general_transaction(tmp_path):
-    short, general = (State(Backend(tmp_path / name, 1 << 20)) for name in ("short", "general"))
-    chance, seen, outcomes = random.Random(1), {}, set()
+def test_conditional_put_succeeds_only_at_the_keys_revision(tmp_path):
+    state = State(Backend(tmp_path / "db", 1 << 20))
+    chance = random.Random(1)
+    revisions = {}
+    outcomes = set()
     for number in range(600):
         key = chance.choice([b"a", b"b", b"long" * 200])
         if chance.random() < 0.2:
-            for state in (short, general):
-                state.keys.txn(pb.TxnRequest(success=[op_delete(key)]))
+            state.keys.txn(pb.TxnRequest(success=[op_delete(key)]))
+            revisions.pop(key, None)
             continue
-        compare = Compare.mod_revision(key, "=", chance.choice([0, seen.get(key, 1), short.store.revision]))
-        branches = {"success": [op_put(key, b"%d" % number)], "failure": [op_get(key)]}
-        once, twice = pb.TxnRequest(compare=[compare], **branches), pb.TxnRequest(compare=[compare] * 2, **branches)
-        assert (txn.is_swap(once), txn.is_swap(twice)) == (True, False)
-        applied = short.keys.txn(once)
-        assert applied == general.keys.txn(twice)
-        outcomes.add(bool(applied.changes))
-        if applied.changes:
-            seen[key] = applied.revision
+        expected = chance.choice([0, revisions.get(key, 1), state.store.revision])
+        compare = Compare.mod_revision(key, "=", expected)
+        request = pb.TxnRequest(compare=[compare], success=[op_put(key, b"%d" % number)], failure=[op_get(key)])
+        assert txn.is_swap(request)
+        applied = state.keys.txn(request)
+        succeeded = pb.TxnResponse.FromString(applied.body).succeeded
+        assert succeeded == bool(applied.changes) == (expected == revisions.get(key, 0))
+        outcomes.add(succeeded)
+        if succeeded:
+            assert applied.body == wire.swap_body(applied.revision)
+            revisions[key] = applied.revision
     assert outcomes == {True, False}
-    for state in (short, general):
-        state.backend.close()
+    state.backend.close()
 
 
 def test_compare_and_swap_response_is_well_formed_at_every_revision_size():
