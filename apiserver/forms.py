@@ -18,7 +18,7 @@ from minik8s.apiserver.negotiation import Form
 from minik8s.apiserver.pieces import Pieces
 from minik8s.apiserver.registry import Strategy
 from minik8s.apiserver.storage.codec import Codec
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 INITIAL_EVENTS_END = "k8s.io/initial-events-end"
 _META = "meta.k8s.io"
@@ -196,10 +196,10 @@ class TableForm(_DecodedForm):
     def single(self, body: bytes) -> Object:
         obj = self.decoded(body)
         metadata = {"resourceVersion": obj["metadata"]["resourceVersion"]}
-        return self._table([self._row(obj, here().time())], metadata)
+        return self._table([self._row(obj, current_world().time())], metadata)
 
     def shaped(self, bodies: Sequence[bytes], metadata: Object) -> Object:
-        now = here().time()
+        now = current_world().time()
         return self._table([self._row(self.decoded(body), now) for body in bodies], metadata)
 
     def empty(self, metadata: Object) -> Object:

@@ -21,7 +21,7 @@ from uvicorn.protocols.http.httptools_impl import STATUS_LINE
 from minik8s.apiserver.pieces import Pieces
 from minik8s.apiserver.user import User
 from minik8s.componentbase import connection
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 log = logging.getLogger(__name__)
 _KEEP_ALIVE_SECONDS = 180
@@ -156,17 +156,17 @@ class Server(connection.Server):
         """
         look_at = 0.0
         while not self._stop.is_set():
-            if here().monotonic() >= look_at:
+            if current_world().monotonic() >= look_at:
                 self._drop_overdue()
-                look_at = here().monotonic() + LOOK_SECONDS
-            self.server_state.default_headers = [(b"date", formatdate(here().time(), usegmt=True).encode())]
+                look_at = current_world().monotonic() + LOOK_SECONDS
+            self.server_state.default_headers = [(b"date", formatdate(current_world().time(), usegmt=True).encode())]
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(1.0):
                     await self._stop.wait()
 
     def _drop_overdue(self) -> None:
         """Abort connections whose request head is overdue, so that slow clients cannot hold them forever."""
-        now = here().monotonic()
+        now = current_world().monotonic()
         connections: list[Any] = list(self.server_state.connections)
         for open_one in connections:
             if open_one.overdue(now):

@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Mapping
 from typing import Any
 
 from minik8s.apimachinery.meta import parse_time
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, Client
 from minik8s.kubeclient.http import HttpClient
 from minik8s.kubeclient.wire import Response
@@ -97,12 +97,12 @@ class _AccountClient(Client):
                 yield chunk
 
     async def _ensure_token(self) -> None:
-        if here().time() < self._renew_at:
+        if current_world().time() < self._renew_at:
             return
         async with self._renewing:
-            if here().time() < self._renew_at:
+            if current_world().time() < self._renew_at:
                 return
-            began = here().time()
+            began = current_world().time()
             try:
                 status = await self._request_token()
             except ApiError as error:

@@ -7,7 +7,7 @@ by when the cache has been relisted. Upstream: ``ControllerExpectations`` in ``p
 
 from collections.abc import Callable, Iterable
 
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 TIMEOUT = 300.0
 
@@ -27,7 +27,7 @@ class ControllerExpectations:
     """
 
     def __init__(self, clock: Callable[[], float] | None = None) -> None:
-        self._clock = clock or here().monotonic
+        self._clock = clock or current_world().monotonic
         self._expected: dict[str, _Expected] = {}
 
     def satisfied(self, key: str) -> bool:

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Any, ClassVar
 
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.controllers.options import Options
 from minik8s.controllers.podindex import PodIndex
 from minik8s.controllers.servicepods import ServicePods
@@ -23,7 +23,7 @@ class Context:
     informers: InformerFactory
     options: Options
     resources: list[ApiResource] = field(default_factory=list)
-    clock: Callable[[], float] = field(default_factory=lambda: here().time)
+    clock: Callable[[], float] = field(default_factory=lambda: current_world().time)
     recorders: dict[str, EventRecorder] = field(default_factory=dict)
     _shared: dict[str, Any] = field(default_factory=dict)
 

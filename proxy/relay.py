@@ -6,7 +6,7 @@ import logging
 import socket
 from typing import Any
 
-from minik8s.componentbase.world import World, here
+from minik8s.componentbase.world import World, current_world
 from minik8s.proxy.balancer import Balancer
 
 log = logging.getLogger(__name__)
@@ -26,7 +26,7 @@ class TcpRelay:
     """
 
     def __init__(self, balancer: Balancer, world: World | None = None) -> None:
-        self._balancer, self._world = balancer, world or here()
+        self._balancer, self._world = balancer, world or current_world()
         self._server: asyncio.Server | None = None
         self._connections: set[asyncio.Task[None]] = set()
 
@@ -97,7 +97,7 @@ class UdpRelay(asyncio.DatagramProtocol):
     """
 
     def __init__(self, balancer: Balancer, world: World | None = None) -> None:
-        self._balancer, self._world = balancer, world or here()
+        self._balancer, self._world = balancer, world or current_world()
         self._transport: asyncio.DatagramTransport | None = None
         self._flows: dict[Address, _UdpFlow] = {}
         self._opening: set[asyncio.Task[None]] = set()

@@ -12,7 +12,7 @@ from functools import partial
 from typing import Any, Generic, TypeVar
 
 from minik8s.componentbase import tracehooks
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.proxy import metrics
 from minik8s.proxy.conntrack import Conntrack, stale
 from minik8s.proxy.endpoint import Endpoint
@@ -65,7 +65,7 @@ class BaseProxier(ABC, Generic[Rules]):
     def trigger(self) -> None:
         """Request a sync because something changed."""
         if self._pending_since is None:
-            self._pending_since = here().monotonic()
+            self._pending_since = current_world().monotonic()
         self._causes.add()
         self._wanted.set()
 
@@ -81,8 +81,8 @@ class BaseProxier(ABC, Generic[Rules]):
     def unhealthy(self) -> str | None:
         """Return the reason if changes have been pending for too long, or None if the proxy is healthy."""
         since = self._pending_since
-        if since is not None and here().monotonic() - since > 2 * MAX_RETRY:
-            return f"changes have been waiting for {here().monotonic() - since:.0f} s"
+        if since is not None and current_world().monotonic() - since > 2 * MAX_RETRY:
+            return f"changes have been waiting for {current_world().monotonic() - since:.0f} s"
         return None
 
     async def run(self) -> None:
@@ -93,7 +93,7 @@ class BaseProxier(ABC, Generic[Rules]):
 
     async def _await_trigger(self) -> None:
         """Wait for a trigger, or until it is time to write everything again."""
-        due = self._last_full + FULL_SYNC_PERIOD - here().monotonic() if self.synced else None
+        due = self._last_full + FULL_SYNC_PERIOD - current_world().monotonic() if self.synced else None
         try:
             async with asyncio.timeout(due):
                 await self._wanted.wait()
@@ -116,7 +116,7 @@ class BaseProxier(ABC, Generic[Rules]):
 
     async def sync(self) -> None:
         full = self._full
-        started, pending = here().monotonic(), self._pending_since
+        started, pending = current_world().monotonic(), self._pending_since
         changed = self._tracker.services() | set(self._by_service) if full else set()
         changed |= self._tracker.take_changes()
         self._pending_since = None
@@ -131,7 +131,7 @@ class BaseProxier(ABC, Generic[Rules]):
         if full:
             self._full, self._last_full = False, started
         self.synced = True
-        metrics.synced(here().monotonic() - started, full=full)
+        metrics.synced(current_world().monotonic() - started, full=full)
         log.debug("%s sync of %d services", "full" if full else "partial", len(changed))
         if any(protocol == "udp" for _, protocol in ids):
             self._forget_stale_flows()

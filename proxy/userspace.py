@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from minik8s.componentbase import netns, tracehooks
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.proxy import loopback
 from minik8s.proxy.balancer import Balancer
 from minik8s.proxy.endpoint import Endpoint, categorize
@@ -106,7 +106,7 @@ class UserspaceProxy:
     async def _update(self, key: str, port_id: PortId, port: ServicePort) -> None:
         forward = self._forwards.get(port_id)
         if forward is None:
-            balancers = Balancer(here().monotonic), Balancer(here().monotonic)
+            balancers = Balancer(current_world().monotonic), Balancer(current_world().monotonic)
             forward = self._forwards[port_id] = _Forward(key, port.protocol, *balancers, {}, set())
         self._balance(forward, port, self._tracker.endpoints(key, port))
         wanted = self._listeners(port)

@@ -11,7 +11,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.health import HealthServer
 from minik8s.componentbase.process import first_failure
-from minik8s.componentbase.world import MACHINE, World, enter, here
+from minik8s.componentbase.world import MACHINE, World, current_world, enter
 from minik8s.kubeclient import (
     ApiError,
     Client,
@@ -118,14 +118,14 @@ class _Parts:
         owners = {owner: i for owner, kind in _OWNERS.items() if (i := informer(kind)) is not None}
         budgets = informer(_BUDGETS)
         list_budgets: Callable[[], list[Object]] = budgets.list if budgets is not None else list
-        rng = here().random
+        rng = current_world().random
         self.cache, nominator = Cache(), Nominator()
         storage, devices = Storage(client), Devices(client)
         claims = DynamicResources(devices)
         setup = _setup(configuration, client, WorkloadSelectors(services, owners), storage, claims)
         self.queue = SchedulingQueue(
             setup.hinting,
-            here().monotonic,
+            current_world().monotonic,
             backoff=setup.backoff,
             on_change=lambda: self.loop.wake(),
             on_move=metrics.queued,

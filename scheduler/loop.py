@@ -15,7 +15,7 @@ from typing import Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase import tracehooks
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, EventRecorder, TransportError
 from minik8s.scheduler import metrics
 from minik8s.scheduler.algorithm import Algorithm
@@ -78,7 +78,7 @@ class SchedulingLoop:
     async def run(self) -> None:
         """Schedule pods until cancelled. Bindings in flight at cancellation may or may not take effect."""
         try:
-            slice_end = here().monotonic() + _SLICE_SECONDS
+            slice_end = current_world().monotonic() + _SLICE_SECONDS
             while True:
                 self._queue.flush()
                 await self._slots.acquire()
@@ -86,16 +86,16 @@ class SchedulingLoop:
                 if pod is None:
                     self._slots.release()
                     await self._wait()
-                    slice_end = here().monotonic() + _SLICE_SECONDS
+                    slice_end = current_world().monotonic() + _SLICE_SECONDS
                     continue
                 if (opinions := self._consult(pod.info)) is None:
                     self._schedule(pod)
                 else:
                     self._slots.release()
                     self._start(self._schedule_with(opinions, pod))
-                if here().monotonic() >= slice_end:
+                if current_world().monotonic() >= slice_end:
                     await asyncio.sleep(0)
-                    slice_end = here().monotonic() + _SLICE_SECONDS
+                    slice_end = current_world().monotonic() + _SLICE_SECONDS
         finally:
             for task in self._writes:
                 task.cancel()
@@ -103,7 +103,7 @@ class SchedulingLoop:
 
     async def _wait(self) -> None:
         deadline = self._queue.next_deadline()
-        timeout = None if deadline is None else max(deadline - here().monotonic(), 0)
+        timeout = None if deadline is None else max(deadline - current_world().monotonic(), 0)
         self._ready.clear()
         try:
             async with asyncio.timeout(timeout):
@@ -191,7 +191,7 @@ class SchedulingLoop:
             self._recorder.event(info.pod, "Normal", "Scheduled", message)
             log.info("%s", message)
             metrics.attempted("scheduled", time.perf_counter() - started)
-            metrics.scheduled(pod.attempts, here().monotonic() - pod.added)
+            metrics.scheduled(pod.attempts, current_world().monotonic() - pod.added)
         finally:
             self._slots.release()
 

@@ -6,7 +6,7 @@ import os
 import time
 
 from minik8s.componentbase.backoff import Backoff
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 _MOST_SLOWDOWN = 5
 
@@ -18,11 +18,11 @@ def stretched(seconds):
 
 def _polls(condition, what, timeout, interval):
     """Receive each false result and yield the pause before the next poll; fail once the deadline has passed."""
-    began = here().monotonic()
+    began = current_world().monotonic()
     last = yield
     # Polls that start a process take CPU from what they wait for, so the pause grows.
     for pause in Backoff(interval, cap=5 * interval, factor=1.5).delays():
-        waited = here().monotonic() - began
+        waited = current_world().monotonic() - began
         if waited > timeout and waited > stretched(timeout):
             last = getattr(last, "stderr", None) or last
             raise AssertionError(f"not within {waited:.0f} s: {what or condition} (last: {str(last)[:500]})")

@@ -8,7 +8,7 @@ from minik8s.apimachinery import errors, resources
 from minik8s.apiserver.admission_chain import Attributes, Plugin
 from minik8s.apiserver.cacher import Cacher
 from minik8s.apiserver.storage import Store
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 IMMORTAL = ("default", "kube-system", "kube-public")
 #: How long a namespace deleted through this server is read from the store, as upstream, because the cache may lag.
@@ -30,7 +30,7 @@ class NamespaceLifecycle(Plugin):
         if attributes.operation == "DELETE":
             if attributes.resource is self._namespaces and not attributes.subresource:
                 self._reject_protected_namespace(attributes)
-                self._deleted[attributes.name] = here().monotonic() + LIVE_LOOKUP_SECONDS
+                self._deleted[attributes.name] = current_world().monotonic() + LIVE_LOOKUP_SECONDS
             return
         if not attributes.resource.namespaced or attributes.resource is self._namespaces:
             return
@@ -47,7 +47,7 @@ class NamespaceLifecycle(Plugin):
     def _was_recently_deleted(self, name: str) -> bool:
         if not self._deleted:
             return False
-        now = here().monotonic()
+        now = current_world().monotonic()
         if self._deleted.get(name, now) > now:
             return True
         self._deleted = {other: until for other, until in self._deleted.items() if until > now}

@@ -21,7 +21,7 @@ from minik8s.apiserver.admission_chain import Attributes, Plugin
 from minik8s.apiserver.cacher import Change
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.storage.store import RevisionConflict
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 _ZERO = Quantity(0)
 #: Retries of a charge after a conflict, and seconds that a request waits in the queue.
@@ -58,7 +58,7 @@ class ResourceQuota(Plugin):
         self._endpoint = endpoint
         self._lister = lister
         self._limited = tuple(limited)
-        self._evaluators = evaluators(here().time)
+        self._evaluators = evaluators(current_world().time)
         self._waiting: dict[str, list[AdmissionWaiter]] = {}
         self._newest: dict[str, Object] = {}
         endpoint.cache.listeners.append(self._on_cache_change)

@@ -5,7 +5,7 @@ from collections.abc import Callable
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 _TRIES = 64
 
@@ -62,7 +62,7 @@ class AddressRange:
         use; its answer may be slightly stale.
         """
         for _ in range(_TRIES):
-            address = str(self.network[here().random.randint(self._dynamic, self._last)])
+            address = str(self.network[current_world().random.randint(self._dynamic, self._last)])
             if not taken(address):
                 return address
         for number in (*range(self._dynamic, self._last + 1), *range(self._first, self._dynamic)):

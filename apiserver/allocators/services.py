@@ -16,7 +16,7 @@ from minik8s.apiserver.registry.kinds.service_rules import (
 )
 from minik8s.apiserver.storage import Codec, Store
 from minik8s.apiserver.storage.store import ExtraKeys
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 PORTS = "ranges/servicenodeports/"
 _TRIES = 64
@@ -153,13 +153,13 @@ class ServiceAllocator:
         page = await self._store.range(PORTS)
         taken = used | {int(item.key.removeprefix(PORTS)) for item in page.items}
         for _ in range(_TRIES):
-            number = here().random.randint(low, high)
+            number = current_world().random.randint(low, high)
             if number not in taken:
                 return number
         free = [n for n in range(low, high + 1) if n not in taken]
         if not free:
             raise errors.internal("failed to allocate a nodePort: range is full")
-        return here().random.choice(free)
+        return current_world().random.choice(free)
 
 
 def _addresses_of(spec: Object) -> list[str]:

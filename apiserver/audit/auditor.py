@@ -10,7 +10,7 @@ from minik8s.apiserver.authorization.action import action_of
 from minik8s.apiserver.genericwebhook import GenericWebhook
 from minik8s.apiserver.options import Options
 from minik8s.apiserver.request import Request
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 
 class PolicyAuditor:
@@ -25,7 +25,7 @@ class PolicyAuditor:
         decision = self._policy.decide(request.user, action)
         if decision.level == policy.NONE:
             return None
-        return AuditContext(request, request.user, action, decision, here().time(), self._backends)
+        return AuditContext(request, request.user, action, decision, current_world().time(), self._backends)
 
 
 def from_options(options: Options) -> PolicyAuditor:

@@ -15,7 +15,7 @@ from minik8s.apiserver.handlers.decode import PROTOBUF, from_protobuf, media_typ
 from minik8s.apiserver.pieces import Pieces, whole
 from minik8s.apiserver.request import Receive, Request
 from minik8s.apiserver.user import User
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 log = logging.getLogger(__name__)
 #: The most characters kept of a client's ``Audit-ID``, which correlates the logs of several servers.
@@ -120,7 +120,7 @@ class AuditContext:
         if stage != "RequestReceived":
             self._add_response(event, sent)
         event["requestReceivedTimestamp"] = format_micro(self.received)
-        event["stageTimestamp"] = format_micro(self.received if stage == "RequestReceived" else here().time())
+        event["stageTimestamp"] = format_micro(self.received if stage == "RequestReceived" else current_world().time())
         annotations = {**self.annotations, **self._admission_annotations()}
         if annotations:
             event["annotations"] = annotations

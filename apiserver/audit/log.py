@@ -5,7 +5,7 @@ import time
 from pathlib import Path
 from typing import BinaryIO
 
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 _MIB = 1 << 20
 _DAY = 86_400
@@ -45,7 +45,7 @@ class LogFile:
 
     def _rotate(self) -> None:
         self._file.close()
-        now = here().time()
+        now = current_world().time()
         moment = time.strftime("%Y-%m-%dT%H-%M-%S", time.gmtime(now)) + f".{int(now * 1000) % 1000:03d}"
         self._path.rename(self._path.with_name(f"{self._path.stem}-{moment}{self._path.suffix}"))
         self._file = self._open()

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from minik8s.apimachinery import bootstraptokens as tokens
 from minik8s.apiserver.cacher.resource_cache import ResourceCache
 from minik8s.apiserver.user import AUTHENTICATED_GROUP, Identity, User
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 _BOOTSTRAPPERS = "system:bootstrappers"
 
@@ -32,7 +32,7 @@ class BootstrapTokens:
             return None
         if data.get("usage-bootstrap-authentication") != "true":
             return None
-        if not tokens.time_left(data.get("expiration", ""), here().time()):
+        if not tokens.time_left(data.get("expiration", ""), current_world().time()):
             return None
         extra = [group for group in data.get("auth-extra-groups", "").split(",") if group]
         if not all(map(tokens.GROUP_FORM.fullmatch, extra)):

@@ -20,7 +20,7 @@ from minik8s.apiserver.genericwebhook import WebhookError, fetch
 from minik8s.apiserver.identityoptions import IdentityOptions
 from minik8s.apiserver.user import AUTHENTICATED_GROUP, Identity, User
 from minik8s.componentbase import truststore
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 ALGORITHMS = ("ES256", "ES384", "ES512", "PS256", "PS384", "PS512", "RS256", "RS384", "RS512")
 #: The minimum time between fetches of the provider's keys.
@@ -105,9 +105,9 @@ class OpenIdTokens:
         import jwt
 
         async with self._asking:
-            if named in self._keys or here().monotonic() < self._asked + _ASK_AGAIN_SECONDS:
+            if named in self._keys or current_world().monotonic() < self._asked + _ASK_AGAIN_SECONDS:
                 return
-            self._asked = here().monotonic()
+            self._asked = current_world().monotonic()
             url = f"{self._issuer.rstrip('/')}/.well-known/openid-configuration"
             document = _object(await fetch(self._client, "GET", url), url)
             if document.get("issuer") != self._issuer:

@@ -15,7 +15,7 @@ from minik8s.apimachinery.meta import Object, parse_time
 from minik8s.apiserver.cacher import Cacher
 from minik8s.apiserver.user import AUTHENTICATED_GROUP, User
 from minik8s.componentbase.tokenkeys import Keys
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 _PREFIX = "system:serviceaccount:"
 _LEGACY_ISSUER, _LEGACY = "kubernetes/serviceaccount", "kubernetes.io/serviceaccount/"
@@ -79,7 +79,7 @@ class ServiceAccountTokens:
         """Return a token for the account, and the time by which to renew it. ``bound`` is the Pod, Secret or Node that
         it is bound to.
         """
-        now = int(here().time())
+        now = int(current_world().time())
         metadata = account["metadata"]
         private: Object = {
             "namespace": metadata["namespace"],
@@ -129,7 +129,7 @@ class ServiceAccountTokens:
             raise InvalidToken(f"token audiences {shown}")
         if legacy:
             return await self._legacy_user(claims, token), meant
-        now = here().time()
+        now = current_world().time()
         if claims["exp"] + _LEEWAY_SECONDS <= now:
             raise InvalidToken("service account token has expired")
         if claims.get("nbf", 0) > now + _LEEWAY_SECONDS:
@@ -231,4 +231,4 @@ def _list(value: Any) -> list[str]:
 
 def _is_gone(obj: Object) -> bool:
     deleted = obj["metadata"].get("deletionTimestamp")
-    return deleted is not None and parse_time(deleted) < here().time() - _LEEWAY_SECONDS
+    return deleted is not None and parse_time(deleted) < current_world().time() - _LEEWAY_SECONDS

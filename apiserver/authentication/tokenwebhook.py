@@ -10,7 +10,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.authentication.serviceaccount import InvalidToken
 from minik8s.apiserver.genericwebhook import GenericWebhook, WebhookError
 from minik8s.apiserver.user import AUTHENTICATED_GROUP, Identity, User
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 log = logging.getLogger(__name__)
 _KNOWN_AT_MOST = 4096
@@ -40,7 +40,7 @@ class TokenWebhook:
     async def _status(self, token: str, audiences: Sequence[str]) -> Object:
         key = hashlib.sha256("\0".join((token, *audiences)).encode("utf-8", "surrogateescape")).digest()
         until, status = self._known.get(key, (0.0, {}))
-        if until > here().monotonic():
+        if until > current_world().monotonic():
             return status
         spec: Object = {"token": token}
         if audiences:
@@ -53,5 +53,5 @@ class TokenWebhook:
             raise InvalidToken(str(error)) from None
         if len(self._known) >= _KNOWN_AT_MOST:
             self._known.clear()
-        self._known[key] = (here().monotonic() + self._seconds, status)
+        self._known[key] = (current_world().monotonic() + self._seconds, status)
         return status

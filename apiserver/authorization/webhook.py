@@ -11,7 +11,7 @@ from minik8s.apiserver.authorization.action import DENIED, Action, Decision, req
 from minik8s.apiserver.genericwebhook import GenericWebhook, WebhookError
 from minik8s.apiserver.options import Options
 from minik8s.apiserver.user import User
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 log = logging.getLogger(__name__)
 _CACHE_SIZE = 8192
@@ -40,7 +40,7 @@ class AuthorizationWebhook:
     def cached(self, user: User, action: Action) -> Decision | None:
         """Return the cached decision, or None if there is none or it has expired."""
         expires, decision = self._cache.get(request_key(user, action), (0.0, None))
-        return decision if expires > here().monotonic() else None
+        return decision if expires > current_world().monotonic() else None
 
     def decide(self, user: User, action: Action) -> Decision:
         """Return the cached decision without calling the webhook; deny if there is none."""
@@ -59,7 +59,7 @@ class AuthorizationWebhook:
             log.error("Failed to make webhook authorizer request: %s", error)
         if len(self._cache) >= _CACHE_SIZE:
             self._cache.clear()
-        self._cache[request_key(user, action)] = (here().monotonic() + max(ttl, _MIN_TTL), decision)
+        self._cache[request_key(user, action)] = (current_world().monotonic() + max(ttl, _MIN_TTL), decision)
         return decision
 
     def _review(self, user: User, action: Action) -> Object:

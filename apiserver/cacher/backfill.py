@@ -12,7 +12,7 @@ from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver.cacher.entry import Change
 from minik8s.apiserver.cacher.resource_cache import ResourceCache
 from minik8s.apiserver.storage.store import Store
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.etcd_raft.client import Compacted, EtcdError
 from minik8s.etcd_raft.client.results import Event
 
@@ -86,4 +86,4 @@ def _change(cache: ResourceCache, key: str, event: Event) -> Change:
         raise Compacted("OUT_OF_RANGE", "the previous value has been compacted", compact_revision=new.mod_revision)
     entry = cache.entry(key, new.value, new.mod_revision) if event.type == "PUT" else None
     previous = None if old is None else cache.entry(key, old.value, old.mod_revision)
-    return Change(key, entry, previous, new.mod_revision, here().monotonic())
+    return Change(key, entry, previous, new.mod_revision, current_world().monotonic())

@@ -19,7 +19,7 @@ from minik8s.apiserver.cacher.snapshot import Snapshot
 from minik8s.apiserver.cacher.sortedkeys import SortedKeys, scope_range
 from minik8s.apiserver.cacher.watcher import Matches, Outbox, Representation, Watcher
 from minik8s.apiserver.storage.codec import Codec
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 #: Bounds of the event history: the minimum count, the maximum count, and the age up to which more than the minimum are
 #: kept.
@@ -80,7 +80,7 @@ class ResourceCache:
         index = term and self.contents.index(*term)
         if term is None or not index:
             return self.contents.keys
-        index.used_at = here().monotonic()
+        index.used_at = current_world().monotonic()
         return index.keys(term[1])
 
     def attributes(self, entry: Entry) -> Attributes:
@@ -93,7 +93,7 @@ class ResourceCache:
 
     def keep_snapshot(self, snapshot: Snapshot) -> None:
         """Keep a snapshot for the next page of a list."""
-        snapshot.used_at = here().monotonic()
+        snapshot.used_at = current_world().monotonic()
         self._snapshots.pop(snapshot.revision, None)
         self._snapshots[snapshot.revision] = snapshot
         if len(self._snapshots) > _SNAPSHOTS:
@@ -124,17 +124,17 @@ class ResourceCache:
     def put(self, key: str, value: bytes, revision: int) -> None:
         """Apply the creation or update of an object, given its stored value."""
         entry = Entry(key, self.codec.body(value, revision), revision)
-        self._announce(Change(key, entry, self.contents.put(key, entry), revision, here().monotonic()))
+        self._announce(Change(key, entry, self.contents.put(key, entry), revision, current_world().monotonic()))
 
     def remove(self, key: str, revision: int) -> None:
         """Apply the deletion of an object."""
         previous = self.contents.put(key, None)
         if previous is not None:
-            self._announce(Change(key, None, previous, revision, here().monotonic()))
+            self._announce(Change(key, None, previous, revision, current_world().monotonic()))
 
     def expire(self) -> None:
         """Release old changes and unused snapshots and indexes. Call periodically, since no further write may come."""
-        now, history, contents = here().monotonic(), self.history, self.contents
+        now, history, contents = current_world().monotonic(), self.history, self.contents
         self._trim(now)
         while history.changes and history.changes[0].at < now - _IDLE_SECONDS:
             history.evict()

@@ -11,7 +11,7 @@ from minik8s.apiserver.cacher.index import LABELS, Index, Term
 from minik8s.apiserver.cacher.resource_cache import ResourceCache, index_values
 from minik8s.apiserver.cacher.sortedkeys import scope_range
 from minik8s.apiserver.cacher.watcher import Matches
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 #: The objects in one slice, if they may have to be decoded and if not.
 _DECODED, _PLAIN = 250, 5000
@@ -92,7 +92,7 @@ async def _build(cache: ResourceCache, name: str) -> None:
         while keys := contents.keys.take(start, "", _DECODED):
             for key in keys:
                 index.update(key, contents.entries[key], None)
-            index.used_at, start = here().monotonic(), keys[-1] + "\0"
+            index.used_at, start = current_world().monotonic(), keys[-1] + "\0"
             await asyncio.sleep(0)
         index.complete = True
     finally:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from typing import Protocol, TypeVar
 
 from minik8s.apiserver.cacher.entry import Attributes, Change, Entry
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 #: The buffer limit for one client. Bytes are shared between watchers, so this bounds delay more than memory.
 MAX_WAITING_BYTES = 16 << 20
@@ -63,7 +63,7 @@ class Outbox:
         self._planned = False
         self.stamp: Callable[[bytes, int], bytes] | None = None
         """While tracing is on, adds the trace context of a revision to its encoded events."""
-        self._clock = here().monotonic
+        self._clock = current_world().monotonic
         self._earned_until = self._clock()
         """The time at which ``_credit``, the seconds of writing allowed without a pause, was last topped up."""
         self._credit = _BURST_SECONDS

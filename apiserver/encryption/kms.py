@@ -22,7 +22,7 @@ from minik8s.apiserver.encryption import envelope
 from minik8s.apiserver.encryption import kms_pb2 as pb
 from minik8s.apiserver.encryption.envelope import at, hashed
 from minik8s.apiserver.encryption.providers import ENCRYPTED, Key, KeyUnavailable, unreadable
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.etcd_raft.grpc.client import Channel
 from minik8s.etcd_raft.grpc.status import RpcError
 
@@ -59,7 +59,7 @@ class KMSPlugin:
     # --- values
 
     def _seal(self, data: bytes, key: bytes) -> bytes:
-        now = here().time()
+        now = current_world().time()
         if now >= (self._ask_at if now <= self._until else self._known_until):
             raise KeyUnavailable(self.check)
         if not self._seed:
@@ -87,12 +87,12 @@ class KMSPlugin:
     async def check(self) -> str | None:
         """Return the plugin's health problem, or None if it is healthy. Generate a new seed if its key was rotated."""
         async with self._asking:
-            now = here().time()
+            now = current_world().time()
             if now >= self._known_until:
                 self._wrong = await self._check_status(now)
                 if self._wrong:
                     log.warning("%s", self._wrong)
-                ill, then = self._wrong is not None, here().time()
+                ill, then = self._wrong is not None, current_world().time()
                 self._known_until, self._ask_at = then + _KNOWN[ill], then + _ASKED[ill]
             return self._wrong
 

@@ -21,7 +21,7 @@ from minik8s.apiserver.flowcontrol.metrics import FlowControlCollector
 from minik8s.apiserver.flowcontrol.queues import Flow, FullError, Limits, PriorityLevel, Ticket
 from minik8s.apiserver.flowcontrol.schemas import FlowSchema, in_order
 from minik8s.apiserver.request import Receive, Request
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 #: How many listed objects cost one seat, as upstream.
 _OBJECTS_A_SEAT = 100
@@ -65,7 +65,7 @@ class FlowControl:
         request.leave()  # a request with a slow body enters twice
         level, flow, request.flow = self._classify(request)
         try:
-            place = level.enter(flow, 1 if request.info.name else self._width(request), here().monotonic())
+            place = level.enter(flow, 1 if request.info.name else self._width(request), current_world().monotonic())
         except FullError:
             raise too_many_requests("Too many requests, please try again later.") from None
         request.leave = partial(_leave, level, place)
@@ -217,7 +217,7 @@ def _listed_objects(request: Request, cache: ResourceCache) -> int:
 
 def _leave(level: PriorityLevel, place: Ticket) -> None:
     if not place.left:
-        for begun in level.leave(place, here().monotonic()):
+        for begun in level.leave(place, current_world().monotonic()):
             _wake(begun)
 
 

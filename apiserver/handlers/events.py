@@ -7,7 +7,7 @@ has at most a thousand: its expiry deletes them in one revision, during which th
 import asyncio
 
 from minik8s.apiserver.storage import Store
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 _SHARED_SECONDS, _SHARED_EVENTS = 60, 1000
 
@@ -27,9 +27,9 @@ class EventLeases:
         self._events += 1
         if self._events > _SHARED_EVENTS:
             self._events, self._until = 1, 0.0
-        if here().monotonic() >= self._until:
+        if current_world().monotonic() >= self._until:
             async with self._granting:
-                if here().monotonic() >= self._until:
+                if current_world().monotonic() >= self._until:
                     self._lease = await self._store.lease(self._ttl + _SHARED_SECONDS)
-                    self._until = here().monotonic() + _SHARED_SECONDS
+                    self._until = current_world().monotonic() + _SHARED_SECONDS
         return self._lease

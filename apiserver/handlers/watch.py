@@ -16,7 +16,7 @@ from minik8s.apiserver.queryoptions import TableOptions, WatchOptions
 from minik8s.apiserver.request import SEND_EVENTS, Request
 from minik8s.apiserver.response import Stream
 from minik8s.apiserver.selection import select
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 #: A watch without ``timeoutSeconds`` lasts a random time between this and twice this (upstream's min-request-timeout).
 MIN_SECONDS = 1800.0
@@ -34,7 +34,7 @@ async def watch(request: Request, endpoint: Endpoint) -> Stream:
     options = WatchOptions.of(request)
     version = parse_resource_version(options.resource_version)
     timeout = options.timeout_seconds or 0
-    seconds = float(timeout) if timeout > 0 else MIN_SECONDS * (1 + here().random.random())
+    seconds = float(timeout) if timeout > 0 else MIN_SECONDS * (1 + current_world().random.random())
     bookmarks, initial = options.allow_watch_bookmarks, options.send_initial_events
 
     # From here on, errors are sent as ERROR events in the stream, as upstream does.

@@ -14,7 +14,7 @@ from minik8s.apiserver.usage.scrape import Scrape
 from minik8s.apiserver.webhooks.client import read
 from minik8s.componentbase.httpstream import HttpError
 from minik8s.componentbase.ratesampler import RateSampler
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 log = logging.getLogger(__name__)
 #: The scrape timeout; a slower node is left out of the result.
@@ -67,12 +67,12 @@ class Collector:
 
     async def _scrape(self, node: Object) -> Scrape:
         name = node["metadata"]["name"]
-        if self._resting.get(name, 0.0) > here().monotonic():
+        if self._resting.get(name, 0.0) > current_world().monotonic():
             raise ScrapeError("skipped after a recent failure")
         try:
             return await self._read(node)
         except ScrapeError:
-            self._resting[name] = here().monotonic() + _REST_SECONDS
+            self._resting[name] = current_world().monotonic() + _REST_SECONDS
             raise
 
     async def _read(self, node: Object) -> Scrape:
@@ -87,7 +87,7 @@ class Collector:
                 raise ScrapeError(
                     f"the kubelet responded with {answer.status} {body[:200].decode(errors='replace').strip()}"
                 )
-            return scrape.read(body, here().time())
+            return scrape.read(body, current_world().time())
         except (StatusError, HttpError, ValueError, TimeoutError) as error:
             raise ScrapeError(str(error) or "the request to the kubelet timed out") from None
 

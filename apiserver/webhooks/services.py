@@ -7,7 +7,7 @@ from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError, quote
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.context import Context
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 
 def resolve(context: Context, namespace: str, name: str, port: int) -> tuple[str, int]:
@@ -35,7 +35,7 @@ def resolve(context: Context, namespace: str, name: str, port: int) -> tuple[str
     ]
     if not found:
         raise errors.service_unavailable(f"no endpoints available for service {quote(name)}")
-    return here().random.choice(found)
+    return current_world().random.choice(found)
 
 
 def find(context: Context, plural: str, namespace: str, name: str) -> Object | None:

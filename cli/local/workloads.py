@@ -13,7 +13,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.cli.printers.terminal import escaped
 from minik8s.cluster.lifecycle.deadline import Deadline
 from minik8s.cluster.lifecycle.progress import Progress
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.diagnosis import containers, diagnose
 from minik8s.diagnosis import pods as pod_rules
 from minik8s.diagnosis import workloads as workload_rules
@@ -278,7 +278,7 @@ def find_problems(live: Object, pods: list[Object], warnings: list[Object]) -> l
     found = []
     for listed in pods:
         pod = {"kind": "Pod", "spec": {}, **listed}  # the items of a list have no kind
-        for finding in pod_rules.findings(pod, events_about(pod, warnings), here().time()):
+        for finding in pod_rules.findings(pod, events_about(pod, warnings), current_world().time()):
             # A controller replaces a failed pod, so that is a crash loop. A bare pod stays failed.
             replaced = finding.reason == "Failed" and pod["metadata"].get("ownerReferences")
             found.append(replace(finding, reason="CrashLoopBackOff") if replaced else finding)

@@ -1,7 +1,7 @@
 """Reads and updates the ``scale`` subresource of any built-in or custom kind, found through discovery."""
 
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubeclient.discovery import ApiResource, served
 
@@ -26,8 +26,8 @@ class ScaleClient:
         """
         group = api_version.rpartition("/")[0]
         found = self._find(group, kind)
-        if not found and here().monotonic() > self._asked + _AGAIN:
-            self._asked = here().monotonic()
+        if not found and current_world().monotonic() > self._asked + _AGAIN:
+            self._asked = current_world().monotonic()
             try:
                 self._resources = await served(self._client)
             except (ApiError, TransportError) as error:

@@ -4,7 +4,7 @@ import logging
 
 from minik8s.apimachinery import meta, volumes
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubelet.csi.volumes import CsiVolumes
 from minik8s.kubelet.events import RecordEvent
@@ -28,7 +28,7 @@ class VolumeExpander:
         """Start polling the PersistentVolumeClaim named ``claim``, behind the pod's ``volume``, for expansion. The
         first check is due at once, since the volume may have grown while it was unmounted.
         """
-        self._followed[meta.uid(pod), volume["name"]] = claim, here().monotonic()
+        self._followed[meta.uid(pod), volume["name"]] = claim, current_world().monotonic()
 
     def forget(self, uid: str) -> None:
         for key in [key for key in self._followed if key[0] == uid]:
@@ -36,7 +36,7 @@ class VolumeExpander:
 
     def next_refresh_in(self, uid: str) -> float | None:
         due = [at for (pod, _), (_, at) in self._followed.items() if pod == uid]
-        return max(0.1, min(due) - here().monotonic()) if due else None
+        return max(0.1, min(due) - current_world().monotonic()) if due else None
 
     async def expand_if_due(self, pod: Object, volume: Object) -> None:
         """Expand the volume if a check is due and its claim has grown. A failure is reported and does not affect the
@@ -44,9 +44,9 @@ class VolumeExpander:
         """
         key = meta.uid(pod), volume["name"]
         name, due = self._followed.get(key, ("", 0.0))
-        if not name or here().monotonic() < due:
+        if not name or current_world().monotonic() < due:
             return
-        self._followed[key] = name, here().monotonic() + _POLL_SECONDS
+        self._followed[key] = name, current_world().monotonic() + _POLL_SECONDS
         try:
             claim = await self._claims.get(name, meta.namespace(pod))
             if volumes.needs_expansion(claim):

@@ -15,7 +15,7 @@ from weakref import WeakValueDictionary
 
 from minik8s.apimachinery import meta, quantity
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubelet.container.security import fs_group
 from minik8s.kubelet.csi import requests
@@ -114,18 +114,20 @@ class CsiVolumes:
         if wanted.block:
             hostpath.block_device(place.target)
         if again and about:
-            self._published[meta.uid(pod), volume["name"]] = _Published(wanted, about, context, here().monotonic())
+            self._published[meta.uid(pod), volume["name"]] = _Published(
+                wanted, about, context, current_world().monotonic()
+            )
         return place.target
 
     async def refresh(self, pod: Object, volume: Object) -> None:
         """Republish the volume with fresh tokens if that is due; otherwise do nothing."""
         given = self._published.get((meta.uid(pod), volume["name"]))
-        if given is None or here().monotonic() < given.at + _REPUBLISH_SECONDS:
+        if given is None or current_world().monotonic() < given.at + _REPUBLISH_SECONDS:
             return
         place = self._places.of_pod(meta.uid(pod), given.wanted.name)
         async with self._lock(given.wanted.record):
             await self._publish(pod, given.wanted, given.about, given.context, place)
-        given.at = here().monotonic()
+        given.at = current_world().monotonic()
 
     async def expand(self, pod: Object, found: Object) -> bool:
         """Grow the file system to fill its volume. Return False if the driver has no node expansion. Raises

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubelet.admission import Rejection
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.resources import qos_class
@@ -65,7 +65,7 @@ class EvictionManager:
 
     def _observe(self) -> tuple[list[Threshold], Observations]:
         room = self.observe(self._layout.root)
-        return self._pressure.synchronize(room, here().monotonic()), room
+        return self._pressure.synchronize(room, current_world().monotonic()), room
 
     def admit(self, pod: Object) -> Rejection | None:
         """Return why the node's pressure rules out admitting this pod, or None."""
@@ -99,7 +99,7 @@ class EvictionManager:
     async def run(self, workers: PodWorkers) -> None:
         """Run evictions and image garbage collection until cancelled. The interval grows when measuring is slow."""
         while True:
-            began = here().monotonic()
+            began = current_world().monotonic()
             try:
                 await self.synchronize(workers)
                 if self._images is not None and (not self._collected or began - self._collected >= gc.SECONDS):
@@ -107,7 +107,7 @@ class EvictionManager:
                     await self._images.collect()
             except (RuntimeServiceError, OSError) as error:  # includes TimeoutError
                 log.warning("cannot measure pod resource usage: %s", error or type(error).__name__)
-            took = here().monotonic() - began
+            took = current_world().monotonic() - began
             await asyncio.sleep(max(self._options.housekeeping_interval, 10 * took))
 
     async def synchronize(self, workers: PodWorkers) -> None:

@@ -17,7 +17,7 @@ from starlette.routing import Route
 from minik8s.apimachinery import hollow, meta
 from minik8s.componentbase._slis import MEDIA_TYPE, HealthMetrics
 from minik8s.componentbase.connection import listen
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubelet.cri.hollow.runtime import NO_PROCESS
 from minik8s.kubelet.hollow.node import HollowKubelet
 from minik8s.kubelet.hollow.shared import Shared
@@ -79,7 +79,7 @@ class _Handlers:
     async def _logs(self, request: Request) -> Response:
         kubelet, path = self._kubelet(request), request.path_params
         try:
-            options = LogOptions.parse(request.query_params, here().time())
+            options = LogOptions.parse(request.query_params, current_world().time())
         except BadOptions as error:
             raise HTTPException(400, str(error)) from None
         pod = kubelet.workers.pod(path["namespace"], path["pod"])
@@ -102,7 +102,7 @@ class _Handlers:
         stats = await kubelet.runtime.list_container_stats()
         used = sum(container.memory_working_set_bytes for container in stats)
         free = max(0, self._shared.options.memory - used)
-        node = NodeUsage(int(here().time() * 1e9), kubelet.runtime.cpu_time, used, free, used, used)
+        node = NodeUsage(int(current_world().time() * 1e9), kubelet.runtime.cpu_time, used, free, used, used)
         render = cadvisor if request.url.path.endswith("/cadvisor") else exposition
         text = render(Sample(node, {container.id: container for container in stats}), kubelet.cache.running())
         return Response(text, media_type=_METRICS)

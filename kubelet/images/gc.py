@@ -5,7 +5,7 @@ removed. Upstream: ``pkg/kubelet/images``.
 import logging
 from collections.abc import Callable, Collection, Iterable
 
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubelet.cri.api import Image, ImageService, RuntimeService
 from minik8s.kubelet.thresholds import Observations
 
@@ -62,7 +62,7 @@ class ImageGCManager:
         return await self._free(*await self._detect_images(), None)
 
     async def _detect_images(self) -> tuple[list[Image], set[str]]:
-        images, now = await self._images.list_images(), here().monotonic()
+        images, now = await self._images.list_images(), current_world().monotonic()
         used = {container.image_ref for container in await self._runtime.list_containers()}
         self._first = {image.id: self._first.get(image.id, now) for image in images}
         self._last = {id: now if id in used else self._last[id] for id in self._first if id in used or id in self._last}
@@ -70,7 +70,7 @@ class ImageGCManager:
 
     async def _free(self, images: list[Image], used: set[str], wanted: int | None) -> int:
         freed = 0
-        for image in oldest(images, used, self._last, self._first, here().monotonic() - self._youngest):
+        for image in oldest(images, used, self._last, self._first, current_world().monotonic() - self._youngest):
             if wanted is not None and freed >= wanted:
                 break
             log.info("removed unused image %s to free disk space", (image.repo_tags or [image.id])[0])

@@ -12,7 +12,7 @@ from typing import Any
 import orjson
 
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubelet.container import failures
 from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.cri.api import Image, ImageService, RuntimeServiceError
@@ -111,7 +111,7 @@ class ImageManager:
             record_event("Warning", "ErrImageNeverPull", message)
             raise ContainerFailure(failures.IMAGE_NEVER_PULL, message)
         key = f"{pod['metadata']['uid']}_{name}"
-        wait = self._backoff.remaining(key, self._failed.get(key, (0.0, ""))[0], here().time())
+        wait = self._backoff.remaining(key, self._failed.get(key, (0.0, ""))[0], current_world().time())
         if wait:
             message = f'Back-off pulling image "{name}"'
             record_event("Normal", "BackOff", message)
@@ -152,17 +152,17 @@ class ImageManager:
         self, name: str, key: str, logins: list[keyring.Credential], record_event: RecordContainerEvent
     ) -> Image:
         record_event("Normal", "Pulling", f'Pulling image "{name}"')
-        asked = here().monotonic()
+        asked = current_world().monotonic()
         try:
             async with self._pull_lock(name):
-                began = here().monotonic()
+                began = current_world().monotonic()
                 await self._download(name, logins)
                 image = await self._images.image_status(name)
-                took, waited = here().monotonic() - began, here().monotonic() - asked
+                took, waited = current_world().monotonic() - began, current_world().monotonic() - asked
             if image is None:
                 raise RuntimeServiceError("image not found after the pull")
         except RuntimeServiceError as error:
-            now, why = here().time(), f"{error}{await self._pull_policy_hint(name)}"
+            now, why = current_world().time(), f"{error}{await self._pull_policy_hint(name)}"
             self._backoff.next(key, now, now)
             self._failed[key] = now, why
             record_event("Warning", "Failed", f'Failed to pull image "{name}": {why}')

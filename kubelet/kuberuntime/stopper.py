@@ -9,7 +9,7 @@ from pathlib import Path
 import orjson
 
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubelet import _loglinks
 from minik8s.kubelet.container import labels, spec
 from minik8s.kubelet.container.observed import ObservedPod
@@ -81,12 +81,12 @@ class ContainerStopper:
         if pod is not None:
             path = spec.field_path(pod, of_spec or {"name": name})
             self._record_event(pod, "Normal", "Killing", message or f"Stopping container {name}", field_path=path)
-        end = here().monotonic() + grace
+        end = current_world().monotonic() + grace
         await self._pre_stop(pod, container, of_spec, grace)
         if after:
-            await asyncio.wait(after, timeout=max(0.0, end - here().monotonic()))
+            await asyncio.wait(after, timeout=max(0.0, end - current_world().monotonic()))
         least = _MIN_AFTER_HOOK if after else min(_MIN_AFTER_HOOK, grace)
-        await self._runtime.stop_container(container.id, max(least, end - here().monotonic()))
+        await self._runtime.stop_container(container.id, max(least, end - current_world().monotonic()))
         await self._cache.refresh(container.pod_sandbox_id, container.id)
 
     async def _pre_stop(

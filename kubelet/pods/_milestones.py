@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple, cast
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.spans import Span
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 if TYPE_CHECKING:
     from minik8s.componentbase.tracehooks import OpenSpan
@@ -41,7 +41,7 @@ class Milestones:
 
     def record(self, pod: Object, status: Object, *, terminating: bool) -> bool:
         """Record the milestones that are new in ``status``. Return False once the trace no longer follows the pod."""
-        now = here().monotonic()
+        now = current_world().monotonic()
         if self._span is None or self._span.expired or meta.is_deleting(pod):
             return False
         if self._until is not None and now > self._until:

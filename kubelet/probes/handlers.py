@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.release import MINOR
 from minik8s.componentbase.httpstream import HttpError
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubelet.cri.api import RuntimeService, RuntimeServiceError
 from minik8s.kubelet.probes import http
 
@@ -74,7 +74,7 @@ async def tcp_socket(action: Object, container: Object, pod_ip: str, timeout: fl
     host, port = action.get("host") or pod_ip, resolve_port(action["port"], container)
     try:
         async with asyncio.timeout(timeout):
-            _, writer = await here().open_connection(host, port)
+            _, writer = await current_world().open_connection(host, port)
     except TimeoutError:
         return ProbeResult(False, f"dial tcp {host}:{port}: i/o timeout")
     except OSError as error:

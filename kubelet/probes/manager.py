@@ -15,7 +15,7 @@ import logging
 from collections.abc import Callable
 
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.cri.api import ContainerState, ContainerStatus, RuntimeService
@@ -53,10 +53,10 @@ class _ProbeWorker:
         self.due = status.started_at / 1e9 + delay  # wall clock
         eager = kind is not ProbeType.LIVENESS and ("httpGet" in self.spec or "tcpSocket" in self.spec)
         self.early = iter(_EARLY if eager and self.success_threshold == 1 else ())
-        self.first_tick = max(self.due, here().time())
-        if here().time() - self.due > self.period:
+        self.first_tick = max(self.due, current_world().time())
+        if current_world().time() - self.due > self.period:
             # The kubelet has restarted: add jitter so that the probes do not all run at once.
-            self.first_tick += here().random.random() * self.period
+            self.first_tick += current_world().random.random() * self.period
             self.early = iter(())
 
     @property
@@ -77,7 +77,7 @@ class _ProbeWorker:
         self.timer = asyncio.get_running_loop().call_later(max(0.0, delay), self._fire, early)
 
     def start(self) -> None:
-        now = here().time()
+        now = current_world().time()
         # With early attempts, the first one is early too, since the server has barely started.
         self.early_until = self.first_tick + self.period
         pause = next(self.early, None)
@@ -96,7 +96,7 @@ class _ProbeWorker:
         self.task = asyncio.create_task(self._run(early), name=f"{self.kind.value} probe")
 
     async def _run(self, early: bool) -> None:
-        began = here().time()
+        began = current_world().time()
         waits = self.kind is not ProbeType.STARTUP and self.container.get("startupProbe")
         if waits and not self.prober.results.get(ProbeType.STARTUP, self.id):
             self.schedule(self.period)  # rescheduled as soon as the startup probe succeeds
@@ -104,16 +104,18 @@ class _ProbeWorker:
         outcome = await self.prober.run_probe(self, quiet=early)
         if early and not (outcome is not None and outcome.good):
             pause = next(self.early, None)
-            if pause is not None and here().time() + pause < self.early_until:
+            if pause is not None and current_world().time() + pause < self.early_until:
                 self.schedule(pause, early=True)
             else:
-                self.schedule(self.early_until - here().time())
+                self.schedule(self.early_until - current_world().time())
             return
         if outcome is not None:
-            self.prober.metrics.record(self.pod, self.container["name"], self.kind, outcome.good, here().time() - began)
+            self.prober.metrics.record(
+                self.pod, self.container["name"], self.kind, outcome.good, current_world().time() - began
+            )
             self._count(outcome)
         if not self.resting:
-            self.schedule(self.period - (here().time() - began))
+            self.schedule(self.period - (current_world().time() - began))
 
     def _count(self, outcome: ProbeResult) -> None:
         self.in_a_row = self.in_a_row + 1 if self.last is outcome.good else 1

@@ -18,7 +18,7 @@ from starlette.routing import Route
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase._slis import MEDIA_TYPE, HealthMetrics
 from minik8s.componentbase.connection import listen
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubelet.cri.api import ContainerState
 from minik8s.kubelet.server import connection, localvolumes, nodelogs, stats, streams
 from minik8s.kubelet.server.auth import AuthFilter, Denied
@@ -164,7 +164,7 @@ class KubeletServer:
     async def _logs(self, request: Request) -> Response:
         kubelet = self._kubelet
         try:
-            options = LogOptions.parse(request.query_params, here().time())
+            options = LogOptions.parse(request.query_params, current_world().time())
         except BadOptions as error:
             raise RequestError(400, str(error)) from None
         pod, container = find(kubelet, request)

@@ -11,7 +11,7 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import NamedTuple
 
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubelet.stats import du, kernel
 
 log = logging.getLogger(__name__)
@@ -60,7 +60,7 @@ class FsStatsCache:
 
     async def get(self, paths: Collection[Path]) -> dict[Path, FsStats]:
         """Return the statistics of the directories, without those that are missing or have not been measured yet."""
-        outdated = here().monotonic() > self._expires or not self._measured.issuperset(paths)
+        outdated = current_world().monotonic() > self._expires or not self._measured.issuperset(paths)
         if paths and outdated and (self._task is None or self._task.done()):
             self._task = asyncio.create_task(self._measure(set(paths)), name="disk usage")
         if self._task is not None:
@@ -68,7 +68,7 @@ class FsStatsCache:
         return {path: self._stats[path] for path in paths if path in self._stats}
 
     async def _measure(self, paths: set[Path]) -> None:
-        began = here().monotonic()
+        began = current_world().monotonic()
         # In a thread, because the server of an NFS volume may hang.
         stats = await asyncio.to_thread(lambda: {path: found for path in paths if (found := of_filesystem(path))})
         shared = await asyncio.to_thread(lambda: [path for path in stats if not os.path.ismount(path)])
@@ -81,6 +81,6 @@ class FsStatsCache:
             whole = stats.pop(path)
             if path in used:
                 stats[path] = whole._replace(used=used[path], inodes_used=inodes.get(path, 0))
-        now = here().monotonic()
+        now = current_world().monotonic()
         self._stats, self._measured = stats, paths
         self._expires = now + max(_MIN_AGE_SECONDS, _AGE_FACTOR * (now - began))

@@ -5,7 +5,7 @@
 import logging
 
 from minik8s.apimachinery.meta import Object, parse_time
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import Client
 
 log = logging.getLogger(__name__)
@@ -35,7 +35,7 @@ class TokenManager:
     async def ensure(self, pod: Object, source: Object) -> None:
         """Request a token unless the cached one is fresh. If renewal fails, the old token is kept until it expires."""
         key = self._key(pod, source)
-        token, now = self._tokens.get(key), here().time()
+        token, now = self._tokens.get(key), current_world().time()
         if token is not None and now < token.renew_at:
             return
         try:
@@ -59,7 +59,7 @@ class TokenManager:
         if audience:
             request["spec"]["audiences"] = [audience]
         name = pod["spec"].get("serviceAccountName") or "default"
-        issued = here().time()
+        issued = current_world().time()
         answer = await self._accounts.create(request, meta["namespace"], name=name, subresource="token")
         status = answer["status"]
         return _Token(status["token"], issued, parse_time(status["expirationTimestamp"]))
@@ -73,7 +73,7 @@ class TokenManager:
     def renewal_in(self, uid: str) -> float | None:
         """Return the seconds until one of the pod's tokens needs renewal, or None if it has none."""
         due = [token.renew_at for key, token in self._tokens.items() if key[0] == uid]
-        return max(1.0, min(due) - here().time()) if due else None
+        return max(1.0, min(due) - current_world().time()) if due else None
 
     def forget(self, uid: str) -> None:
         for key in [k for k in self._tokens if k[0] == uid]:

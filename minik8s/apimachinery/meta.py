@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from functools import lru_cache
 from typing import Any, TypedDict
 
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 #: Any API object, as plain JSON, so that a round trip loses no field.
 Object = dict[str, Any]
@@ -59,7 +59,7 @@ ORPHAN_FINALIZER = "orphan"
 
 def now_rfc3339() -> str:
     """Return the current time as a ``metav1.Time``: UTC, whole seconds."""
-    return _whole_second(int(here().time()))
+    return _whole_second(int(current_world().time()))
 
 
 @lru_cache(1)
@@ -69,7 +69,7 @@ def _whole_second(seconds: int) -> str:
 
 def now_micro() -> str:
     """Return the current time as a ``metav1.MicroTime``, with six fractional digits, as used by leases and events."""
-    return format_micro(here().time())
+    return format_micro(current_world().time())
 
 
 def utc_text(moment: datetime, timespec: str = "seconds") -> str:
@@ -99,7 +99,7 @@ def parse_time(text: str) -> float:
 def new_uid() -> str:
     """Return a random (version 4) UUID."""
     # Not with the uuid module: importing it takes a tenth of a short command's time.
-    raw = bytearray(here().urandom(16))
+    raw = bytearray(current_world().urandom(16))
     raw[6], raw[8] = raw[6] & 0x0F | 0x40, raw[8] & 0x3F | 0x80
     text = raw.hex()
     return f"{text[:8]}-{text[8:12]}-{text[12:16]}-{text[16:20]}-{text[20:]}"
@@ -107,7 +107,7 @@ def new_uid() -> str:
 
 def random_suffix(length: int = _SUFFIX_LENGTH) -> str:
     # Not from the secrets module, which would load OpenSSL into every process.
-    number = int.from_bytes(here().urandom(length + 8))
+    number = int.from_bytes(current_world().urandom(length + 8))
     letters = []
     for _ in range(length):
         number, index = divmod(number, len(_SUFFIX_ALPHABET))

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from minik8s.apimachinery.definition import Definition
-from minik8s.componentbase.world import World, here
+from minik8s.componentbase.world import World, current_world
 
 STANDARD_VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "update", "watch")
 
@@ -255,12 +255,12 @@ def served() -> tuple[Resource, ...]:
     """Return all resources that are served now, built-in and custom. The same tuple is returned until a custom resource
     is registered or unregistered.
     """
-    return here().local(_CustomResources).served
+    return current_world().local(_CustomResources).served
 
 
 def change(remove: Iterable[Resource] = (), add: Iterable[Resource] = ()) -> None:
     """Register and unregister custom resources. Raises KeyError when removing an unknown one."""
-    custom = here().local(_CustomResources)
+    custom = current_world().local(_CustomResources)
     for row in remove:
         del custom.by_plural[row.group, row.version, row.plural], custom.by_kind[row.api_version, row.kind]
     for row in add:
@@ -271,10 +271,10 @@ def change(remove: Iterable[Resource] = (), add: Iterable[Resource] = ()) -> Non
 def lookup(group: str, version: str, plural: str) -> Resource | None:
     """Return the resource served at ``/apis/GROUP/VERSION/PLURAL``, or None."""
     key = (group, version, plural)
-    return _BY_PLURAL.get(key) or here().local(_CustomResources).by_plural.get(key)
+    return _BY_PLURAL.get(key) or current_world().local(_CustomResources).by_plural.get(key)
 
 
 def by_kind(api_version: str, kind: str) -> Resource | None:
     """Return the resource for an ``apiVersion`` and ``kind``, or None."""
     key = (api_version, kind)
-    return _BY_KIND.get(key) or here().local(_CustomResources).by_kind.get(key)
+    return _BY_KIND.get(key) or current_world().local(_CustomResources).by_kind.get(key)

@@ -5,7 +5,7 @@ import math
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 
 class Backoff(NamedTuple):
@@ -27,7 +27,7 @@ class Backoff(NamedTuple):
             seconds = min(self.initial * self.factor**retries, self.cap)
         except OverflowError:
             seconds = self.cap
-        return seconds * (1 + self.jitter * here().random.random()) if self.jitter else seconds
+        return seconds * (1 + self.jitter * current_world().random.random()) if self.jitter else seconds
 
     def delays(self) -> Iterator[float]:
         """Yield the delays of successive failures, without end."""

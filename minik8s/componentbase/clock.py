@@ -41,5 +41,5 @@ def follow() -> bool:
     if VARIABLE not in os.environ:
         return False
     with open(os.environ[VARIABLE], "rb") as opened:
-        MACHINE.ahead = memoryview(mmap.mmap(opened.fileno(), _SECONDS.size, prot=mmap.PROT_READ)).cast("d")
+        MACHINE.clock_offset = memoryview(mmap.mmap(opened.fileno(), _SECONDS.size, prot=mmap.PROT_READ)).cast("d")
     return True

@@ -17,7 +17,7 @@ import uvicorn.server
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
 from minik8s.componentbase.tlsfiles import TlsFiles
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 #: The TLS 1.2 ciphers; TLS 1.3 has no weak ones. uvicorn's default varies by version, and used to be weak.
 CIPHERS = "ECDHE+AESGCM:ECDHE+CHACHA20"
@@ -183,6 +183,6 @@ def handed_over() -> list[socket.socket]:
 def listen(host: str, port: int) -> socket.socket:
     """Return a socket bound to an address. Raises an OSError that names the address if it is taken."""
     try:
-        return here().bind(host, port)
+        return current_world().bind(host, port)
     except OSError as error:
         raise OSError(error.errno, f"cannot listen on {host}:{port}: {error.strerror}") from None

@@ -14,7 +14,7 @@ from urllib.parse import parse_qs
 
 from minik8s.componentbase._slis import MEDIA_TYPE, HealthMetrics
 from minik8s.componentbase.options import Serving
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 log = logging.getLogger(__name__)
 
@@ -75,7 +75,7 @@ class HealthServer:
             # Imported on the first scrape: most processes of a short-lived cluster are never scraped.
             from prometheus_client import generate_latest
 
-            code, text = 200, generate_latest(here().metrics_registry).decode()
+            code, text = 200, generate_latest(current_world().metrics_registry).decode()
             media = MEDIA_TYPE.encode()
         elif path == "/metrics/slis" and self._metrics:
             code, text = 200, self._slis.render()

@@ -16,7 +16,7 @@ from typing import Any
 
 from minik8s.componentbase.hollowaddress import is_hollow_address
 from minik8s.componentbase.httprequest import Headers, encode_head
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 _CONNECT_SECONDS = 30.0
 _MAX_HEAD = 64 * 1024
@@ -246,7 +246,7 @@ async def connect(location: Location) -> Connection:
     name = (location.name or location.host) if location.tls is not None else None
     try:
         async with asyncio.timeout(_CONNECT_SECONDS):
-            return await here().open_connection(
+            return await current_world().open_connection(
                 location.host, location.port, ssl=location.tls, server_hostname=name, limit=_MAX_HEAD
             )
     except TimeoutError:

@@ -30,14 +30,14 @@ def run(work: Coroutine[Any, Any, int | None]) -> int:
         loop = asyncio.get_running_loop()
         heap.start()
         if clock.follow():
-            loop.add_signal_handler(clock.MOVED, MACHINE.jumped)
+            loop.add_signal_handler(clock.MOVED, MACHINE.notify_clock_jump)
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, task.cancel)
         with contextlib.suppress(asyncio.CancelledError):
             return await task or 0
         return 0
 
-    before = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT)}
+    previous_handlers = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT)}
     try:
         with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
             return runner.run(supervised())
@@ -46,7 +46,7 @@ def run(work: Coroutine[Any, Any, int | None]) -> int:
         return 1
     finally:
         # A closed uvloop leaves its signal handlers installed, which would make the process ignore these signals.
-        for number, handler in before.items():
+        for number, handler in previous_handlers.items():
             signal.signal(number, handler)
 
 
@@ -55,7 +55,7 @@ async def first_failure(*work: Coroutine[Any, Any, Any]) -> None:
 
     An exception propagates unchanged. A normal return raises RuntimeError, because a control loop must not stop.
     """
-    tasks = [asyncio.ensure_future(w) for w in work]
+    tasks = [asyncio.ensure_future(coroutine) for coroutine in work]
     try:
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         for task in done:

@@ -1,8 +1,8 @@
 """A component's injectable environment: the clock, the random number generator and the network.
 
-Components call :func:`here` instead of the system. Tests can thus give them a fake clock, a seeded simulation or
-in-memory connections. Each component's ``run(options, world)`` enters its world; tasks and timers inherit it through
-a context variable.
+Components call :func:`current_world` instead of the system. Tests can thus give them a fake clock, a seeded
+simulation or in-memory connections. Each component's ``run(options, world)`` enters its world; tasks and timers
+inherit it through a context variable.
 
 Sleeping always goes through the event loop: to speed up ``asyncio.sleep``, supply another loop. Secrets (keys and
 tokens), and durations that are only reported, always come from the real system.
@@ -34,12 +34,13 @@ class ClockListener(Protocol):
 
 
 class World:
-    """A component's access to the clock, random numbers and the network. This class uses the real system; tests and
-    simulations subclass it to replace them.
+    """A component's access to the clock, random numbers and the network.
+
+    This class uses the real system; tests and simulations subclass it to replace them.
     """
 
     #: The offset from the system clock in seconds (:mod:`componentbase.clock`).
-    ahead: Sequence[float] = (0.0,)
+    clock_offset: Sequence[float] = (0.0,)
     #: The values of :meth:`local`. All worlds share them, except one that stands for a process of its own.
     _locals: "dict[Any, Any]" = {}
 
@@ -48,11 +49,9 @@ class World:
 
         Use this in place of a mutable module global, so that several components can run in one interpreter.
         """
-        try:
-            found: _T = self._locals[make]
-        except KeyError:
-            found = self._locals[make] = make(self)
-        return found
+        if make not in self._locals:
+            self._locals[make] = make(self)
+        return self._locals[make]
 
     @property
     def metrics_registry(self) -> "CollectorRegistry":
@@ -62,20 +61,18 @@ class World:
         return REGISTRY
 
     @cached_property
-    def waiting(self) -> "WeakSet[ClockListener]":
+    def clock_listeners(self) -> "WeakSet[ClockListener]":
         """The listeners to notify when the wall clock jumps."""
         return WeakSet()
 
-    def jumped(self) -> None:
+    def notify_clock_jump(self) -> None:
         """Notify all listeners that the wall clock has jumped."""
-        for who in list(self.waiting):
-            who.look_again()
+        for listener in list(self.clock_listeners):
+            listener.look_again()
 
     @cached_property
     def random(self) -> "Random":
-        from random import (
-            Random,  # created on first use, or forked processes would share a seed
-        )
+        from random import Random  # created on first use, or forked processes would share a seed
 
         return Random()
 
@@ -89,7 +86,7 @@ class World:
 
     def time(self) -> float:
         """Return the wall-clock time in seconds since the epoch."""
-        return time.time() + self.ahead[0]
+        return time.time() + self.clock_offset[0]
 
     def monotonic(self) -> float:
         """Return monotonic seconds, which advance at the rate of the event loop's timers."""
@@ -134,16 +131,17 @@ class World:
 
 
 MACHINE = World()
-_here: ContextVar[World] = ContextVar("world", default=MACHINE)
+_current: ContextVar[World] = ContextVar("world", default=MACHINE)
 
 
-def here() -> World:
-    """Return the `World` (clock, random numbers and network) of the current task. It is the real system unless `enter`
-    has set another.
-    """
-    return _here.get()
+def current_world() -> World:
+    """Return the :class:`World` of the current task: the real system, unless :func:`enter` has set another."""
+    return _current.get()
+
+
+here = current_world
 
 
 def enter(world: World) -> None:
     """Make the current task, and the tasks that it starts, use ``world`` for the clock, random numbers and network."""
-    _here.set(world)
+    _current.set(world)

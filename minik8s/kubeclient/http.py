@@ -13,7 +13,7 @@ from typing import Any
 import httptools
 import orjson  # noqa: F401 - who lives on an event loop lives long: componentbase.jsontext takes it from here on
 
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubeclient.wire import (
     CONNECT_TIMEOUT,
     ConnectError,
@@ -328,7 +328,7 @@ class HttpClient(Transport):
     async def _connect(self) -> _Connection:
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT):
-                _, connection = await here().connect(
+                _, connection = await current_world().connect(
                     lambda: _Connection(self),
                     **await route(self._proxy_url, self._host, self._port),
                     ssl=self._context() if self._context else None,

@@ -6,7 +6,7 @@ from typing import Protocol, TypeVar
 
 from minik8s.apimachinery import hollow
 from minik8s.componentbase.backoff import Backoff
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.scenario import ScenarioError
 
@@ -20,7 +20,7 @@ async def retried(call: Callable[[], Awaitable[_T]], timeout: float, *, ignore: 
 
     A response with a status code in ``ignore`` gives None. Any other error raises ApiError.
     """
-    deadline, delays = here().monotonic() + timeout, _RETRY.delays()
+    deadline, delays = current_world().monotonic() + timeout, _RETRY.delays()
     while True:
         try:
             return await call()
@@ -29,19 +29,19 @@ async def retried(call: Callable[[], Awaitable[_T]], timeout: float, *, ignore: 
                 return None
             if isinstance(error, ApiError) and error.code < 500 and error.code != 429:
                 raise
-            if here().monotonic() > deadline:
+            if current_world().monotonic() > deadline:
                 raise ScenarioError(f"no success in {timeout:g}s: {error or type(error).__name__}") from None
         await asyncio.sleep(next(delays))
 
 
 async def for_each(items: Iterable[_T], call: Callable[[_T], Awaitable[object]], rate: float | None = None) -> None:
     """Call ``call(item)`` for a few items at a time, starting at most ``rate`` a second. The first error ends all calls."""
-    queue, began = enumerate(items), here().monotonic()
+    queue, began = enumerate(items), current_world().monotonic()
 
     async def work() -> None:
         for index, item in queue:
             if rate:
-                await asyncio.sleep(max(0.0, began + index / rate - here().monotonic()))
+                await asyncio.sleep(max(0.0, began + index / rate - current_world().monotonic()))
             await call(item)
 
     tasks = [asyncio.create_task(work()) for _ in range(_CONCURRENCY)]

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from functools import partial
 
 from minik8s.apimachinery import hollow
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, Client
 from minik8s.kubeclient.rest import ResourceClient
 from minik8s.scenario import ScenarioError, model
@@ -43,7 +43,7 @@ class Run:
     ) -> None:
         self._client, self._scenario, self._probe = client, scenario, probe
         self._on_progress, self._on_step = on_progress, on_step
-        prefix = f"{scenario.name}-{here().random.getrandbits(20):05x}"
+        prefix = f"{scenario.name}-{current_world().random.getrandbits(20):05x}"
         numbers = range(1, scenario.namespaces + 1)
         self.namespaces = [f"{prefix}-{number}" for number in numbers] if len(numbers) > 1 else [prefix]
         self.result, self.cleaning_up = Result(scenario.name), False
@@ -176,8 +176,8 @@ class Run:
         while left:
             self._on_progress("pods removed", max(0, total - len(pods)), total)
             if least is None or len(pods) + len(left) < least:
-                least, deadline = len(pods) + len(left), here().monotonic() + max(timeout, 60.0)
-            elif here().monotonic() > deadline:
+                least, deadline = len(pods) + len(left), current_world().monotonic() + max(timeout, 60.0)
+            elif current_world().monotonic() > deadline:
                 raise ScenarioError(f"namespace {left[-1]} is still terminating")
             if await retried(partial(self._spaces.get, left[-1]), timeout, ignore=(404,)):
                 await asyncio.sleep(_POLL_SECONDS)

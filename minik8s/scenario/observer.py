@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from minik8s.apimachinery import hollow, meta
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import Client, Informer
 from minik8s.scenario.manifests import GROUP, REVISION
 from minik8s.scenario.results import Latency, Result, Sample
@@ -62,7 +62,7 @@ class Observer:
 
     def __init__(self, client: Client, namespaces: Collection[str], result: Result) -> None:
         self._namespaces, self._result = set(namespaces), result
-        self._began = here().monotonic()
+        self._began = current_world().monotonic()
         self.changed = asyncio.Event()
         self.pods: dict[str, Pod] = {}  # by UID
         self.nodes: dict[str, Node] = {}
@@ -78,7 +78,7 @@ class Observer:
 
     def now(self) -> float:
         """Return the seconds since the run began."""
-        return here().monotonic() - self._began
+        return current_world().monotonic() - self._began
 
     async def run(self) -> None:
         """Watch until cancelled."""
@@ -114,7 +114,7 @@ class Observer:
         else:
             self._counts["created"] += 1
             # The timestamp has whole seconds, so it only corrects for a watch that is more than a second late.
-            late = max(0.0, here().time() - meta.parse_time(pod.created) - 1)
+            late = max(0.0, current_world().time() - meta.parse_time(pod.created) - 1)
             self._starting[pod.uid] = self.now() - late
         self.pods[pod.uid] = pod
         self._count(pod, 1)

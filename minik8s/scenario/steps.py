@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import Client, discovery
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH, ResourceClient
 from minik8s.scenario import ScenarioError, manifests, model
@@ -167,12 +167,12 @@ class Steps:
     async def _discover(self, api_version: str, kind: str) -> discovery.ApiResource:
         """Return the resource of a kind. One whose definition the scenario has created is waited for."""
         defined = any(resource.plural == "customresourcedefinitions" for resource, _ in self.changes.objects)
-        deadline = here().monotonic() + (self._timeout if defined else 0.0)
+        deadline = current_world().monotonic() + (self._timeout if defined else 0.0)
         while True:
             for resource in await retried(partial(discovery.served, self._client), self._timeout) or ():
                 if (resource.api_version, resource.kind) == (api_version, kind):
                     return resource
-            if here().monotonic() >= deadline:
+            if current_world().monotonic() >= deadline:
                 raise ScenarioError(f"the cluster has no kind {kind} in {api_version}")
             await asyncio.sleep(0.2)
 
@@ -181,7 +181,7 @@ class Steps:
         if total and not group.replicas:
             raise ScenarioError(f"{step.name} has no pods to churn")
         victims, deleted = self._victims(step.name), set[str]()
-        end = here().monotonic() + step.duration
+        end = current_world().monotonic() + step.duration
 
         async def delete(_: int) -> None:
             pod = next(victims)
@@ -193,7 +193,7 @@ class Steps:
             self._on_progress("pods deleted", len(deleted), total)
 
         # A cluster that cannot keep up gets fewer deletions, and not a longer step.
-        await for_each((n for n in range(total) if here().monotonic() <= end), delete, step.rate)
+        await for_each((n for n in range(total) if current_world().monotonic() <= end), delete, step.rate)
         await self._await_gone(deleted)
         await self._settle([group])
 
@@ -204,7 +204,7 @@ class Steps:
             batch = [
                 pod for pod in pods.values() if pod.group == group and pod.state == "ready" and pod.uid not in taken
             ]
-            here().random.shuffle(batch)
+            current_world().random.shuffle(batch)
             taken.update(pod.uid for pod in batch)
             yield from batch
             if not batch:
@@ -279,8 +279,8 @@ class Steps:
     # --- waiting
 
     async def _sleep(self, seconds: float) -> None:
-        began = here().monotonic()
-        while (elapsed := here().monotonic() - began) < seconds - 1e-3:
+        began = current_world().monotonic()
+        while (elapsed := current_world().monotonic() - began) < seconds - 1e-3:
             self._on_progress("seconds", int(elapsed), round(seconds))
             await asyncio.sleep(min(max(1.0, seconds / _PROGRESS_STEPS), seconds - elapsed))
 
@@ -317,11 +317,11 @@ class Steps:
             if done == total:
                 return
             if least is None or total - done < least:
-                least, deadline = total - done, here().monotonic() + self._timeout
-            elif here().monotonic() >= deadline:
+                least, deadline = total - done, current_world().monotonic() + self._timeout
+            elif current_world().monotonic() >= deadline:
                 raise ScenarioError(f"{done} of {total} {what}, and no progress for {self._timeout:g}s{self._cause()}")
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(deadline - here().monotonic()):
+                async with asyncio.timeout(deadline - current_world().monotonic()):
                     await changed.wait()
             await asyncio.sleep(_CHECK_SECONDS)
 

@@ -171,7 +171,7 @@ class Simulation:
         self.note(f"clock jumps by {seconds:g} s")
         for component in self.components.values():
             if component.running:
-                self.loop.call_soon(component.process.jumped, context=component.process.context())
+                self.loop.call_soon(component.process.notify_clock_jump, context=component.process.context())
 
     async def _start(self) -> None:
         """Start the store and the API servers, then the rest, and wait until the cluster could run a pod."""

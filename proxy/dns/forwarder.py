@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from minik8s.componentbase import resolvconf
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.proxy.dns import message
 
 if TYPE_CHECKING:
@@ -70,7 +70,7 @@ class Forwarder:
 
     def _remembered(self, key: Key) -> bytes | None:
         answer, since, life = self._answers.get(key, (b"", 0.0, 0))
-        age = int(here().monotonic() - since)
+        age = int(current_world().monotonic() - since)
         if age >= life:
             return None
         older = bytearray(answer)
@@ -90,7 +90,7 @@ class Forwarder:
             return
         life = min([_MAX_AGE, *lives]) if lives else 0
         if life:
-            self._answers[key] = (answer, here().monotonic(), life)
+            self._answers[key] = (answer, current_world().monotonic(), life)
             self._answers.move_to_end(key)
             if len(self._answers) > _MAX_REMEMBERED:
                 self._answers.popitem(last=False)
@@ -118,9 +118,9 @@ class Forwarder:
         """Reload resolv.conf periodically, since the host may change networks. An unchanged list keeps its learned
         order.
         """
-        if here().monotonic() < self._read_again:
+        if current_world().monotonic() < self._read_again:
             return
-        self._read_again = here().monotonic() + _READ_AGAIN_SECONDS
+        self._read_again = current_world().monotonic() + _READ_AGAIN_SECONDS
         try:
             found = name_servers(self._resolv_conf, stub=self._machine is not None)
         except OSError:

@@ -10,7 +10,7 @@ from typing import Any
 
 import dnslib
 
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.proxy.dns.zone import TTL, LookupResult, Record
 
 NOERROR, FORMERR, SERVFAIL, NXDOMAIN, NOTIMP, REFUSED = 0, 1, 2, 3, 4, 5
@@ -130,7 +130,7 @@ def _wire(record: Record, query: Query) -> Any:
 
 
 def _soa(names: Sequence[str]) -> Any:
-    return dnslib.SOA(_label(names[0]), _label(names[1]), (int(here().time()), _REFRESH, _RETRY, _EXPIRE, TTL))
+    return dnslib.SOA(_label(names[0]), _label(names[1]), (int(current_world().time()), _REFRESH, _RETRY, _EXPIRE, TTL))
 
 
 _DATA: dict[str, Any] = {

@@ -5,7 +5,7 @@ import ipaddress
 from collections import Counter
 from typing import Any
 
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.proxy.dns import message
 from minik8s.proxy.dns.forwarder import Forwarder
 from minik8s.proxy.dns.message import DNSError, Query
@@ -218,4 +218,4 @@ def _shuffled(records: list[Record], most: int) -> list[Record]:
     """Return the CNAMEs in order, then at most ``most`` other records in random order, to spread load."""
     aliases = [record for record in records if record.kind == "CNAME"]
     rest = records[len(aliases) :]
-    return aliases + here().random.sample(rest, min(len(rest), most))
+    return aliases + current_world().random.sample(rest, min(len(rest), most))

@@ -4,7 +4,7 @@ import logging
 from collections.abc import Sequence
 from typing import Any
 
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.proxy.endpoint import Endpoint
 from minik8s.proxy.nftables import metrics, names
 from minik8s.proxy.nftables.part import Part, part
@@ -83,7 +83,7 @@ class NftablesProxier(BaseProxier[Part]):
         return {name for name in chains if names.is_ports(name)} - wanted.chains.keys()
 
     async def _remove_stale(self, gone: set[str], wanted: Table) -> None:
-        now = here().monotonic()
+        now = current_world().monotonic()
         self._stale = {name: since for name, since in self._stale.items() if name not in wanted.chains}
         old = sorted(name for name, since in self._stale.items() if now - since > _STALE)
         self._stale |= dict.fromkeys(gone, now)

@@ -86,12 +86,14 @@ async def test_a_long_flush_yields_to_the_loop_and_includes_new_events(monkeypat
 
 @pytest.mark.parametrize(("count", "gap"), [(5, 0), (100, 0.008), (1000, 0.01)])
 def test_only_a_round_of_writes_to_many_watchers_is_followed_by_a_gap(count, gap, monkeypatch) -> None:
-    loop, written = VirtualTimeLoop(lambda owner, message, error: pytest.fail(message)), []
-    monkeypatch.setattr(module, "here", lambda: SimpleNamespace(monotonic=loop.time))
+    loop = VirtualTimeLoop(lambda owner, message, error: pytest.fail(message))
+    written = []
+    monkeypatch.setattr(module, "current_world", lambda: SimpleNamespace(monotonic=loop.time))
     made = watchers(count, written)
 
     async def delay_of(data):
-        began, wanted = loop.now, len(written) + count
+        began = loop.now
+        wanted = len(written) + count
         for one in made:
             one.put(data)
         while len(written) < wanted:

@@ -6,7 +6,7 @@ from random import Random
 from typing import Any
 
 from minik8s.checkout import source_path
-from minik8s.componentbase.world import MACHINE, World, enter, here
+from minik8s.componentbase.world import MACHINE, World, current_world, enter
 
 #: Direct uses of the system clock and randomness. `time.monotonic` is allowed, for measuring durations.
 MACHINES = re.compile(
@@ -35,17 +35,17 @@ async def test_entering_a_world_affects_only_the_current_task() -> None:
         return await asyncio.create_task(ask())
 
     async def ask() -> tuple[bytes, float]:
-        reader, writer = await here().open_connection("nowhere.invalid", 6443)
+        reader, writer = await current_world().open_connection("nowhere.invalid", 6443)
         writer.write(b"who is there?\n")
         heard = await reader.read()
         writer.close()
-        return heard, here().random.random()
+        return heard, current_world().random.random()
 
     async with await asyncio.start_server(answer, "127.0.0.1") as server:
         port = server.sockets[0].getsockname()[1]
         heard = await asyncio.gather(*(asyncio.create_task(component(Elsewhere(port))) for _ in range(2)))
     assert heard == [(b"who is there?\n", Random(7).random())] * 2
-    assert here() is MACHINE
+    assert current_world() is MACHINE
 
 
 def test_components_use_their_world_for_time_and_randomness() -> None:

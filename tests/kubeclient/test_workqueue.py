@@ -1,6 +1,6 @@
 import asyncio
 
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubeclient.workqueue import WorkQueue
 from tests.waiting import stretched
 
@@ -35,7 +35,8 @@ async def test_waiting_workers_are_woken_one_for_each_key() -> None:
 
 async def test_cancelled_worker_passes_its_wakeup_to_another() -> None:
     queue: WorkQueue[str] = WorkQueue()
-    first, second = asyncio.create_task(queue.get()), asyncio.create_task(queue.get())
+    first = asyncio.create_task(queue.get())
+    second = asyncio.create_task(queue.get())
     await asyncio.sleep(0)
     queue.add("a")  # wakes the first, which is cancelled before it runs
     first.cancel()
@@ -84,6 +85,6 @@ def test_delays_of_less_than_a_millisecond_work_on_uvloop_too() -> None:
 async def test_delayed_keys_are_added_when_the_clock_jumps() -> None:
     queue: WorkQueue[str] = WorkQueue()
     queue.add_after("tomorrow", 86400)
-    here().jumped()
+    current_world().notify_clock_jump()
     async with asyncio.timeout(stretched(5)):
         assert await queue.get() == "tomorrow"

@@ -24,7 +24,7 @@ from minik8s.apiserver.request import Request, RequestInfo
 from minik8s.apiserver.response import Response, Stream
 from minik8s.componentbase import httpstream
 from minik8s.componentbase.httpstream import HttpError, Location, StreamedResponse
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 #: Hop-by-hop and credential headers, which are never forwarded.
 _HOP = frozenset((
@@ -87,10 +87,10 @@ async def service(request: Request, endpoint: Endpoint, context: Context) -> Res
     subsets = found.get("subsets") or []
     if not subsets:
         raise errors.service_unavailable(f"no endpoints available for service {errors.quote(name)}")
-    for subset in here().random.sample(subsets, len(subsets)):
+    for subset in current_world().random.sample(subsets, len(subsets)):
         number = next((p["port"] for p in subset.get("ports") or () if p.get("name", "") == port), None)
         addresses = subset.get("addresses") or []
-        for address in here().random.sample(addresses, len(addresses)) if number is not None else ():
+        for address in current_world().random.sample(addresses, len(addresses)) if number is not None else ():
             backing = _pod_behind(address, namespace, context)
             if backing is not None:
                 host = _allowed(address["ip"], backing, context)

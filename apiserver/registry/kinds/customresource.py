@@ -9,7 +9,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column
 from minik8s.apiserver.registry import objectmeta
 from minik8s.apiserver.registry.strategy import NAME, Strategy
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 #: Keeps a deleted CRD until its custom resources are gone.
 CLEANUP_FINALIZER = "customresourcecleanup.apiextensions.k8s.io"
@@ -65,7 +65,7 @@ class CustomResourceDefinitionStrategy(Strategy):
         meta.add_finalizer(obj, CLEANUP_FINALIZER)
         text = "CustomResourceDefinition marked for deletion; CustomResource deletion will begin soon"
         condition = {"type": "Terminating", "status": "True", "reason": "InstanceDeletionPending", "message": text}
-        meta.set_condition(obj.setdefault("status", {}), condition, meta.format_time(here().time()))
+        meta.set_condition(obj.setdefault("status", {}), condition, meta.format_time(current_world().time()))
 
     def validate(self, obj: Object) -> list[FieldError]:
         spec = obj["spec"]

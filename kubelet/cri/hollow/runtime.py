@@ -12,7 +12,7 @@ from minik8s.apimachinery.hollowbehavior import Behavior
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.podresources import is_sidecar
 from minik8s.apimachinery.release import BUILD
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubelet.cri.api import (
     Container,
     ContainerConfig,
@@ -263,7 +263,7 @@ class HollowRuntime:
         if (planned := _planned_exit(self._pod_of(container), container.metadata.name, behavior)) is not None:
             exits.append((planned[0] - (_now() - container.started_at) / 1e9, planned[1]))
         if behavior.crash_rate:
-            exits.append((here().random.expovariate(behavior.crash_rate) * 3600, _CRASHED))
+            exits.append((current_world().random.expovariate(behavior.crash_rate) * 3600, _CRASHED))
         if exits:
             delay, code = min(exits)
             loop = asyncio.get_running_loop()
@@ -309,8 +309,8 @@ def _first_address(network: str) -> int:
 
 def new_id() -> str:
     """Return a random ID for a sandbox or container."""
-    return f"{here().random.getrandbits(256):064x}"
+    return f"{current_world().random.getrandbits(256):064x}"
 
 
 def _now() -> int:
-    return int(here().time() * 1e9)
+    return int(current_world().time() * 1e9)

@@ -14,7 +14,7 @@ from minik8s.addons.federation._kinds import SCALABLE, Ref
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import from_label_selector
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError
 
 #: Seconds after which the hub is asked again about what it refused.
@@ -91,7 +91,7 @@ class Admission:
 
     async def refusal(self, template: Object, manifest: Object, member: str) -> str:
         """Return why the hub would refuse the pods of a member's ``manifest``, or an empty string if it would not."""
-        ref, now = Ref.of(template), here().monotonic()
+        ref, now = Ref.of(template), current_world().monotonic()
         try:
             samples = {"pods": [_quota.sample_pod(manifest, meta.uid(template))]}
             samples["persistentvolumeclaims"] = _quota.sample_claims(manifest)

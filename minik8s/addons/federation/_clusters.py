@@ -20,7 +20,7 @@ from minik8s.addons.federation._volumes import has_volumes
 from minik8s.addons.federation.options import Options
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, Client, Config, ConfigError, ResourceClient, TransportError
 from minik8s.kubeclient.federation import (
     FINALIZER,
@@ -132,7 +132,7 @@ class ClusterController:
         connection = _Connection()
         try:
             while cluster := self._hub.clusters.get(name):
-                began = here().monotonic()
+                began = current_world().monotonic()
                 try:
                     await self._check(cluster, connection, streak, began)
                 except (ApiError, TransportError, ConfigError, TimeoutError) as error:
@@ -140,7 +140,7 @@ class ClusterController:
                 except Exception:
                     log.exception("cluster %s: check failed", name)
                 await asyncio.sleep(
-                    max(0.05, began + self._options.cluster_status_update_frequency - here().monotonic())
+                    max(0.05, began + self._options.cluster_status_update_frequency - current_world().monotonic())
                 )
         finally:
             await connection.close()

@@ -13,7 +13,7 @@ from minik8s.addons.federation._hub import Hub
 from minik8s.addons.federation._kinds import DAEMON_SET, DEPLOYMENT, JOB, STATEFUL_SET, Kind, Ref
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, Informer, ResourceClient
 from minik8s.kubeclient.federation import GROUP, JOB_MANAGER, MANAGED_BY, MANAGED_BY_LABEL, RUNS_IN_HUB
 
@@ -95,7 +95,7 @@ class Handover:
 
     async def write_status(self, api: ResourceClient, template: Object, status: Object) -> None:
         """Write a template's summed status if it has changed, and note if someone else replaced the last one."""
-        ref, now = Ref.of(template), here().monotonic()
+        ref, now = Ref.of(template), current_world().monotonic()
         if _status.differs(template.get("status"), status):
             stored = await api.update_status({**template, "status": status})
         else:
@@ -114,7 +114,7 @@ class Handover:
         children, record = await self._children_of(template), self._records.get(ref)
         if not children or record is None:
             return
-        if (wait := record.quiet_from - here().monotonic()) > 0:
+        if (wait := record.quiet_from - current_world().monotonic()) > 0:
             self._hub.queue.add_after(str(ref), wait)
             return
         api = self._children[_CHILDREN[ref.kind]].resource

@@ -8,7 +8,7 @@ from typing import Any
 from minik8s.addons.federation._kinds import Kind, Ref
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, Client, EventRecorder, Informer, TransportError, WorkQueue, discovery
 from minik8s.kubeclient.discovery import ApiResource
 from minik8s.kubeclient.federation import API_VERSION, NAMESPACE, cluster_id
@@ -119,10 +119,13 @@ class Hub:
         """Return the hub's preferred version of a kind, or None if it is not served."""
         if kind not in self._resources:
             async with self._discovering:
-                if kind not in self._resources and here().monotonic() >= self._discovered_at + _DISCOVERY_INTERVAL:
+                if (
+                    kind not in self._resources
+                    and current_world().monotonic() >= self._discovered_at + _DISCOVERY_INTERVAL
+                ):
                     for found in await discovery.preferred(self.client):
                         self._resources.setdefault(Kind(found.group, found.kind), found)
-                    self._discovered_at = here().monotonic()
+                    self._discovered_at = current_world().monotonic()
         return self._resources.get(kind)
 
     async def templates(self, kind: Kind) -> Informer | None:

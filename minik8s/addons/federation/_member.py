@@ -14,7 +14,7 @@ from minik8s.addons.federation._kinds import CLAIM, DEPENDENCIES, JOB, SERVICE, 
 from minik8s.addons.federation._removal import delete_copy
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, Client, Config, Controller, Informer, ResourceClient, TransportError, WorkQueue
 from minik8s.kubeclient.discovery import ApiResource
 from minik8s.kubeclient.federation import ADOPTED, GROUP, HUB_LABEL, TEMPLATE_UID
@@ -91,22 +91,22 @@ class Member:
             api, ours = self._client.resource(api_version, plural), f"{HUB_LABEL}={self._hub.id}"
             informer = Informer(api, label_selector=ours, transform=without_managed_fields)
             informer.on_any(lambda copy: self._hub.enqueue(Ref.of(copy)))
-            self._copies[kind] = informer, here().monotonic() + _SYNC_TIMEOUT
+            self._copies[kind] = informer, current_world().monotonic() + _SYNC_TIMEOUT
             self._tasks.start(informer.run())
             self._tasks.start(self._announce(informer))
 
     async def _announce(self, informer: Informer) -> None:
         """Reconcile what went ahead without a first list that came late."""
-        began = here().monotonic()
+        began = current_world().monotonic()
         await informer.wait_synced()
-        if here().monotonic() > began + _SYNC_TIMEOUT / 2:
+        if current_world().monotonic() > began + _SYNC_TIMEOUT / 2:
             self._hub.enqueue_bindings()
 
     def watch(self, resource: ApiResource) -> bool:
         """Watch the copies of a kind. Return False while their first list is still worth waiting for."""
         self._watch(resource.api_version, resource.kind, resource.plural)
         informer, deadline = self._copies[Kind(resource.group, resource.kind)]
-        return informer.has_synced or here().monotonic() > deadline
+        return informer.has_synced or current_world().monotonic() > deadline
 
     def has_listed(self, kind: Kind) -> bool:
         """Return whether :meth:`copy` knows all copies of a kind."""

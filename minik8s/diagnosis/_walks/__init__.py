@@ -6,7 +6,7 @@
 from collections.abc import AsyncIterator, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager
 
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.diagnosis._walks import (
     federation,
     generic,
@@ -70,4 +70,4 @@ RULES = Rules(
 async def open_context(read: Reader, stopped: Mapping[str, str] | None) -> AsyncIterator[Context]:
     """Yield the context for the walks of one question, and afterwards close the clients that they opened."""
     async with AsyncExitStack() as resources:
-        yield Context(read, here().time(), RULES, resources, stopped or {})
+        yield Context(read, current_world().time(), RULES, resources, stopped or {})

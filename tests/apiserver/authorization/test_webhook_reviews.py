@@ -34,7 +34,7 @@ class Remote:
 def remote(monkeypatch):
     remote = Remote()
     monkeypatch.setattr(webhook, "GenericWebhook", lambda flag, path: remote)
-    monkeypatch.setattr(webhook, "here", lambda: remote)
+    monkeypatch.setattr(webhook, "current_world", lambda: remote)
     return remote
 
 

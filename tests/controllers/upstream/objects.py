@@ -4,7 +4,7 @@ from typing import Any
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 
 def pod_spec(image: str = "app:1", **spec: Any) -> Object:
@@ -47,7 +47,7 @@ def owned_by(*owners: Object, **flags: bool) -> Object:
 
 def disruption(seconds_ago: float) -> Object:
     """A patch of a pod's status."""
-    since = meta.format_time(here().time() - seconds_ago)
+    since = meta.format_time(current_world().time() - seconds_ago)
     return {
         "conditions": [{"type": "DisruptionTarget", "status": "True", "reason": "Test", "lastTransitionTime": since}]
     }

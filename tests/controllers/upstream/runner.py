@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import Client, Config, InformerFactory
 from minik8s.kubeclient.discovery import ApiResource, preferred
 from tests.controllers.upstream import golden
@@ -64,19 +64,19 @@ class _Run:
 
     async def _wait(self, wanted: State | None, after: float, hold: float) -> State:
         """Return the state once it has equalled ``wanted`` for ``hold`` seconds, or has not changed for ``quiet`` seconds."""
-        started = since = here().monotonic()
+        started = since = current_world().monotonic()
         state = self.observed.state()
         while True:
             end = since + hold if state == wanted else max(since, started + after) + self.quiet
-            if here().monotonic() >= end:
+            if current_world().monotonic() >= end:
                 return state
-            assert here().monotonic() < started + after + self.quiet + 120, "the state keeps changing"
+            assert current_world().monotonic() < started + after + self.quiet + 120, "the state keeps changing"
             with suppress(TimeoutError):
-                await asyncio.wait_for(self.changed.wait(), end - here().monotonic())
+                await asyncio.wait_for(self.changed.wait(), end - current_world().monotonic())
                 await asyncio.sleep(0.1)  # changes come in bursts
                 self.changed.clear()
                 if (fresh := self.observed.state()) != state:
-                    state, since = fresh, here().monotonic()
+                    state, since = fresh, current_world().monotonic()
 
     async def play(self, client: Client, resources: dict[str, ApiResource]) -> None:
         script = Script(client, resources, self.observed, self.settle)
@@ -147,7 +147,7 @@ async def _wait_for_garbage_collector(client: Client) -> None:
     owner = {"apiVersion": "v1", "kind": "ConfigMap", "name": "missing", "uid": "missing"}
     metadata = {"name": "garbage", "namespace": "kube-system", "ownerReferences": [owner]}
     await api.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata})
-    deadline = here().monotonic() + 180
+    deadline = current_world().monotonic() + 180
     while (await api.list("kube-system", field_selector="metadata.name=garbage"))["items"]:
-        assert here().monotonic() < deadline, "the controller manager did not start: see its log"
+        assert current_world().monotonic() < deadline, "the controller manager did not start: see its log"
         await asyncio.sleep(0.2)

@@ -15,7 +15,7 @@ import yaml
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.patch import MERGE_PATCH, STRATEGIC_MERGE_PATCH
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, Client, ResourceClient
 from minik8s.kubeclient.discovery import ApiResource
 from tests.controllers.upstream import objects
@@ -28,7 +28,7 @@ ALWAYS_WATCHED = ("Event", "Pod", "Node", "ReplicaSet", "ControllerRevision")
 
 
 def ago(seconds: float) -> str:
-    return meta.format_time(here().time() - seconds)
+    return meta.format_time(current_world().time() - seconds)
 
 
 class Script:

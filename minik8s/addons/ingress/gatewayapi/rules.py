@@ -12,7 +12,7 @@ from minik8s.addons.ingress.heads import KINDS, Kind
 from minik8s.addons.ingress.routes import Target
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.flags import duration
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 _TOKEN = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")
 _USUAL_PORTS = {"http": 80, "https": 443}
@@ -64,7 +64,7 @@ class Rule:
         if len(self.choices) == 1 and self.choices[0].weight:
             return self.choices[0]
         weights = [choice.weight for choice in self.choices]
-        return here().random.choices(self.choices, weights)[0] if any(weights) else None
+        return current_world().random.choices(self.choices, weights)[0] if any(weights) else None
 
     def _location(self, asked: Request, match: Match) -> bytes:
         assert self.redirect is not None

@@ -2,7 +2,7 @@
 
 import time
 
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from tests.controllers.upstream.objects import HELD, job, owned_by
 from tests.controllers.upstream.scenario import scenario
 from tests.controllers.upstream.script import ago
@@ -21,7 +21,7 @@ def cronjob(schedule="@every 100h", **spec):
 
 
 def daily():
-    return f"0 {(time.gmtime(here().time()).tm_hour + 12) % 24} * * *"
+    return f"0 {(time.gmtime(current_world().time()).tm_hour + 12) % 24} * * *"
 
 
 async def last_ran(s, hours):
