@@ -28,6 +28,8 @@ class ContainerToKill:
 
 @dataclass(slots=True)
 class PodActions:
+    """What to do to a pod: whether to replace its sandbox, the containers of each type to start, and those to kill."""
+
     kill_pod: bool = False
     create_sandbox: bool = False
     attempt: int = 0
@@ -37,7 +39,7 @@ class PodActions:
     kill: list[ContainerToKill] = field(default_factory=list)
 
     @property
-    def nothing(self) -> bool:
+    def is_empty(self) -> bool:
         return not (self.kill_pod or self.create_sandbox or self.init or self.containers or self.ephemeral or self.kill)
 
 
@@ -45,14 +47,17 @@ def compute_pod_actions(pod: Object, observed: ObservedPod, probes: ResultsManag
     """Return which sandbox and containers to kill and start so that the pod matches its spec."""
     changed, attempt = _sandbox_changed(pod, observed)
     if changed:
-        return _with_new_sandbox(pod, observed, attempt)
+        return _actions_for_new_sandbox(pod, observed, attempt)
     actions = PodActions(attempt=attempt)
     actions.ephemeral = [c for c in spec.ephemeral_containers(pod) if observed.active(c["name"]) is None]
-    if not _init_containers(pod, observed, probes, actions) or actions.kill_pod:
+    if not _compute_init_actions(pod, observed, probes, actions) or actions.kill_pod:
         return actions
-    kept = sum(_regular_container(pod, container, observed, probes, actions) for container in spec.containers(pod))
-    if not kept and not actions.containers:
-        actions.kill_pod, actions.init = True, []  # all finished: stop the sidecars and the sandbox too
+    keep_count = sum(
+        _compute_container_actions(pod, container, observed, probes, actions) for container in spec.containers(pod)
+    )
+    if not keep_count and not actions.containers:
+        actions.kill_pod = True  # all finished: stop the sidecars and the sandbox too
+        actions.init = []
     return actions
 
 
@@ -81,25 +86,25 @@ def _sandbox_changed(pod: Object, observed: ObservedPod) -> tuple[bool, int]:
     return False, latest.metadata.attempt
 
 
-def _with_new_sandbox(pod: Object, observed: ObservedPod, attempt: int) -> PodActions:
+def _actions_for_new_sandbox(pod: Object, observed: ObservedPod, attempt: int) -> PodActions:
     actions = PodActions(kill_pod=True, create_sandbox=True, attempt=attempt)
     if attempt and observed.containers and all(spec.runs_once(pod, c) for c in spec.containers(pod)):
         # It has already run and must not restart.
         actions.create_sandbox = False
         return actions
-    start = []
+    to_start = []
     for container in spec.containers(pod):
         status = observed.container(container["name"])
-        done = status is not None and status.state is ContainerState.EXITED and status.exit_code == 0
-        if not done or spec.restarts(pod, container, 0):
-            start.append(container)
-    if not start:
+        succeeded = status is not None and status.state is ContainerState.EXITED and status.exit_code == 0
+        if not succeeded or spec.restarts(pod, container, 0):
+            to_start.append(container)
+    if not to_start:
         actions.create_sandbox = False
         return actions
     if spec.init_containers(pod):
         actions.init = [spec.init_containers(pod)[0]]
     else:
-        actions.containers = start
+        actions.containers = to_start
     return actions
 
 
@@ -111,9 +116,8 @@ def _any_regular_started(pod: Object, observed: ObservedPod) -> bool:
     return False
 
 
-def _init_containers(pod: Object, observed: ObservedPod, probes: ResultsManager, actions: PodActions) -> bool:
-    """Add the init containers to start to ``actions.init``, and return whether initialization is complete, so that the
-    regular containers may run.
+def _compute_init_actions(pod: Object, observed: ObservedPod, probes: ResultsManager, actions: PodActions) -> bool:
+    """Add the init containers to start to ``actions.init``, and return whether the regular containers may run.
 
     The init containers are scanned from last to first: completed ones may have been removed from the runtime, so the
     last one that has a status shows how far the pod got.
@@ -121,78 +125,84 @@ def _init_containers(pod: Object, observed: ObservedPod, probes: ResultsManager,
     containers = spec.init_containers(pod)
     if not containers:
         return True
-    initialized = previous = _any_regular_started(pod, observed)
-    start: list[int] = []
+    initialized = _any_regular_started(pod, observed)
+    reached_later = initialized  # whether a later container than the current one has run
+    to_start: list[int] = []
     for i in range(len(containers) - 1, -1, -1):
         container = containers[i]
-        sidecar = spec.is_sidecar(container)
+        is_sidecar = spec.is_sidecar(container)
         status = observed.active(container["name"])
         if status is None:
-            if previous and sidecar:
-                start.append(i)
+            if reached_later and is_sidecar:
+                to_start.append(i)
             continue
-        if previous and not sidecar:
+        if reached_later and not is_sidecar:
             continue
         done = False
-        if sidecar:
-            done = _sidecar(container, i, status, probes, actions, start)
+        if is_sidecar:
+            done = _compute_sidecar_actions(container, i, status, probes, actions, to_start)
         elif status.state is ContainerState.EXITED and status.exit_code == 0:
             done = True
         elif status.state in (ContainerState.EXITED, ContainerState.UNKNOWN):
             if not spec.restarts(pod, container, status.exit_code or 1):
-                actions.kill_pod, actions.init = True, []
+                actions.kill_pod = True
+                actions.init = []
                 return False
             if status.state is ContainerState.UNKNOWN:
                 actions.kill.append(ContainerToKill(status, container["name"], f"Init container {UNKNOWN_STATE}"))
-            start.append(i)
+            to_start.append(i)
         elif status.state is ContainerState.CREATED:
-            start.append(i)  # the kubelet was killed between create and start
+            to_start.append(i)  # the kubelet was killed between create and start
         if done and i == len(containers) - 1:
             initialized = True
-        elif done and not previous:
-            start.append(i + 1)
-        previous = True
-    if not previous:
-        start.append(0)
-    actions.init = [containers[i] for i in sorted(set(start))]
+        elif done and not reached_later:
+            to_start.append(i + 1)
+        reached_later = True
+    if not reached_later:
+        to_start.append(0)
+    actions.init = [containers[i] for i in sorted(set(to_start))]
     return initialized
 
 
-def _sidecar(
-    container: Object, i: int, status: ContainerStatus, probes: ResultsManager, actions: PodActions, start: list[int]
+def _compute_sidecar_actions(
+    container: Object,
+    index: int,
+    status: ContainerStatus,
+    probes: ResultsManager,
+    actions: PodActions,
+    to_start: list[int],
 ) -> bool:
-    """Decide whether to kill or restart a sidecar that already has a container. Kills go into ``actions``; to restart
-    it, its index ``i`` among the init containers is appended to ``start``.
+    """Decide whether to kill or restart a sidecar that already has a container, and return whether it has started.
 
-    Return whether the sidecar has started, which allows the next container to start.
+    Kills go into ``actions``. For a restart, its ``index`` among the init containers is appended to ``to_start``.
     """
     name = container["name"]
     if status.state is not ContainerState.RUNNING:
         if status.state is ContainerState.UNKNOWN:
             actions.kill.append(ContainerToKill(status, name, f"Init container {UNKNOWN_STATE}"))
-        start.append(i)
+        to_start.append(index)
         return False
-    expected = container_hash(container)
-    if status.annotations.get(HASH, expected) != expected:
+    expected_hash = container_hash(container)
+    if status.annotations.get(HASH, expected_hash) != expected_hash:
         actions.kill.append(ContainerToKill(status, name, f"Init container {name} definition changed"))
-        start.append(i)
+        to_start.append(index)
         return False
     if container.get("startupProbe"):
         startup = probes.get(ProbeType.STARTUP, status.id)
         if startup is False:
             message = f"Init container {name} failed startup probe, will be restarted"
             actions.kill.append(ContainerToKill(status, name, message, ProbeType.STARTUP))
-            start.append(i)
+            to_start.append(index)
         if not startup:
             return False
     if container.get("livenessProbe") and probes.get(ProbeType.LIVENESS, status.id) is False:
         message = f"Init container {name} failed liveness probe, will be restarted"
         actions.kill.append(ContainerToKill(status, name, message, ProbeType.LIVENESS))
-        start.append(i)
+        to_start.append(index)
     return True
 
 
-def _regular_container(
+def _compute_container_actions(
     pod: Object, container: Object, observed: ObservedPod, probes: ResultsManager, actions: PodActions
 ) -> bool:
     """Add the actions for a regular container, and return whether it keeps running."""
@@ -204,14 +214,18 @@ def _regular_container(
             if status is not None and status.state is ContainerState.UNKNOWN:
                 actions.kill.append(ContainerToKill(status, name, f"Container {UNKNOWN_STATE}"))
         return False
-    restart, probe = not spec.runs_once(pod, container), None
-    expected = container_hash(container)
-    if status.annotations.get(HASH, expected) != expected:
-        message, restart = f"Container {name} definition changed", True
+    restart = not spec.runs_once(pod, container)
+    probe = None
+    expected_hash = container_hash(container)
+    if status.annotations.get(HASH, expected_hash) != expected_hash:
+        message = f"Container {name} definition changed"
+        restart = True
     elif probes.get(ProbeType.LIVENESS, status.id) is False:
-        message, probe = f"Container {name} failed liveness probe", ProbeType.LIVENESS
+        message = f"Container {name} failed liveness probe"
+        probe = ProbeType.LIVENESS
     elif probes.get(ProbeType.STARTUP, status.id) is False:
-        message, probe = f"Container {name} failed startup probe", ProbeType.STARTUP
+        message = f"Container {name} failed startup probe"
+        probe = ProbeType.STARTUP
     else:
         return True
     if restart:

@@ -6,15 +6,11 @@ from functools import partial
 
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase import tracehooks
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubelet.container import dns, labels, spec
 from minik8s.kubelet.container.failures import ContainerFailure, Failure
 from minik8s.kubelet.cri import podfiles
-from minik8s.kubelet.cri.api import (
-    PodSandboxConfig,
-    RuntimeService,
-    RuntimeServiceError,
-)
+from minik8s.kubelet.cri.api import PodSandboxConfig, RuntimeService, RuntimeServiceError
 from minik8s.kubelet.events import RecordEvent
 from minik8s.kubelet.kuberuntime import containerconfig
 from minik8s.kubelet.kuberuntime.actions import PodActions, compute_pod_actions
@@ -34,9 +30,7 @@ class SandboxFailure(Exception):
 
 
 class KubeRuntimeManager:
-    """Syncs pods with the runtime. It creates sandboxes itself, and delegates containers to the starter and the
-    stopper.
-    """
+    """Syncs pods with the runtime. It creates sandboxes, and leaves containers to the starter and the stopper."""
 
     def __init__(
         self,
@@ -49,8 +43,14 @@ class KubeRuntimeManager:
         stopper: ContainerStopper,
         record_event: RecordEvent,
     ) -> None:
-        self._runtime, self._cache, self._node, self._probes = runtime, cache, node, probes
-        self._classes, self._starter, self._stopper, self._record_event = classes, starter, stopper, record_event
+        self._runtime = runtime
+        self._cache = cache
+        self._node = node
+        self._probes = probes
+        self._classes = classes
+        self._starter = starter
+        self._stopper = stopper
+        self._record_event = record_event
 
     async def sync_pod(self, pod: Object, failed: dict[str, Failure], interruptible: Interruptible) -> float | None:
         """Compute and apply one round of the sandbox and container kills and starts that make the pod match its spec.
@@ -61,7 +61,7 @@ class KubeRuntimeManager:
         uid = pod["metadata"]["uid"]
         observed = self._cache.pod(uid)
         actions = compute_pod_actions(pod, observed, self._probes)
-        if actions.nothing:
+        if actions.is_empty:
             return None
         if actions.kill_pod:
             if actions.create_sandbox and observed.sandboxes:
@@ -92,24 +92,25 @@ class KubeRuntimeManager:
             assert sandbox is not None, "actions without create_sandbox require an existing sandbox"
             sandbox_id = sandbox.id
         self._write_hosts(pod)
-        waits = []
+        retry_delays = []
         for container in (*actions.ephemeral, *actions.init, *actions.containers):
             if interruptible.interrupted:
                 break
-            name, now = container["name"], here().monotonic()
-            earlier = failed.get(name)
-            if earlier is not None and now < earlier.until:
-                waits.append(earlier.until - now)
+            name = container["name"]
+            now = current_world().monotonic()
+            last_failure = failed.get(name)
+            if last_failure is not None and now < last_failure.until:
+                retry_delays.append(last_failure.until - now)
                 continue
             try:
-                on_progress = partial(_show_pull, pod, failed, name)
+                on_progress = partial(_show_pull_progress, pod, failed, name)
                 await self._starter.start(pod, container, sandbox_id, config, interruptible, on_progress)
                 failed.pop(name, None)
             except ContainerFailure as failure:
-                failed[name] = Failure(failure.reason, failure.message, here().monotonic() + failure.retry_in)
-                waits.append(failure.retry_in)
+                failed[name] = Failure(failure.reason, failure.message, current_world().monotonic() + failure.retry_in)
+                retry_delays.append(failure.retry_in)
                 log.info("%s: container %s: %s: %s", spec.full_name(pod), name, failure.reason, failure)
-        return min(waits) if waits else None
+        return min(retry_delays) if retry_delays else None
 
     async def _create_sandbox(self, pod: Object, config: PodSandboxConfig) -> str:
         try:
@@ -153,15 +154,16 @@ class KubeRuntimeManager:
 
 def _host_network_hosts_file(pod: Object) -> str:
     """Return the node's /etc/hosts with the pod's ``hostAliases`` appended."""
-    node = podfiles.of_host("/etc/hosts").encode(errors="replace").decode()
+    node_hosts = podfiles.of_host("/etc/hosts").encode(errors="replace").decode()
     aliases = ["\t".join([alias["ip"], *(alias.get("hostnames") or ())]) for alias in pod["spec"]["hostAliases"]]
     header = "# Kubernetes-managed hosts file (host network)."
-    return "\n".join([header, node, "# Entries added by HostAliases.", *aliases, ""])
+    return "\n".join([header, node_hosts, "# Entries added by HostAliases.", *aliases, ""])
 
 
-def _show_pull(pod: Object, failed: dict[str, Failure], name: str, message: str) -> None:
-    """Show an image pull's progress ``message`` as the waiting message of the container ``name``, by storing it in
-    ``failed``, from which the status is built. An empty message removes that entry.
+def _show_pull_progress(pod: Object, failed: dict[str, Failure], name: str, message: str) -> None:
+    """Show an image pull's progress as the waiting message of the container ``name``; an empty one clears it.
+
+    The message goes into ``failed``, from which the status is built.
     """
     if message:
         failed[name] = Failure("PodInitializing" if spec.init_containers(pod) else "ContainerCreating", message, 0.0)

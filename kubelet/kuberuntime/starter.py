@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase import tracehooks
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubelet import _loglinks
 from minik8s.kubelet.container import failures, labels, spec
 from minik8s.kubelet.container.failures import ContainerFailure
@@ -41,13 +41,14 @@ class ContainerStarter:
         stopper: ContainerStopper,
         record_event: RecordEvent,
     ) -> None:
-        self._runtime, self._cache, self._layout, self._image_manager = runtime, cache, layout, image_manager
-        self._config_builder, self._hooks, self._stopper, self._record_event = (
-            config_builder,
-            hooks,
-            stopper,
-            record_event,
-        )
+        self._runtime = runtime
+        self._cache = cache
+        self._layout = layout
+        self._image_manager = image_manager
+        self._config_builder = config_builder
+        self._hooks = hooks
+        self._stopper = stopper
+        self._record_event = record_event
         self._backoff = KeyedBackoff()
 
     async def start(
@@ -60,24 +61,26 @@ class ContainerStarter:
         on_progress: Callable[[str], None] | None = None,
     ) -> None:
         """Start or restart a container, and return once its postStart hook has finished. Raises ContainerFailure."""
-        uid, name, path = pod["metadata"]["uid"], container["name"], spec.field_path(pod, container)
+        uid = pod["metadata"]["uid"]
+        name = container["name"]
+        field_path = spec.field_path(pod, container)
 
         def record_event(type_: str, reason: str, message: str) -> None:
-            self._record_event(pod, type_, reason, message, field_path=path)
+            self._record_event(pod, type_, reason, message, field_path=field_path)
 
-        before = self._cache.pod(uid).container(name)
-        self._check_backoff(pod, container, before, record_event)
+        previous = self._cache.pod(uid).container(name)
+        self._check_backoff(pod, container, previous, record_event)
         secrets = self._config_builder.pull_secrets(pod)
         with tracehooks.span("Ensure image", container["image"], self._image_manager.ensure):
             image = await interruptible(self._image_manager.ensure(pod, container, secrets, record_event, on_progress))
         for volume in spec.image_volumes(pod, container):
             await interruptible(self._image_manager.ensure(pod, volume, secrets, record_event, on_progress))
-        attempt = _attempt(pod, container, before)
-        if before is None:
+        attempt = _next_restart_count(pod, container, previous)
+        if previous is None:
             # The runtime may have lost earlier runs, as in a reboot; their logs tell how many there were.
             attempt = max([attempt, *(run + 1 for run in self._layout.logs_of_runs(pod, name))])
-        if before is not None and before.state is ContainerState.CREATED:
-            await self._stopper.remove_containers([before])  # an earlier kubelet died between create and start
+        if previous is not None and previous.state is ContainerState.CREATED:
+            await self._stopper.remove_containers([previous])  # an earlier kubelet died between create and start
         try:
             config = self._config_builder.container(pod, container, image, attempt)
         except ContainerFailure as failure:
@@ -106,7 +109,7 @@ class ContainerStarter:
         if self._layout.on_disk and (started := self._cache.container(container_id)):
             _loglinks.add(self._layout, started)
         record_event("Normal", "Started", f"Started container {name}")
-        await self._post_start(pod, container, container_id, record_event, interruptible)
+        await self._run_post_start_hook(pod, container, container_id, record_event, interruptible)
         await self._stopper.drop_old_runs(uid, name)
         if attempt > 1:
             self._stopper.drop_old_logs(pod, name)
@@ -115,30 +118,31 @@ class ContainerStarter:
         self,
         pod: Object,
         container: Object,
-        before: ContainerStatus | None,
+        previous: ContainerStatus | None,
         record_event: Callable[[str, str, str], None],
     ) -> None:
         """Raise ContainerFailure while the container is in CrashLoopBackOff; otherwise lengthen its next back-off."""
-        if before is None or before.state is not ContainerState.EXITED:
+        if previous is None or previous.state is not ContainerState.EXITED:
             return
         key = f"{pod['metadata']['uid']}_{container['name']}_{labels.container_hash(container)}"
-        now, ended = here().time(), before.finished_at / 1e9
-        wait = self._backoff.remaining(key, ended, now)
-        if not wait:
-            self._backoff.next(key, ended, now)
+        now = current_world().time()
+        finished_at = previous.finished_at / 1e9
+        remaining = self._backoff.remaining(key, finished_at, now)
+        if not remaining:
+            self._backoff.next(key, finished_at, now)
             return
         name = spec.full_name(pod)
         record_event("Warning", "BackOff", f"Back-off restarting failed container {container['name']} in pod {name}")
         delay = self._backoff.get(key)
         message = f"back-off {_go_duration(delay)} restarting failed container={container['name']} pod={name}"
-        raise ContainerFailure(failures.CRASH_LOOP, message, wait)
+        raise ContainerFailure(failures.CRASH_LOOP, message, remaining)
 
     def forget(self, uid: str) -> None:
         """Forget the back-off of a pod that is gone."""
         self._backoff.forget(uid)
         self._image_manager.forget(uid)
 
-    async def _post_start(
+    async def _run_post_start_hook(
         self,
         pod: Object,
         container: Object,
@@ -159,15 +163,15 @@ class ContainerStarter:
             raise ContainerFailure(failures.POST_START, f"PostStartHook failed: {error}") from None
 
 
-def _attempt(pod: Object, container: Object, before: ContainerStatus | None) -> int:
+def _next_restart_count(pod: Object, container: Object, previous: ContainerStatus | None) -> int:
     """Return the restart count for the container instance that is about to be created.
 
-    ``before`` is the runtime's latest instance of this container. If there is none, the count comes from the pod's
+    ``previous`` is the runtime's latest instance of this container. If there is none, the count comes from the pod's
     status.
     """
-    if before is not None:
-        count = labels.restart_count(before)
-        return count if before.state is ContainerState.CREATED else count + 1
+    if previous is not None:
+        count = labels.restart_count(previous)
+        return count if previous.state is ContainerState.CREATED else count + 1
     reported = pod.get("status") or {}
     for entry in (*(reported.get("containerStatuses") or []), *(reported.get("initContainerStatuses") or [])):
         if entry["name"] == container["name"]:
@@ -177,6 +181,5 @@ def _attempt(pod: Object, container: Object, before: ContainerStatus | None) -> 
 
 
 def _go_duration(seconds: float) -> str:
-    whole = int(seconds)
-    minutes, rest = divmod(whole, 60)
+    minutes, rest = divmod(int(seconds), 60)
     return f"{minutes}m{rest}s" if minutes else f"{rest}s"

@@ -36,13 +36,14 @@ def link_name(sandbox: str) -> str:
     return "pod" + hashlib.sha256(sandbox.encode()).hexdigest()[:12]
 
 
-def _is_pods(link: Link, bridge: Link) -> bool:
+def _is_pod_link(link: Link, bridge: Link) -> bool:
     return link.master in (0, bridge.index) and _LINK.fullmatch(link.name) is not None
 
 
 class PodNetwork:
-    """Attaches sandboxes to the built-in pod network and detaches them. Call ``set_up`` first. Calls for different
-    sandboxes may run concurrently.
+    """Attaches sandboxes to the built-in pod network and detaches them.
+
+    Call ``set_up`` first. Calls for different sandboxes may run concurrently.
     """
 
     def __init__(self, state_dir: Path) -> None:
@@ -52,7 +53,7 @@ class PodNetwork:
         self._netlink: Rtnetlink | None = None
         self._ipam: Ipam | None = None
         self._bridge: Link | None = None
-        self._second: IPv6Addresses | None = None  # where pods have IPv6, too
+        self._ipv6: IPv6Addresses | None = None  # where pods have IPv6, too
         self._pod_cidr = ""
         self._mtu = 1500
 
@@ -63,8 +64,9 @@ class PodNetwork:
         return True, ""
 
     async def set_up(self, pod_cidr: str) -> None:
-        """Create the bridge, give it the gateway address of ``pod_cidr``, and enable IP forwarding. A later call with a
-        different podCIDR replaces the gateway address.
+        """Create the bridge, give it the gateway address of ``pod_cidr``, and enable IP forwarding.
+
+        A later call with a different podCIDR replaces the gateway address.
         """
         if self._ipam is not None and self._pod_cidr == pod_cidr:
             return
@@ -74,24 +76,25 @@ class PodNetwork:
                 ipam = Ipam(self._state_dir / "addresses", cidrs.get(4, ""))
                 self._netlink = self._netlink or Rtnetlink()
                 self._set_up_bridge(self._netlink, ipam)
-                self._forward()
+                self._enable_forwarding()
                 if 6 in cidrs:
-                    await self._add_second(self._netlink, ipam.network, cidrs[6])
-            except OSError as e:
-                raise RuntimeServiceError(f"pod network: {e.strerror}") from e
+                    await self._set_up_ipv6(self._netlink, ipam.network, cidrs[6])
+            except OSError as error:
+                raise RuntimeServiceError(f"pod network: {error.strerror}") from error
             self._ports.load()
             if self._ports.sandboxes:
                 await self._ports.write()
-            self._ipam, self._pod_cidr = ipam, pod_cidr
+            self._ipam = ipam
+            self._pod_cidr = pod_cidr
         logger.info("pod network on %s: %s, mtu %d", BRIDGE, pod_cidr, self._mtu)
 
-    async def _add_second(self, netlink: Rtnetlink, first: IPv4Network, cidr: str) -> None:
+    async def _set_up_ipv6(self, netlink: Rtnetlink, ipv4_network: IPv4Network, cidr: str) -> None:
         from minik8s.kubelet.network.ipv6 import IPv6Addresses
 
         assert self._bridge is not None
-        self._second = IPv6Addresses(first, cidr)
-        self._ports.second = self._second.of
-        await self._second.set_up(netlink, self._bridge)
+        self._ipv6 = IPv6Addresses(ipv4_network, cidr)
+        self._ports.second = self._ipv6.of
+        await self._ipv6.set_up(netlink, self._bridge)
 
     def _set_up_bridge(self, netlink: Rtnetlink, ipam: Ipam) -> None:
         uplink = next((route.index for route in netlink.routes() if route.network == _DEFAULT_ROUTE), 0)
@@ -107,7 +110,7 @@ class PodNetwork:
         self._bridge = bridge
 
     @staticmethod
-    def _forward() -> None:
+    def _enable_forwarding() -> None:
         sysctl.put(
             {
                 "net/ipv4/ip_forward": "1",
@@ -128,35 +131,38 @@ class PodNetwork:
         return self.addresses_of(sandbox)
 
     async def attach(self, sandbox: str, namespace: str, ports: list[PortMapping]) -> str:
-        """Create a sandbox's veth pair, address and routes, and return its IPv4 address. ``namespace`` is a path such
-        as ``/proc/PID/ns/net``.
+        """Create a sandbox's veth pair, address and routes, and return its IPv4 address.
+
+        ``namespace`` is a path such as ``/proc/PID/ns/net``.
         """
-        ipam, netlink, bridge = self._ipam, self._netlink, self._bridge
+        ipam = self._ipam
+        netlink = self._netlink
+        bridge = self._bridge
         if ipam is None or netlink is None or bridge is None:
             raise RuntimeServiceError(f"the pod network is not ready: {self.ready[1]}")
         try:
             hostports.check(ports)
             ip = ipam.allocate(sandbox)
-            self._plug_in(netlink, bridge, link_name(sandbox), namespace, ip, ipam.gateway.ip)
-        except (OSError, ValueError, AddressesExhausted) as e:
+            self._create_veth(netlink, bridge, link_name(sandbox), namespace, ip, ipam.gateway.ip)
+        except (OSError, ValueError, AddressesExhausted) as error:
             ipam.release(sandbox)
-            text = e.strerror if isinstance(e, OSError) else str(e)
-            raise RuntimeServiceError(f"pod network of sandbox {sandbox[:12]}: {text}") from e
+            text = error.strerror if isinstance(error, OSError) else str(error)
+            raise RuntimeServiceError(f"pod network of sandbox {sandbox[:12]}: {text}") from error
         async with self._lock:
             await self._ports.add(sandbox, str(ip), ports)
         return str(ip)
 
-    def _plug_in(
+    def _create_veth(
         self, netlink: Rtnetlink, bridge: Link, name: str, namespace: str, ip: IPv4Address, gateway: IPv4Address
     ) -> None:
         netlink.delete_link(name)  # left by an interrupted attempt
         fd = os.open(namespace, os.O_RDONLY | os.O_CLOEXEC)
         try:
-            netlink.add_veth(name, "eth0", fd, mtu=self._mtu, master=0 if self._second else bridge.index)
+            netlink.add_veth(name, "eth0", fd, mtu=self._mtu, master=0 if self._ipv6 else bridge.index)
         finally:
             os.close(fd)
-        if self._second:
-            self._second.plug_in(netlink, name, ip, gateway)
+        if self._ipv6:
+            self._ipv6.plug_in(netlink, name, ip, gateway)
         else:
             port = netlink.link(name)
             assert port is not None
@@ -164,25 +170,28 @@ class PodNetwork:
             # Service.
             netlink.send_back(port.index)
         with entered(namespace):
-            inside = Rtnetlink()
+            pod_netlink = Rtnetlink()
             # Otherwise pods could bypass the node's rules with IPv6 link-local addresses.
-            sysctl.put(self._second.pod_settings if self._second else {"net/ipv6/conf/eth0/disable_ipv6": "1"})
-        with inside:
-            loopback, link = inside.link("lo"), inside.link("eth0")
+            sysctl.put(self._ipv6.pod_settings if self._ipv6 else {"net/ipv6/conf/eth0/disable_ipv6": "1"})
+        with pod_netlink:
+            loopback = pod_netlink.link("lo")
+            link = pod_netlink.link("eth0")
             assert loopback is not None
             assert link is not None
-            inside.set_up(loopback.index)
-            inside.set_up(link.index, address=b"\x0a\x58" + ip.packed)
-            inside.add_address(link.index, IPv4Interface((ip, 32)))
-            inside.put_route(Route(IPv4Network((gateway, 32)), None, link.index, BOOT))
-            inside.put_route(Route(_DEFAULT_ROUTE, gateway, link.index, BOOT))
-            if self._second:
-                self._second.plug_in_pod(inside, link, ip)
+            pod_netlink.set_up(loopback.index)
+            pod_netlink.set_up(link.index, address=b"\x0a\x58" + ip.packed)
+            pod_netlink.add_address(link.index, IPv4Interface((ip, 32)))
+            pod_netlink.put_route(Route(IPv4Network((gateway, 32)), None, link.index, BOOT))
+            pod_netlink.put_route(Route(_DEFAULT_ROUTE, gateway, link.index, BOOT))
+            if self._ipv6:
+                self._ipv6.plug_in_pod(pod_netlink, link, ip)
 
     def addresses_of(self, sandbox: str) -> list[str]:
         """Return the IPs allocated to a sandbox, IPv4 first."""
         ip = self._ipam.owners().get(sandbox) if self._ipam is not None else None
-        return [] if ip is None else [ip, self._second.of(ip)] if self._second else [ip]
+        if ip is None:
+            return []
+        return [ip, self._ipv6.of(ip)] if self._ipv6 else [ip]
 
     async def detach(self, sandbox: str) -> None:
         """Remove a sandbox's link, address and hostPorts, if it is attached."""
@@ -202,7 +211,7 @@ class PodNetwork:
                 await self.detach(owner)
         names = {link_name(sandbox) for sandbox in living}
         for link in self._netlink.links():
-            if _is_pods(link, self._bridge) and link.name not in names:
+            if _is_pod_link(link, self._bridge) and link.name not in names:
                 self._netlink.delete_link(link.name)
 
     def close(self) -> None:
@@ -218,7 +227,7 @@ def purge() -> None:
         bridge = netlink.link(BRIDGE)
         if bridge is not None:
             for link in netlink.links():
-                if _is_pods(link, bridge):
+                if _is_pod_link(link, bridge):
                     netlink.delete_link(link.name)
             netlink.delete_link(BRIDGE)
         for route in netlink.routes():

@@ -1,5 +1,4 @@
-"""Maintains routes to the pods of other nodes: each node's podCIDR is routed through that node's address (host-gw, like
-upstream's cloud routes).
+"""Routes each other node's podCIDR through that node's address (host-gw, like upstream's cloud routes).
 
 :func:`sync` is called with all Nodes whenever one changes, and modifies only the routes that differ.
 """
@@ -22,8 +21,8 @@ _masquerades = {version: Masquerade(version) for version in (4, 6)}
 
 def internal_ip(node: dict[str, Any], version: int = 4) -> Address | None:
     addresses = (node.get("status") or {}).get("addresses") or ()
-    found = (address(a.get("address"), version) for a in addresses if a.get("type") == "InternalIP")
-    return next((ip for ip in found if ip is not None), None)
+    ips = (address(a.get("address"), version) for a in addresses if a.get("type") == "InternalIP")
+    return next((ip for ip in ips if ip is not None), None)
 
 
 def gateways(
@@ -34,38 +33,35 @@ def gateways(
     ``networks`` maps node names to podCIDRs. A node is skipped if it lacks either, or if its IP lies in the cluster
     CIDR ``cluster``.
     """
-    found = {}
+    next_hops = {}
     for node in nodes:
         network = networks.get(node["metadata"]["name"])
         ip = internal_ip(node, network.version) if network is not None else None
         if network is not None and ip is not None and (cluster is None or ip not in cluster):
-            found[network] = ip
-    return found
+            next_hops[network] = ip
+    return next_hops
 
 
 def changes(wanted: dict[Network, Address], present: list[Route], own: set[Address]) -> tuple[list[Route], list[Route]]:
-    """Return the routes ``(to add, to delete)``. ``present`` lists all current routes, and ``own`` this node's
-    addresses.
-    """
-    ours = {route.network: route for route in present if route.protocol == PROTOCOL}
-    others = {
+    """Return the routes ``(to add, to delete)``, given all ``present`` routes and this node's ``own`` addresses."""
+    installed = {route.network: route for route in present if route.protocol == PROTOCOL}
+    desired = {
         network: gateway
         for network, gateway in wanted.items()
         # Never route a network that contains a local address, whatever another Node claims.
         if gateway not in own and not any(address in network for address in own)
     }
-    put = [
+    to_add = [
         Route(network, gateway, 0, PROTOCOL)
-        for network, gateway in others.items()
-        if network not in ours or ours[network].gateway != gateway
+        for network, gateway in desired.items()
+        if network not in installed or installed[network].gateway != gateway
     ]
-    delete = [route for network, route in ours.items() if network not in others]
-    return put, delete
+    to_delete = [route for network, route in installed.items() if network not in desired]
+    return to_add, to_delete
 
 
 async def sync(nodes: list[dict[str, Any]], *, node_name: str, cluster_cidr: str = "") -> None:
-    """Update this network namespace's routes so that each other node's podCIDR is routed through that node. A node that
-    is not reachable on the local link gets no route.
+    """Update this network namespace's routes to the other nodes' pods. A node that is not on-link gets no route.
 
     Needs CAP_NET_ADMIN, so call it only when pods have their own network namespaces.
     """
@@ -80,22 +76,22 @@ async def _sync(nodes: list[dict[str, Any]], node_name: str, cluster_cidr: str, 
         links = {address for _index, address in netlink.addresses(version)}
         # A node that is not on-link is on another host, and is reached through this host's routes. Only the link of
         # our InternalIP counts, so a node behind a tunnel has no neighbours outside it.
-        own = {internal_ip(node, version) for node in nodes if node["metadata"]["name"] == node_name}
-        near = {
+        own_ips = {internal_ip(node, version) for node in nodes if node["metadata"]["name"] == node_name}
+        on_link = {
             network: gateway
             for network, gateway in gateways(nodes, networks, cluster).items()
-            if any(gateway in link.network for link in links if link.ip in own)
+            if any(gateway in link.network for link in links if link.ip in own_ips)
         }
-        put, delete = changes(near, netlink.routes(version), {link.ip for link in links})
-        for route in delete:
+        to_add, to_delete = changes(on_link, netlink.routes(version), {link.ip for link in links})
+        for route in to_delete:
             netlink.delete_route(route)
-        for route in put:
+        for route in to_add:
             try:
                 netlink.put_route(route)
-            except OSError as e:
-                logger.error("no route to the pods of the node at %s: %s", route.gateway, e.strerror)
-        if put or delete:
-            logger.info("routes to other nodes' pods: %d set, %d removed", len(put), len(delete))
+            except OSError as error:
+                logger.error("no route to the pods of the node at %s: %s", route.gateway, error.strerror)
+        if to_add or to_delete:
+            logger.info("routes to other nodes' pods: %d set, %d removed", len(to_add), len(to_delete))
     if node_name in networks:
         exempt = [cluster_cidr] if cluster_cidr else [str(network) for network in networks.values()]
         await _masquerades[version].sync(str(networks[node_name]), exempt)

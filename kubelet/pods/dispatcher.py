@@ -1,4 +1,4 @@
-"""Admits new pods and routes pod updates to their workers. Upstream: ``HandlePodAdditions`` and its siblings in ``kubelet.go``."""
+"""Admits new pods and routes pod updates to their workers. Upstream: ``HandlePodAdditions`` in ``kubelet.go``."""
 
 from collections.abc import Callable
 from typing import Any, Protocol
@@ -25,7 +25,8 @@ class PodSource(Protocol):
 class PodDispatcher:
     """Gives each pod a worker, created by ``make_worker(pod, on_gone)``.
 
-    ``admit(pod, others)`` returns why the node rejects a pod, or None. ``on_gone(pod)`` is called once a pod is fully cleaned up.
+    ``admit(pod, others)`` returns why the node rejects a pod, or None. ``on_gone(pod)`` is called once a pod is
+    fully cleaned up.
     """
 
     def __init__(
@@ -37,18 +38,23 @@ class PodDispatcher:
         record_event: RecordEvent,
         on_gone: Callable[[Object], None],
     ) -> None:
-        self._workers, self._status_manager, self._make_worker = workers, status_manager, make_worker
-        self._admit, self._record_event, self._on_gone = admit, record_event, on_gone
+        self._workers = workers
+        self._status_manager = status_manager
+        self._make_worker = make_worker
+        self._admit = admit
+        self._record_event = record_event
+        self._on_gone = on_gone
 
     def follow(self, pods: PodSource) -> None:
-        """Start a worker for each pod of the source ``pods``, oldest first, and subscribe to the source's changes. Call
-        after the source has synced and the PLEG has relisted once.
+        """Start a worker for each pod of the source, oldest first, and subscribe to the source's changes.
+
+        Call after the source has synced and the PLEG has relisted once.
         """
         for pod in sorted(pods.list(), key=lambda p: p["metadata"].get("creationTimestamp") or ""):
             self._add(pod)
-        pods.on(add=self._added, update=self._updated, delete=self._deleted)
+        pods.on(add=self._on_add, update=self._on_update, delete=self._on_delete)
 
-    def _added(self, pod: Object) -> None:
+    def _on_add(self, pod: Object) -> None:
         if pod["metadata"]["uid"] not in self._workers.uids:
             self._add(pod)
 
@@ -56,7 +62,7 @@ class PodDispatcher:
         if spec.is_mirror(pod):
             return
         active = self._workers.active_pods()
-        worker = self._make_worker(pod, self._gone)
+        worker = self._make_worker(pod, self._on_worker_gone)
         self._workers.add(worker)
         if worker.has_sandbox or spec.is_deleting(pod) or spec.is_terminal(pod):
             return
@@ -66,7 +72,7 @@ class PodDispatcher:
             self._record_event(pod, "Warning", reason, message)
             worker.reject(reason, f"Pod was rejected: {message}")
 
-    def _updated(self, old: Object, pod: Object) -> None:
+    def _on_update(self, old: Object, pod: Object) -> None:
         worker = self._workers.get(pod["metadata"]["uid"])
         if worker is None:
             self._add(pod)
@@ -74,44 +80,44 @@ class PodDispatcher:
             worker.update(pod)
         else:
             worker.renew(pod)  # the echo of our own status write
-            if self._is_contradicted(old, pod):
+            if self._is_readiness_overwritten(old, pod):
                 worker.wake()
 
-    def _is_contradicted(self, old: Object, pod: Object) -> bool:
-        """Return whether the update from ``old`` to ``pod`` changed the Ready condition away from the value that this
-        kubelet reported, as the node controller does on an unreachable node.
+    def _is_readiness_overwritten(self, old: Object, pod: Object) -> bool:
+        """Return whether an update changed the Ready condition away from the value that this kubelet reported.
+
+        The node controller does so on an unreachable node.
         """
         reported = {"status": self._status_manager.get(pod["metadata"]["uid"]) or {}}
-        was, shown, ours = (condition_is_true(thing, "Ready") for thing in (old, pod, reported))
-        return ours == was != shown
+        was_ready = condition_is_true(old, "Ready")
+        return condition_is_true(reported, "Ready") == was_ready and condition_is_true(pod, "Ready") != was_ready
 
-    def _deleted(self, pod: Object) -> None:
+    def _on_delete(self, pod: Object) -> None:
         worker = self._workers.get(pod["metadata"]["uid"])
         if worker is not None:
             worker.pod = pod
             worker.deleted()
 
-    def _gone(self, worker: PodWorker) -> None:
+    def _on_worker_gone(self, worker: PodWorker) -> None:
         if self._workers.get(worker.uid) is worker:
             self._workers.remove(worker.uid)
             self._on_gone(worker.pod)
 
 
 def _needs_sync(old: Object, new: Object) -> bool:
-    """Return whether a pod update changes anything that its worker acts on: the spec, labels, annotations, deletion
-    state, or conditions written by others. An update caused by the kubelet's own status patch does not.
-    """
+    """Return whether a pod update changes anything that its worker acts on. The kubelet's own status patch does not."""
 
-    def rest(pod: Object) -> tuple[Any, ...]:
-        meta, status = pod["metadata"], pod.get("status") or {}
-        gates = [c for c in conditions.foreign(status) if c["type"] != "PodScheduled"]
+    def synced_fields(pod: Object) -> tuple[Any, ...]:
+        meta = pod["metadata"]
+        status = pod.get("status") or {}
+        foreign_conditions = [c for c in conditions.foreign(status) if c["type"] != "PodScheduled"]
         return (
             pod["spec"],
             meta.get("labels"),
             meta.get("annotations"),
             meta.get("deletionTimestamp"),
             meta.get("deletionGracePeriodSeconds"),
-            gates,
+            foreign_conditions,
         )
 
-    return rest(old) != rest(new)
+    return synced_fields(old) != synced_fields(new)

@@ -14,7 +14,7 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase import tracehooks
 from minik8s.componentbase.backoff import Backoff
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.failures import Failure
@@ -66,36 +66,42 @@ class PodWorker:
         resizer: Resizer,
         resync: bool = True,
     ) -> None:
-        self.pod, self.uid = resizer.with_allocation(pod), pod["metadata"]["uid"]
+        self.pod = resizer.with_allocation(pod)
+        self.uid = pod["metadata"]["uid"]
         self.stage = Stage.TERMINATING if spec.is_deleting(pod) or spec.is_terminal(pod) else Stage.SYNCING
-        self._on_gone, self._cache, self._prerequisites = on_gone, cache, prerequisites
-        self._runtime_manager, self._prober, self._reporter = runner, prober, reporter
-        self._resizer, self._resync = resizer, resync
-        self._rejected: tuple[str, str] | None = None
-        self._max_grace = 1 << 31  # seconds
+        self._on_gone = on_gone
+        self._cache = cache
+        self._prerequisites = prerequisites
+        self._runtime_manager = runner
+        self._prober = prober
+        self._reporter = reporter
+        self._resizer = resizer
+        self._resync = resync
+        self._rejection: tuple[str, str] | None = None
+        self._max_grace_period = 1 << 31  # seconds
         self.removed = False
-        self._failed: dict[str, Failure] = {}
-        self._awake = asyncio.Event()
-        self._awake.set()
+        self._start_failures: dict[str, Failure] = {}
+        self._wakeup = asyncio.Event()
+        self._wakeup.set()
         self._interruptible = Interruptible()
         self._timer: asyncio.TimerHandle | None = None
         self._retries = 0
         self._causes = tracehooks.Causes()
         self._causes.add()
         self._milestones: Milestones | None = None
-        here().waiting.add(self)
+        current_world().clock_listeners.add(self)
         self.task = asyncio.create_task(self._run(), name=f"pod {spec.full_name(pod)}")
 
     # --- inputs
 
     def wake(self) -> None:
-        self._awake.set()
+        self._wakeup.set()
 
     look_again = wake
 
     def retry(self) -> None:
         """Retry failed containers at once, because an object that they refer to has changed."""
-        for failure in self._failed.values():
+        for failure in self._start_failures.values():
             failure.until = 0.0
         self.wake()
 
@@ -120,18 +126,19 @@ class PodWorker:
     def reject(self, reason: str, message: str, grace: int = 1) -> None:
         """Fail the pod after a rejection or eviction. Its containers are stopped within ``grace`` seconds."""
         if self.stage is Stage.SYNCING:
-            self._rejected, self._max_grace = (reason, message), grace
+            self._rejection = (reason, message)
+            self._max_grace_period = grace
             self.stage = Stage.TERMINATING
             self._interruptible.interrupt()
             self.wake()
 
-    def _grace(self) -> int:
-        return min(spec.termination_grace(self.pod), self._max_grace)
+    def _grace_period(self) -> int:
+        return min(spec.termination_grace(self.pod), self._max_grace_period)
 
     @property
     def holds_resources(self) -> bool:
         """Whether the pod's requests count against the node's allocatable resources."""
-        return self.stage in (Stage.SYNCING, Stage.TERMINATING) and self._rejected is None
+        return self.stage in (Stage.SYNCING, Stage.TERMINATING) and self._rejection is None
 
     @property
     def has_sandbox(self) -> bool:
@@ -148,14 +155,14 @@ class PodWorker:
 
     async def _run(self) -> None:
         while self.stage is not Stage.GONE:
-            await self._awake.wait()
-            self._awake.clear()
+            await self._wakeup.wait()
+            self._wakeup.clear()
             if self._timer is not None:
                 self._timer.cancel()
             try:
                 with self._causes.resume(None, "syncPod", __name__, self.pod["metadata"]["name"]) as span:
                     if span is not None:
-                        self._follow(span)
+                        self._trace_milestones(span)
                     delay = await self._step()
                     if span is not None and self._is_starting():
                         self._causes.defer()  # the probe or exit that wakes us next belongs to the same trace
@@ -174,7 +181,7 @@ class PodWorker:
             self._timer = None if delay is None else asyncio.get_running_loop().call_later(delay, self.wake)
         self._on_gone(self)
 
-    def _follow(self, span: "tracehooks.OpenSpan") -> None:
+    def _trace_milestones(self, span: "tracehooks.OpenSpan") -> None:
         from minik8s.kubelet.pods._milestones import Milestones
 
         self._milestones = self._milestones or Milestones(self.pod)
@@ -182,8 +189,8 @@ class PodWorker:
 
     def _is_starting(self) -> bool:
         """Return whether the pod is on its way to becoming ready or, if it runs to completion, to its end."""
-        finite = self.pod["spec"].get("restartPolicy", "Always") != "Always"
-        return self.stage is Stage.SYNCING and (finite or not self._reporter.is_ready(self.uid))
+        runs_to_completion = self.pod["spec"].get("restartPolicy", "Always") != "Always"
+        return self.stage is Stage.SYNCING and (runs_to_completion or not self._reporter.is_ready(self.uid))
 
     def _retry_delay(self) -> float:
         self._retries += 1
@@ -209,32 +216,32 @@ class PodWorker:
     async def _sync_pod(self) -> float | None:
         """Sync the pod once, and return the maximum seconds until the next sync."""
         if self._past_deadline():
-            self._rejected = "DeadlineExceeded", "Pod was active on the node longer than the specified deadline"
+            self._rejection = "DeadlineExceeded", "Pod was active on the node longer than the specified deadline"
             self.stage = Stage.TERMINATING
             return None
         self.pod = self._resizer.allocate(self.pod)
         await self._resizer.resize(self.pod)
         self._prerequisites.watch(self.pod)
         self._prober.sync(self.pod, self._cache.pod(self.uid), self._cache.ips(self.uid)[0])
-        reported = self._report()
-        if reported["phase"] in ("Succeeded", "Failed"):
+        status = self._report()
+        if status["phase"] in ("Succeeded", "Failed"):
             self.stage = Stage.TERMINATING
             return None
-        pod = {**self.pod, "status": reported}
+        pod = {**self.pod, "status": status}
         if not await self._prerequisites.ensure(pod, self._interruptible):
             return 5.0  # the worker is also woken when the network becomes ready
         self._report_soon()
-        had_failures = bool(self._failed)
+        had_failures = bool(self._start_failures)
         try:
-            wait = await self._runtime_manager.sync_pod(pod, self._failed, self._interruptible)
+            retry_delay = await self._runtime_manager.sync_pod(pod, self._start_failures, self._interruptible)
         finally:
             if self._timer is not None:
                 self._timer.cancel()
         # Any change in the runtime has woken the worker, whose next sync reports it. Start failures wake nobody.
-        if (had_failures or self._failed) and self._report()["phase"] in ("Succeeded", "Failed"):
+        if (had_failures or self._start_failures) and self._report()["phase"] in ("Succeeded", "Failed"):
             self.stage = Stage.TERMINATING
             return None
-        return self._next_sync_in(wait)
+        return self._next_sync_in(retry_delay)
 
     def _report_soon(self) -> None:
         """Report the status every second while containers start.
@@ -249,16 +256,16 @@ class PodWorker:
 
         self._timer = asyncio.get_running_loop().call_later(_REPORT_SECONDS, report)
 
-    def _next_sync_in(self, wait: float | None) -> float | None:
+    def _next_sync_in(self, retry_delay: float | None) -> float | None:
         timeouts = [RESYNC_SECONDS] if self._resync else []
-        if wait is not None:
-            timeouts.append(wait)
+        if retry_delay is not None:
+            timeouts.append(retry_delay)
         renewal = self._prerequisites.renewal_in(self.uid)
         if renewal is not None:
             timeouts.append(renewal)
         deadline = self._deadline()
         if deadline is not None:
-            timeouts.append(max(0.01, deadline - here().time()))
+            timeouts.append(max(0.01, deadline - current_world().time()))
         return min(timeouts, default=None)
 
     def _deadline(self) -> float | None:
@@ -268,43 +275,44 @@ class PodWorker:
 
     def _past_deadline(self) -> bool:
         deadline = self._deadline()
-        return deadline is not None and here().time() >= deadline
+        return deadline is not None and current_world().time() >= deadline
 
     # --- termination
 
     async def _sync_terminating_pod(self) -> None:
-        """Stop the pod's containers gracefully, then its sandbox. If the grace period is shortened meanwhile, as by a
-        second delete, stopping starts over with the shorter one.
+        """Stop the pod's containers gracefully, then its sandbox.
+
+        If the grace period is shortened meanwhile, as by a second delete, stopping starts over with the shorter one.
         """
         self._prober.stop_for_termination(self.uid)
-        self._failed.clear()
+        self._start_failures.clear()
         while True:
             self._report()
             if not self._cache.pod(self.uid).running:
                 break
-            await self._stop_containers(self._grace())
+            await self._stop_containers(self._grace_period())
         self._prober.forget(self.uid)
         await self._runtime_manager.stop_sandboxes(self.pod)
         self._report()
 
     async def _stop_containers(self, grace: float) -> None:
-        stopping = asyncio.create_task(self._runtime_manager.stop_containers(self.pod, grace))
+        stop_task = asyncio.create_task(self._runtime_manager.stop_containers(self.pod, grace))
         try:
-            while not stopping.done():
-                waking = asyncio.ensure_future(self._awake.wait())
-                await asyncio.wait((stopping, waking), return_when=asyncio.FIRST_COMPLETED)
-                waking.cancel()
-                if self._awake.is_set():
-                    self._awake.clear()
-                    if not stopping.done():
+            while not stop_task.done():
+                wakeup_task = asyncio.ensure_future(self._wakeup.wait())
+                await asyncio.wait((stop_task, wakeup_task), return_when=asyncio.FIRST_COMPLETED)
+                wakeup_task.cancel()
+                if self._wakeup.is_set():
+                    self._wakeup.clear()
+                    if not stop_task.done():
                         self._report()
-                        if self._grace() < grace:
+                        if self._grace_period() < grace:
                             return  # the caller restarts with the shorter grace period
-            stopping.result()
+            stop_task.result()
         finally:
-            if not stopping.done():
-                stopping.cancel()
-                await asyncio.gather(stopping, return_exceptions=True)
+            if not stop_task.done():
+                stop_task.cancel()
+                await asyncio.gather(stop_task, return_exceptions=True)
 
     async def _sync_terminated_pod(self) -> None:
         """Release the pod's volumes and devices, and remove everything else once it is deleted from the API."""
@@ -323,8 +331,8 @@ class PodWorker:
         status = self._reporter.report(
             self.pod,
             self._cache.pod(self.uid),
-            self._failed,
-            self._rejected,
+            self._start_failures,
+            self._rejection,
             terminating=terminating,
             send=not self.removed,
         )

@@ -21,7 +21,7 @@ from minik8s.kubelet.probes.results import ProbeType, ResultsManager
 from minik8s.kubelet.status import conditions
 
 _MAX_MESSAGES = 12 * 1024  # shared evenly by a pod's containers (upstream's normalizeStatus)
-_GONE = "The container could not be located when the pod was {}.  The container used to be Running"
+_NOT_FOUND_MESSAGE = "The container could not be located when the pod was {}.  The container used to be Running"
 
 
 @dataclass(slots=True)
@@ -44,9 +44,7 @@ class Inputs:
 
 
 def generate(pod: Object, observed: ObservedPod, inputs: Inputs) -> Object:
-    """Return the pod's full status, preserving the fields that others own (qosClass, their conditions,
-    nominatedNodeName).
-    """
+    """Return the pod's full status, keeping what others own: qosClass, their conditions and nominatedNodeName."""
     old = pod.get("status") or {}
     status: Object = {k: v for k, v in old.items() if k not in ("reason", "message")}
     if old.get("phase") in ("Succeeded", "Failed"):
@@ -58,20 +56,21 @@ def generate(pod: Object, observed: ObservedPod, inputs: Inputs) -> Object:
     status["hostIP"] = inputs.host_ips[0]
     status["hostIPs"] = [{"ip": ip} for ip in inputs.host_ips]
     _set_pod_ips(pod, observed, inputs, status)
-    for field_, containers in (
+    for key, containers in (
         ("initContainerStatuses", spec.init_containers(pod)),
         ("containerStatuses", spec.containers(pod)),
         ("ephemeralContainerStatuses", spec.ephemeral_containers(pod)),
     ):
         if containers:
-            status[field_] = _container_statuses(pod, containers, observed, inputs, old.get(field_) or [])
+            status[key] = _container_statuses(pod, containers, observed, inputs, old.get(key) or [])
     _truncate_messages(pod, status)
     _set_ready(pod, status, observed, inputs)
     if inputs.rejected:
-        status["phase"], (status["reason"], status["message"]) = "Failed", inputs.rejected
+        status["phase"] = "Failed"
+        status["reason"], status["message"] = inputs.rejected
         if not observed.containers and not old.get("containerStatuses"):
-            for field_ in ("initContainerStatuses", "containerStatuses"):
-                status.pop(field_, None)
+            for key in ("initContainerStatuses", "containerStatuses"):
+                status.pop(key, None)
     elif old.get("phase") in ("Succeeded", "Failed"):
         status["phase"] = old["phase"]
     else:
@@ -98,27 +97,27 @@ def _set_pod_ips(pod: Object, observed: ObservedPod, inputs: Inputs, status: Obj
 def _container_statuses(
     pod: Object, containers: list[Object], observed: ObservedPod, inputs: Inputs, old: list[Object]
 ) -> list[Object]:
-    earlier = {s["name"]: s for s in old}
-    return [_container_status(pod, c, observed, inputs, earlier.get(c["name"])) for c in containers]
+    old_by_name = {s["name"]: s for s in old}
+    return [_container_status(pod, c, observed, inputs, old_by_name.get(c["name"])) for c in containers]
 
 
 def _container_status(
     pod: Object, container: Object, observed: ObservedPod, inputs: Inputs, old: Object | None
 ) -> Object:
     name = container["name"]
-    seen = observed.containers_named(name)
-    if not seen:
+    instances = observed.containers_named(name)
+    if not instances:
         status = _missing_container_status(pod, container, inputs, old)
     else:
-        status = _converted(pod, container, seen[0], inputs)
-        if len(seen) > 1 and seen[1].state is ContainerState.EXITED:
-            status["lastState"] = {"terminated": _terminated(seen[1], inputs.runtime)}
-        elif old and restart_count(seen[0]) and old.get("restartCount") == status["restartCount"]:
+        status = _convert_container_status(pod, container, instances[0], inputs)
+        if len(instances) > 1 and instances[1].state is ContainerState.EXITED:
+            status["lastState"] = {"terminated": _terminated_state(instances[1], inputs.runtime)}
+        elif old and restart_count(instances[0]) and old.get("restartCount") == status["restartCount"]:
             status["lastState"] = old.get("lastState") or {}
         elif old and old.get("restartCount", 0) < status["restartCount"]:
             # The runtime lost the previous run after it had ended: the last report is all that is known of it.
-            ended = "terminated" in (old.get("state") or {})
-            status["lastState"] = old["state"] if ended else old.get("lastState") or {}
+            had_ended = "terminated" in (old.get("state") or {})
+            status["lastState"] = old["state"] if had_ended else old.get("lastState") or {}
     if mounts := mount_statuses(container, recursive_supported=inputs.recursive_read_only_supported):
         status["volumeMounts"] = mounts
     failure = inputs.failures.get(name)
@@ -132,60 +131,60 @@ def _container_status(
 
 def _truncate_messages(pod: Object, status: Object) -> None:
     """Truncate termination messages, which containers control and which end up in the store."""
-    share = _MAX_MESSAGES // max(1, len(list(spec.every_container(pod))))
-    for field_ in ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses"):
-        for container in status.get(field_) or []:
+    limit = _MAX_MESSAGES // max(1, len(list(spec.every_container(pod))))
+    for key in ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses"):
+        for container in status.get(key) or []:
             for state in ("state", "lastState"):
-                ended = container[state].get("terminated")
-                if ended and len(ended.get("message", "").encode()) > share:
-                    message = ended["message"].encode()[:share].decode(errors="ignore")
-                    container[state] = {"terminated": {**ended, "message": message}}
+                terminated = container[state].get("terminated")
+                if terminated and len(terminated.get("message", "").encode()) > limit:
+                    message = terminated["message"].encode()[:limit].decode(errors="ignore")
+                    container[state] = {"terminated": {**terminated, "message": message}}
 
 
-def _not_started(pod: Object) -> Object:
+def _waiting_state(pod: Object) -> Object:
     return {"waiting": {"reason": "PodInitializing" if spec.init_containers(pod) else "ContainerCreating"}}
 
 
-def _converted(pod: Object, container: Object, seen: RuntimeContainer, inputs: Inputs) -> Object:
+def _convert_container_status(pod: Object, container: Object, instance: RuntimeContainer, inputs: Inputs) -> Object:
     status: Object = {
         "name": container["name"],
         "state": {},
         "lastState": {},
         "ready": False,
-        "restartCount": restart_count(seen),
-        "image": seen.image or container.get("image", ""),
-        "imageID": seen.image_ref,
-        "containerID": f"{inputs.runtime}://{seen.id}",
+        "restartCount": restart_count(instance),
+        "image": instance.image or container.get("image", ""),
+        "imageID": instance.image_ref,
+        "containerID": f"{inputs.runtime}://{instance.id}",
         "started": False,
     }
-    if seen.state is ContainerState.RUNNING:
-        status["state"] = {"running": {"startedAt": meta.format_time(seen.started_at / 1e9)}}
-    elif seen.state is ContainerState.EXITED:
-        status["state"] = {"terminated": _terminated(seen, inputs.runtime)}
+    if instance.state is ContainerState.RUNNING:
+        status["state"] = {"running": {"startedAt": meta.format_time(instance.started_at / 1e9)}}
+    elif instance.state is ContainerState.EXITED:
+        status["state"] = {"terminated": _terminated_state(instance, inputs.runtime)}
     else:
-        status["state"] = _not_started(pod)
+        status["state"] = _waiting_state(pod)
     return status
 
 
-def _terminated(seen: RuntimeContainer, runtime: str) -> Object:
-    reason = seen.reason or ("Completed" if seen.exit_code == 0 else "Error")
-    found: Object = {
-        "exitCode": seen.exit_code,
+def _terminated_state(instance: RuntimeContainer, runtime: str) -> Object:
+    reason = instance.reason or ("Completed" if instance.exit_code == 0 else "Error")
+    state: Object = {
+        "exitCode": instance.exit_code,
         "reason": reason,
-        "startedAt": meta.format_time(seen.started_at / 1e9) if seen.started_at else None,
-        "finishedAt": meta.format_time(seen.finished_at / 1e9) if seen.finished_at else None,
-        "containerID": f"{runtime}://{seen.id}",
+        "startedAt": meta.format_time(instance.started_at / 1e9) if instance.started_at else None,
+        "finishedAt": meta.format_time(instance.finished_at / 1e9) if instance.finished_at else None,
+        "containerID": f"{runtime}://{instance.id}",
     }
-    if seen.message:
-        found["message"] = seen.message
-    return found
+    if instance.message:
+        state["message"] = instance.message
+    return state
 
 
 def _missing_container_status(pod: Object, container: Object, inputs: Inputs, old: Object | None) -> Object:
     """Return the status of a container that the runtime does not have, because it is not yet created or was removed."""
     status: Object = {
         "name": container["name"],
-        "state": _not_started(pod),
+        "state": _waiting_state(pod),
         "lastState": {},
         "ready": False,
         "restartCount": 0,
@@ -195,45 +194,48 @@ def _missing_container_status(pod: Object, container: Object, inputs: Inputs, ol
     }
     if old is None:
         return status
-    status["restartCount"], status["lastState"] = old.get("restartCount", 0), old.get("lastState") or {}
+    status["restartCount"] = old.get("restartCount", 0)
+    status["lastState"] = old.get("lastState") or {}
     state = old.get("state") or {}
     if "terminated" in state:
         # Removed after it exited: keep the reported state.
         return {**status, **{k: old[k] for k in ("state", "imageID", "containerID", "image") if k in old}}
     if "running" in state:
         deleted = spec.is_deleting(pod) or inputs.terminating
-        gone = {
+        unknown_exit = {
             "exitCode": 137,
             "reason": "ContainerStatusUnknown",
-            "message": _GONE.format("deleted" if deleted else "terminated"),
+            "message": _NOT_FOUND_MESSAGE.format("deleted" if deleted else "terminated"),
             "startedAt": None,
             "finishedAt": None,
         }
         if deleted or spec.runs_once(pod, container):
-            status["state"] = {"terminated": gone}
+            status["state"] = {"terminated": unknown_exit}
         else:
-            status["lastState"], status["restartCount"] = {"terminated": gone}, status["restartCount"] + 1
+            status["lastState"] = {"terminated": unknown_exit}
+            status["restartCount"] = status["restartCount"] + 1
     return status
 
 
 def _set_ready(pod: Object, status: Object, observed: ObservedPod, inputs: Inputs) -> None:
     """Set ``started`` and ``ready`` of each container, by its probes."""
-    for field_ in ("initContainerStatuses", "containerStatuses"):
-        for entry in status.get(field_) or []:
+    for key in ("initContainerStatuses", "containerStatuses"):
+        for entry in status.get(key) or []:
             container = spec.container_named(pod, entry["name"])
-            seen = observed.container(entry["name"])
+            instance = observed.container(entry["name"])
             if container is None:
                 continue
-            running = "running" in entry["state"] and seen is not None
-            started = ready = False
-            if running and seen is not None:
-                started = not container.get("startupProbe") or bool(inputs.probes.get(ProbeType.STARTUP, seen.id))
+            started = False
+            ready = False
+            if "running" in entry["state"] and instance is not None:
+                started = not container.get("startupProbe") or bool(inputs.probes.get(ProbeType.STARTUP, instance.id))
                 ready = started and (
-                    not container.get("readinessProbe") or bool(inputs.probes.get(ProbeType.READINESS, seen.id))
+                    not container.get("readinessProbe") or bool(inputs.probes.get(ProbeType.READINESS, instance.id))
                 )
-            if field_ == "initContainerStatuses" and not spec.is_sidecar(container):
+            if key == "initContainerStatuses" and not spec.is_sidecar(container):
                 ready = entry["state"].get("terminated", {}).get("exitCode") == 0
-            entry["started"], entry["ready"] = started, ready
+            entry["started"] = started
+            entry["ready"] = ready
 
 
 # --- phase ------------------------------------------------------------------------------------------------------
@@ -242,13 +244,15 @@ def _set_ready(pod: Object, status: Object, observed: ObservedPod, inputs: Input
 def phase(pod: Object, status: Object, *, terminal: bool = False) -> str:
     """Return the pod's phase. ``terminal`` means that no container will run again, whatever the restart policy."""
     by_name = {s["name"]: s for s in status.get("initContainerStatuses") or []}
-    pending, failed = 0, 0
+    pending = 0
+    failed = 0
     for container in spec.init_containers(pod):
-        waits, broke = _init_step(pod, container, by_name.get(container["name"]))
-        pending, failed = pending + waits, failed + broke
+        is_pending, has_failed = _classify_init_container(pod, container, by_name.get(container["name"]))
+        pending += is_pending
+        failed += has_failed
     if failed:
         return "Failed"
-    counts = _count(pod, status)
+    counts = _count_containers(pod, status)
     started = counts["running"] + counts["stopped"]
     if terminal and not counts["running"] and not started and pending:
         return "Failed"
@@ -259,15 +263,14 @@ def phase(pod: Object, status: Object, *, terminal: bool = False) -> str:
     if counts["running"]:
         return "Running"
     if counts["stopped"]:
-        if counts["returning"] and not terminal:
+        if counts["restarting"] and not terminal:
             return "Running"
         return "Succeeded" if counts["stopped"] == counts["succeeded"] and not counts["waiting"] else "Failed"
     return "Failed" if terminal and counts["waiting"] else "Pending"
 
 
-def _init_step(pod: Object, container: Object, status: Object | None) -> tuple[int, int]:
-    """Classify one init container for computing the pod's phase. Return ``(pending, failed)``, each 0 or 1 so that they
-    can be summed.
+def _classify_init_container(pod: Object, container: Object, status: Object | None) -> tuple[int, int]:
+    """Return ``(pending, failed)`` for one init container, each 0 or 1 so that they can be summed.
 
     ``pending`` is 1 if it has not yet exited or, for a sidecar, neither started nor exited. ``failed`` is 1 if it
     exited with an error and will not be restarted.
@@ -284,21 +287,21 @@ def _init_step(pod: Object, container: Object, status: Object | None) -> tuple[i
     return 1, int("waiting" in state and code != 0 and not spec.restarts(pod, container, code))
 
 
-def _count(pod: Object, status: Object) -> dict[str, int]:
+def _count_containers(pod: Object, status: Object) -> dict[str, int]:
     by_name = {s["name"]: s for s in status.get("containerStatuses") or []}
-    counts = {"running": 0, "waiting": 0, "stopped": 0, "succeeded": 0, "returning": 0}
+    counts = {"running": 0, "waiting": 0, "stopped": 0, "succeeded": 0, "restarting": 0}
     for container in spec.containers(pod):
         state = (by_name.get(container["name"]) or {}).get("state") or {}
-        last = ((by_name.get(container["name"]) or {}).get("lastState") or {}).get("terminated")
+        last_exit = ((by_name.get(container["name"]) or {}).get("lastState") or {}).get("terminated")
         if "running" in state:
             counts["running"] += 1
         elif "terminated" in state:
             counts["stopped"] += 1
             counts["succeeded"] += state["terminated"]["exitCode"] == 0
-            counts["returning"] += spec.restarts(pod, container, state["terminated"]["exitCode"])
-        elif last:
+            counts["restarting"] += spec.restarts(pod, container, state["terminated"]["exitCode"])
+        elif last_exit:
             counts["stopped"] += 1  # between two runs
-            counts["returning"] += 1
+            counts["restarting"] += 1
         else:
             counts["waiting"] += 1
     return counts

@@ -1,6 +1,4 @@
-"""The reconcile loop that all controllers share: keys from a work queue, a level-triggered ``reconcile``, retries with
-back-off.
-"""
+"""The loop that all controllers share: keys from a work queue, a level-triggered ``reconcile``, and retries."""
 
 import asyncio
 import logging
@@ -28,7 +26,8 @@ class Controller:
     ) -> None:
         self.name = name
         self.queue: WorkQueue[str] = queue if queue is not None else WorkQueue(name)
-        self._reconcile, self._workers = reconcile, workers
+        self._reconcile = reconcile
+        self._workers = workers
 
     async def run(self) -> None:
         """Run the workers until cancelled."""
@@ -45,8 +44,8 @@ class Controller:
                         span.summary = f"{self.name} {key}"
                     await self._reconcile(key)
             except ApiError as error:
-                routine = error.conflict or error.already_exists or error.not_found
-                level = logging.DEBUG if routine else logging.WARNING
+                is_routine = error.conflict or error.already_exists or error.not_found
+                level = logging.DEBUG if is_routine else logging.WARNING
                 log.log(level, "%s %s: %s", self.name, key, error)
                 self.queue.add_rate_limited(key)
             except (TransportError, TimeoutError) as error:

@@ -18,7 +18,7 @@ from typing import Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.backoff import Backoff
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubeclient.rest import ApiError, Client, ResourceClient
 from minik8s.kubeclient.wire import TransportError
 
@@ -32,8 +32,10 @@ Transform = Callable[[Object], Object]
 
 #: 0.1 s doubling to 5 s, each give or take 20%.
 _RETRY = Backoff(0.08, 4.0, jitter=0.5)
-#: The objects in one page of a list, as in client-go, and those handled before other tasks get a turn.
-_PAGE, _SLICE = 500, 200
+#: The objects in one page of a list, as in client-go.
+_PAGE_SIZE = 500
+#: The objects that are handled before other tasks get a turn.
+_SLICE_SIZE = 200
 
 
 def key_of(obj: Object) -> str:
@@ -65,14 +67,16 @@ class Reflector(abc.ABC):
         field_selector: str = "",
         transform: Transform | None = None,
     ) -> None:
-        self.resource, self.namespace, self._transform = resource, namespace, transform
+        self.resource = resource
+        self.namespace = namespace
+        self._transform = transform
         self._selectors: dict[str, Any] = {"label_selector": label_selector, "field_selector": field_selector}
         self._synced = asyncio.Event()
         self.resource_version = ""
         self.failed_at = float("-inf")
 
     @abc.abstractmethod
-    def _replace(self, fresh: dict[str, Object]) -> None:
+    def _replace(self, objects: dict[str, Object]) -> None:
         """Make the store hold exactly the objects of a new list, given by key."""
 
     @abc.abstractmethod
@@ -83,9 +87,9 @@ class Reflector(abc.ABC):
         """Return the stored object if it is the listed ``obj`` at the same version, so that a relist holds no copy."""
         return None
 
-    async def _replace_in_slices(self, fresh: dict[str, Object]) -> None:
+    async def _replace_in_slices(self, objects: dict[str, Object]) -> None:
         """Do what ``_replace`` does. A store that may be large lets other tasks run meanwhile."""
-        self._replace(fresh)
+        self._replace(objects)
 
     @property
     def has_synced(self) -> bool:
@@ -123,29 +127,31 @@ class Reflector(abc.ABC):
 
     async def _relist(self) -> None:
         # Not resourceVersion=0: a server ignores the limit with that, and decoding one large response blocks the loop.
-        fresh: dict[str, Object] = {}
-        token = ""
+        objects: dict[str, Object] = {}
+        continue_token = ""
         while True:
-            listed = await self.resource.list(self.namespace, limit=_PAGE, continue_=token, **self._selectors)
-            kind = listed["kind"].removesuffix("List")
-            for item in listed["items"]:
+            page = await self.resource.list(
+                self.namespace, limit=_PAGE_SIZE, continue_=continue_token, **self._selectors
+            )
+            kind = page["kind"].removesuffix("List")
+            for item in page["items"]:
                 # Items of a list carry neither kind nor apiVersion; handlers and owner references want both.
-                item.setdefault("apiVersion", listed["apiVersion"])
+                item.setdefault("apiVersion", page["apiVersion"])
                 item.setdefault("kind", kind)
                 item = self._unchanged(item) or (self._transform(item) if self._transform else item)
-                fresh[key_of(item)] = item
-            token = listed["metadata"].get("continue")
-            if not token:
+                objects[key_of(item)] = item
+            continue_token = page["metadata"].get("continue")
+            if not continue_token:
                 break
-        await self._replace_in_slices(fresh)
-        self.resource_version = listed["metadata"]["resourceVersion"]
+        await self._replace_in_slices(objects)
+        self.resource_version = page["metadata"]["resourceVersion"]
         self._synced.set()
 
     async def _watch(self) -> None:
         # The server ends the stream after a random time, so that the load of many watches spreads over its replicas.
-        seconds = here().random.randint(300, 600)
+        timeout = current_world().random.randint(300, 600)
         async for event in self.resource.watch(
-            self.namespace, resource_version=self.resource_version, timeout_seconds=seconds, **self._selectors
+            self.namespace, resource_version=self.resource_version, timeout_seconds=timeout, **self._selectors
         ):
             version = event.object["metadata"]["resourceVersion"]
             if event.type != "BOOKMARK":
@@ -154,7 +160,10 @@ class Reflector(abc.ABC):
 
 
 class Lister:
-    """Reads from an informer's cache: by key, by namespace or by index. Upstream: ``cache.Indexer`` and the generated listers."""
+    """Reads from an informer's cache: by key, by namespace or by index.
+
+    Upstream: ``cache.Indexer`` and the generated listers.
+    """
 
     def __init__(self) -> None:
         self._objects: dict[str, Object] = {}
@@ -201,16 +210,17 @@ class Lister:
         else:
             self._objects[key] = obj
         for function, entries in self._indexes.values():
-            before, now = (function(old) if old else ()), (function(obj) if obj else ())
-            if before == now:
+            old_values = function(old) if old else ()
+            new_values = function(obj) if obj else ()
+            if old_values == new_values:
                 continue
-            for value in before:
+            for value in old_values:
                 keys = entries.get(value)
                 if keys is not None:
                     keys.pop(key, None)
                     if not keys:
                         del entries[value]
-            for value in now:
+            for value in new_values:
                 entries.setdefault(value, {})[key] = None
 
 
@@ -261,7 +271,7 @@ class Informer(Reflector, Lister):
         for number, key in enumerate(list(self._objects), 1):
             if (obj := self._objects.get(key)) is not None:
                 add(obj)
-            if not number % _SLICE:
+            if not number % _SLICE_SIZE:
                 await asyncio.sleep(0)
 
     def on_any(self, handler: Callable[[Object], None]) -> None:
@@ -272,20 +282,20 @@ class Informer(Reflector, Lister):
         old = self._objects.get(key_of(obj))
         return old if old and old["metadata"]["resourceVersion"] == obj["metadata"]["resourceVersion"] else None
 
-    def _differences(self, fresh: dict[str, Object]) -> Iterator[tuple[str, Object]]:
-        for key in [k for k in self._objects if k not in fresh]:
+    def _differences(self, objects: dict[str, Object]) -> Iterator[tuple[str, Object]]:
+        for key in [k for k in self._objects if k not in objects]:
             yield "DELETED", self._objects[key]
-        for obj in fresh.values():
+        for obj in objects.values():
             yield "MODIFIED", obj
 
-    def _replace(self, fresh: dict[str, Object]) -> None:
-        for type_, obj in self._differences(fresh):
+    def _replace(self, objects: dict[str, Object]) -> None:
+        for type_, obj in self._differences(objects):
             self._apply(type_, obj)
 
-    async def _replace_in_slices(self, fresh: dict[str, Object]) -> None:
-        for number, (type_, obj) in enumerate(self._differences(fresh), 1):
+    async def _replace_in_slices(self, objects: dict[str, Object]) -> None:
+        for number, (type_, obj) in enumerate(self._differences(objects), 1):
             self._apply(type_, obj)
-            if not number % _SLICE:
+            if not number % _SLICE_SIZE:
                 await asyncio.sleep(0)
 
     def _apply(self, type_: str, obj: Object) -> None:
@@ -326,7 +336,8 @@ class InformerFactory:
     """Shares one informer per resource among a process's controllers. Upstream: ``SharedInformerFactory``."""
 
     def __init__(self, client: Client, *, transform: Transform | None = None) -> None:
-        self.client, self._transform = client, transform
+        self.client = client
+        self._transform = transform
         self._informers: dict[tuple[Any, ...], Informer] = {}
 
     def informer(
@@ -355,9 +366,7 @@ class InformerFactory:
         return self._informers.get((api_version, plural, None, "", ""))
 
     def unsynced(self) -> str | None:
-        """Return a message that names the informers that have not synced yet, or None if all have. For use as a
-        ``/readyz`` check.
-        """
+        """Return a message for ``/readyz`` that names the informers that have not synced yet; None if all have."""
         waiting = [i.resource.plural for i in self._informers.values() if not i.has_synced]
         return f"waiting for {', '.join(waiting)}" if waiting else None
 

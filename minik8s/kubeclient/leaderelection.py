@@ -17,7 +17,7 @@ from collections.abc import Awaitable, Callable
 
 from minik8s.apimachinery.meta import Object, now_micro
 from minik8s.componentbase.options import LeaderElection
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubeclient.rest import ApiError, Client
 from minik8s.kubeclient.wire import TransportError
 
@@ -41,9 +41,9 @@ async def run_with_leader_election(
         await lead()
         return
     # As upstream, on a connection of its own: a renewal must not queue behind a relist or a burst of writes.
-    async with client.with_own_pool() as own:
+    async with client.with_own_pool() as lease_client:
         elector = LeaderElector(
-            own,
+            lease_client,
             options.leader_elect_resource_name,
             namespace=options.leader_elect_resource_namespace,
             lease_duration=options.leader_elect_lease_duration,
@@ -55,8 +55,9 @@ async def run_with_leader_election(
 
 
 class LeaderElector:
-    """A candidate in a leader election. Requires ``lease_duration`` > ``renew_deadline`` > ``retry_period``, all in
-    seconds.
+    """A candidate in a leader election.
+
+    Requires ``lease_duration`` > ``renew_deadline`` > ``retry_period``, all in seconds.
     """
 
     def __init__(
@@ -74,10 +75,13 @@ class LeaderElector:
         if not lease_duration > renew_deadline > retry_period > 0:
             raise ValueError("want lease duration > renew deadline > retry period > 0")
         self._leases = client.resource("coordination.k8s.io/v1", "leases")
-        self._name, self._namespace = name, namespace
-        unique = f"{socket.gethostname()}_{os.getpid()}_{uuid.uuid4()}"
-        self.identity = identity or here().getenv(IDENTITY_VARIABLE) or unique
-        self._duration, self._deadline, self._retry = lease_duration, renew_deadline, retry_period
+        self._name = name
+        self._namespace = namespace
+        unique_identity = f"{socket.gethostname()}_{os.getpid()}_{uuid.uuid4()}"
+        self.identity = identity or current_world().getenv(IDENTITY_VARIABLE) or unique_identity
+        self._lease_duration = lease_duration
+        self._renew_deadline = renew_deadline
+        self._retry_period = retry_period
         self._sole_candidate = sole_candidate
         self._lease: Object | None = None
         self._observed_at = 0.0
@@ -88,55 +92,56 @@ class LeaderElector:
 
         On cancellation the Lease is given back, so that a successor need not wait for it to expire.
         """
-        while not await self._try():
-            await asyncio.sleep(self._retry * here().random.uniform(0.8, 1.2))
+        while not await self._try_acquire_or_renew():
+            await asyncio.sleep(self._retry_period * current_world().random.uniform(0.8, 1.2))
         log.info("%s leads %s", self.identity, self._name)
         self.is_leader = True
         work = asyncio.ensure_future(lead())
-        keep = asyncio.ensure_future(self._renew_until_replaced() if self._sole_candidate else self._renew())
+        renewal = asyncio.ensure_future(self._renew_until_replaced() if self._sole_candidate else self._renew())
         try:
-            done, _ = await asyncio.wait({work, keep}, return_when=asyncio.FIRST_COMPLETED)
+            done, _ = await asyncio.wait({work, renewal}, return_when=asyncio.FIRST_COMPLETED)
             for task in done:
                 task.result()
         finally:
             self.is_leader = False
-            for task in (work, keep):
+            for task in (work, renewal):
                 task.cancel()
-            await asyncio.gather(work, keep, return_exceptions=True)
+            await asyncio.gather(work, renewal, return_exceptions=True)
             await self._release()
 
     async def _renew(self) -> None:
-        renewed = here().monotonic()
+        renewed_at = current_world().monotonic()
         while True:
-            await asyncio.sleep(self._retry)
-            left = self._deadline - (here().monotonic() - renewed)
+            await asyncio.sleep(self._retry_period)
+            remaining = self._renew_deadline - (current_world().monotonic() - renewed_at)
             try:
-                async with asyncio.timeout(max(left, 0.01)):
-                    ok = await self._try()
+                async with asyncio.timeout(max(remaining, 0.01)):
+                    renewed = await self._try_acquire_or_renew()
             except TimeoutError:
-                ok = False
-            if ok:
-                renewed = here().monotonic()
-            elif here().monotonic() - renewed >= self._deadline:
-                raise LostLeadership(f"lease {self._name} not renewed within {self._deadline:g} s")
+                renewed = False
+            if renewed:
+                renewed_at = current_world().monotonic()
+            elif current_world().monotonic() - renewed_at >= self._renew_deadline:
+                raise LostLeadership(f"lease {self._name} not renewed within {self._renew_deadline:g} s")
 
     async def _renew_until_replaced(self) -> None:
         while True:
-            await asyncio.sleep(self._retry)
-            if not await self._try() and self._lease is None:
-                await self._try()  # after a conflict, find out at once who holds it
+            await asyncio.sleep(self._retry_period)
+            if not await self._try_acquire_or_renew() and self._lease is None:
+                await self._try_acquire_or_renew()  # after a conflict, find out at once who holds it
             holder = self._lease["spec"].get("holderIdentity") if self._lease else None
             if holder and holder != self.identity:
                 raise LostLeadership(f"lease {self._name} is now held by {holder}")
 
-    async def _try(self) -> bool:
+    async def _try_acquire_or_renew(self) -> bool:
         """Try once to acquire or renew the Lease; return whether we hold it."""
         try:
             return await self._acquire_or_renew()
         except ApiError as error:
             if not (error.conflict or error.already_exists):
                 log.warning("lease %s: %s", self._name, error)
-            self._lease = None if error.conflict or error.not_found else self._lease
+            if error.conflict or error.not_found:
+                self._lease = None
         except TransportError as error:
             log.info("lease %s: %s", self._name, error or type(error).__name__)
         return False
@@ -147,24 +152,24 @@ class LeaderElector:
             self._lease = await self._leases.update(self._renewed(self._lease))
             return True
         try:
-            found = await self._leases.get(self._name, self._namespace)
+            current = await self._leases.get(self._name, self._namespace)
         except ApiError as error:
             if not error.not_found:
                 raise
-            self._lease = await self._leases.create(self._fresh())
+            self._lease = await self._leases.create(self._new_lease())
             return True
-        known = self._lease
-        if known is None or known["metadata"]["resourceVersion"] != found["metadata"]["resourceVersion"]:
-            self._observed_at = here().monotonic()
-        self._lease = found
-        holder = found["spec"].get("holderIdentity")
-        duration = found["spec"].get("leaseDurationSeconds") or self._duration
-        if holder and holder != self.identity and here().monotonic() < self._observed_at + duration:
+        previous = self._lease
+        if previous is None or previous["metadata"]["resourceVersion"] != current["metadata"]["resourceVersion"]:
+            self._observed_at = current_world().monotonic()
+        self._lease = current
+        holder = current["spec"].get("holderIdentity")
+        duration = current["spec"].get("leaseDurationSeconds") or self._lease_duration
+        if holder and holder != self.identity and current_world().monotonic() < self._observed_at + duration:
             return False
-        self._lease = await self._leases.update(self._renewed(found))
+        self._lease = await self._leases.update(self._renewed(current))
         return True
 
-    def _fresh(self) -> Object:
+    def _new_lease(self) -> Object:
         now = now_micro()
         return {
             "apiVersion": "coordination.k8s.io/v1",
@@ -172,7 +177,7 @@ class LeaderElector:
             "metadata": {"name": self._name, "namespace": self._namespace},
             "spec": {
                 "holderIdentity": self.identity,
-                "leaseDurationSeconds": max(1, round(self._duration)),
+                "leaseDurationSeconds": max(1, round(self._lease_duration)),
                 "acquireTime": now,
                 "renewTime": now,
                 "leaseTransitions": 0,
@@ -180,11 +185,14 @@ class LeaderElector:
         }
 
     def _renewed(self, lease: Object) -> Object:
-        spec, now = dict(lease["spec"]), now_micro()
+        spec = dict(lease["spec"])
+        now = now_micro()
         if spec.get("holderIdentity") != self.identity:
             spec["acquireTime"] = now
             spec["leaseTransitions"] = (spec.get("leaseTransitions") or 0) + 1
-        spec.update(holderIdentity=self.identity, leaseDurationSeconds=max(1, round(self._duration)), renewTime=now)
+        spec.update(
+            holderIdentity=self.identity, leaseDurationSeconds=max(1, round(self._lease_duration)), renewTime=now
+        )
         return {**lease, "spec": spec}
 
     async def _release(self) -> None:

@@ -34,8 +34,9 @@ MAX_RETRIES = 10
 
 
 class ApiError(Exception):
-    """An error response from the API server: HTTP ``code``, ``reason`` (such as ``NotFound``), ``message`` and the
-    whole ``status``.
+    """An error response from the API server.
+
+    It has the HTTP ``code``, a ``reason`` such as ``NotFound``, a ``message``, and the whole ``status``.
     """
 
     def __init__(self, code: int, status: Object) -> None:
@@ -70,19 +71,20 @@ class ApiError(Exception):
 
 
 class WatchEvent(NamedTuple):
-    """One event of a watch. ``type`` is ADDED, MODIFIED, DELETED or BOOKMARK; an ERROR is raised as :class:`ApiError`."""
+    """One event of a watch. ``type`` is ADDED, MODIFIED, DELETED or BOOKMARK; an ERROR raises :class:`ApiError`."""
 
     type: str
     object: Object
 
 
 class Client:
-    """A client of one API server with one identity and its own connection pool. Close it with ``await client.close()``."""
+    """A client of one API server, with one identity and its own connection pool. Call :meth:`close` when done."""
 
     def __init__(
         self, config: Config, *, user_agent: str = "minik8s", timeout: float = 30.0, blocking: bool = False
     ) -> None:
-        self.config, self._timeout = config, timeout
+        self.config = config
+        self._timeout = timeout
         self._identity = config.identity_headers()
         #: Extra headers for every request, such as impersonation, and a callback for ``Warning`` response headers.
         self.headers: Mapping[str, str] = {}
@@ -157,19 +159,19 @@ class Client:
         or 503 with Retry-After is retried, and so is a GET whose connection broke.
         """
         content = body if isinstance(body, bytes | None) else jsontext.dumps(body)
-        sent = self._headers(headers)
+        request_headers = self._headers(headers)
         if (span := tracehooks.active()) is not None:
-            sent.update(span.headers())
+            request_headers.update(span.headers())
         if content is not None:
-            sent["content-type"] = content_type
+            request_headers["content-type"] = content_type
         for attempt in range(MAX_RETRIES + 1):
             try:
                 response = await self._http.request(
                     method,
                     path,
-                    params=_clean(params),
+                    params=_without_empty_values(params),
                     content=content,
-                    headers=sent,
+                    headers=request_headers,
                     timeout=self._timeout if timeout is None else timeout,
                 )
             except ConnectionBroken:
@@ -198,24 +200,25 @@ class Client:
         headers: Mapping[str, str] | None = None,
         read_timeout: float | None = None,
     ) -> AsyncIterator[bytes]:
-        """Yield the body of a GET as it arrives, for logs and watches. ``read_timeout`` is the longest wait for data,
-        in seconds.
+        """Yield the body of a GET as it arrives, for logs and watches.
+
+        ``read_timeout`` is the longest wait for data, in seconds.
         """
-        answer = self._http.stream(
+        parts = self._http.stream(
             path,
-            params=_clean(params),
+            params=_without_empty_values(params),
             headers=self._headers(headers),
             timeout=self._timeout,
             read_timeout=read_timeout,
         )
         # Close explicitly rather than on garbage collection: an abandoned watch must not keep its connection.
-        async with contextlib.aclosing(answer):
-            response = await anext(answer)
+        async with contextlib.aclosing(parts):
+            response = await anext(parts)
             assert isinstance(response, Response)
             if not response.is_success:
-                content = b"".join([chunk async for chunk in answer if isinstance(chunk, bytes)])
+                content = b"".join([chunk async for chunk in parts if isinstance(chunk, bytes)])
                 raise error_from_response(response.status_code, content)
-            async for chunk in answer:
+            async for chunk in parts:
                 assert isinstance(chunk, bytes)
                 yield chunk
 
@@ -253,7 +256,9 @@ class ResourceClient:
     """
 
     def __init__(self, client: Client, api_version: str, plural: str, *, metadata_only: bool = False) -> None:
-        self.client, self.api_version, self.plural = client, api_version, plural
+        self.client = client
+        self.api_version = api_version
+        self.plural = plural
         self._accept = {"accept": PARTIAL_METADATA} if metadata_only else None
         self._accept_list = {"accept": PARTIAL_METADATA_LIST} if metadata_only else None
         self._root = f"/api/{api_version}" if "/" not in api_version else f"/apis/{api_version}"
@@ -299,10 +304,10 @@ class ResourceClient:
             "limit": limit or "",
             "continue": continue_,
         }
-        listed = await self.client.json("GET", self.path(namespace), params=params, headers=self._accept_list)
-        if listed.get("items", ()) is None:  # some Go servers encode an empty list as null
-            listed["items"] = []
-        return listed
+        object_list = await self.client.json("GET", self.path(namespace), params=params, headers=self._accept_list)
+        if object_list.get("items", ()) is None:  # some Go servers encode an empty list as null
+            object_list["items"] = []
+        return object_list
 
     async def watch(
         self,
@@ -314,7 +319,7 @@ class ResourceClient:
         timeout_seconds: int = 0,
         bookmarks: bool = True,
     ) -> AsyncIterator[WatchEvent]:
-        """Yield events after ``resource_version`` until the server ends the stream. Raises ApiError for an ERROR event."""
+        """Yield events after ``resource_version`` until the server ends the stream. An ERROR raises ApiError."""
         params = {
             "watch": "true",
             "resourceVersion": resource_version,
@@ -325,7 +330,8 @@ class ResourceClient:
         }
         # Bookmarks come about once a minute; three silent minutes mean a dead connection.
         read_timeout = 180.0 if bookmarks else None
-        path, headers = self.path(namespace), self._accept
+        path = self.path(namespace)
+        headers = self._accept
         async for event in self.client.watch(path, params=params, headers=headers, read_timeout=read_timeout):
             yield event
 
@@ -408,7 +414,7 @@ def _segment(name: str) -> str:
     return quote(name, safe=":")
 
 
-def _clean(params: Mapping[str, Any] | None) -> dict[str, Any] | None:
+def _without_empty_values(params: Mapping[str, Any] | None) -> dict[str, Any] | None:
     return {k: v for k, v in params.items() if v not in ("", None)} if params else None
 
 

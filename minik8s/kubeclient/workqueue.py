@@ -11,14 +11,15 @@ from typing import Generic, TypeVar
 
 from minik8s.componentbase import tracehooks
 from minik8s.componentbase.backoff import Backoff
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 K = TypeVar("K", bound=Hashable)
 
 
 class WorkQueue(Generic[K]):
-    """A deduplicating work queue for one event loop. ``base_delay`` and ``max_delay`` bound each key's back-off, in
-    seconds.
+    """A deduplicating work queue for one event loop.
+
+    ``base_delay`` and ``max_delay`` bound each key's back-off, in seconds.
     """
 
     def __init__(self, name: str = "", *, base_delay: float = 0.005, max_delay: float = 60.0) -> None:
@@ -32,7 +33,7 @@ class WorkQueue(Generic[K]):
         self._timers: dict[K, tuple[float, asyncio.Handle]] = {}
         self._waiters: deque[asyncio.Future[None]] = deque()
         self.causes = tracehooks.Causes()
-        here().waiting.add(self)
+        current_world().clock_listeners.add(self)
 
     def __len__(self) -> int:
         return len(self._ready)
@@ -50,20 +51,18 @@ class WorkQueue(Generic[K]):
             self._wake()
 
     def add_after(self, key: K, delay: float) -> None:
-        """Add a key after ``delay`` seconds. If the key is already waiting to be added, only the earlier of the two
-        times applies.
-        """
+        """Add a key after ``delay`` seconds. If it is already waiting to be added, the earlier time applies."""
         if delay <= 0:
             self.add(key)
             return
         self.causes.defer(key)
         loop = asyncio.get_running_loop()
         when = loop.time() + delay
-        timer = self._timers.get(key)
-        if timer is not None:
-            if timer[0] <= when:
+        if key in self._timers:
+            due, timer = self._timers[key]
+            if due <= when:
                 return
-            timer[1].cancel()
+            timer.cancel()
         self._timers[key] = (when, loop.call_at(when, self._timer_fired, key))
 
     def add_rate_limited(self, key: K) -> None:
@@ -101,9 +100,7 @@ class WorkQueue(Generic[K]):
             self._wake()
 
     def look_again(self) -> None:
-        """Add all keys that are waiting on a delay now. This is called when the wall clock jumps, which can make delays
-        computed from timestamps wrong.
-        """
+        """Add all delayed keys now, because the wall clock has jumped and their delays may come from timestamps."""
         for key, (_, timer) in list(self._timers.items()):
             timer.cancel()
             self._timer_fired(key)

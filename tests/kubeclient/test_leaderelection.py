@@ -119,7 +119,7 @@ async def test_stopping_leader_releases_the_lease() -> None:
 async def test_a_leader_that_vanished_is_replaced_after_the_lease_ran_out() -> None:
     leases = Leases()
     dead = elector(leases, "dead")
-    assert await dead._try()
+    assert await dead._try_acquire_or_renew()
     second = Candidate(leases, "b")
     async with asyncio.timeout(10):
         await second.leading.wait()

@@ -27,16 +27,18 @@ from minik8s.kubelet.images.store import ImageFiles
 logger = logging.getLogger(__name__)
 
 _KILL_SECONDS = 10.0  # SIGKILL to gone; more means that the kernel holds it (a dead NFS server)
-_MAX_NOTES = 1000  # bounded, since a note may name a container
+_MAX_WARNINGS = 1000  # bounded, since a warning may name a container
 
 
 class Containers:
+    """The native runtime's containers on one node, with a connection to the shim of each that runs."""
+
     def __init__(self, node: NodeState, images: NativeImages, sandboxes: Sandboxes) -> None:
         self._node = node
         self._images = images
         self._sandboxes = sandboxes
         self._shims: dict[str, ShimConnection] = {}
-        self._notes: set[str] = set()
+        self._logged_warnings: set[str] = set()
 
     def close(self) -> None:
         for connection in list(self._shims.values()):
@@ -50,7 +52,7 @@ class Containers:
     async def adopt(self, record: ContainerRecord) -> None:
         """Take a container over from an earlier kubelet."""
         if record.state is ContainerState.EXITED:
-            self._drop_cgroup(record)
+            self._remove_cgroup(record)
             return
         try:
             connection = self._connect_shim(record)
@@ -62,12 +64,13 @@ class Containers:
         if record.state is ContainerState.CREATED:
             # The kubelet died while it was being started: the monitor answers once that is decided.
             try:
-                answer, _fds = await connection.request("state")
+                response, _fds = await connection.request("state")
             except RuntimeServiceError:
                 logger.info("container %s ended before it was taken over", record.id[:12])
                 self._node.records.refresh(record)
                 return
-            record.pid, record.started_at = answer["pid"], answer["started_at"]
+            record.pid = response["pid"]
+            record.started_at = response["started_at"]
             record.start_time = start_time(record.pid)
 
     def get(self, id: str) -> ContainerRecord:
@@ -84,15 +87,15 @@ class Containers:
         spec.command(config, image)  # an image without a command fails here, as CreateContainer does
         id = secrets.token_hex(32)
         try:
-            self._make(id, sandbox, config, image)
-        except OSError as e:
+            self._create_on_disk(id, sandbox, config, image)
+        except OSError as error:
             trees.remove(self._node.records.container_directory(id))
             self._images.release(id)
-            raise RuntimeServiceError(f"failed to create container: {e.strerror}") from e
+            raise RuntimeServiceError(f"failed to create container: {error.strerror}") from error
         self._node.events.publish(sandbox.id, id, "CONTAINER_CREATED_EVENT")
         return id
 
-    def _make(self, id: str, sandbox: Sandbox, config: api.ContainerConfig, image: ImageFiles) -> None:
+    def _create_on_disk(self, id: str, sandbox: Sandbox, config: api.ContainerConfig, image: ImageFiles) -> None:
         log = os.path.join(sandbox.config.log_directory, config.log_path) if config.log_path else ""
         if log:
             os.makedirs(os.path.dirname(log), mode=0o755, exist_ok=True)
@@ -113,7 +116,8 @@ class Containers:
         sandbox = self._sandboxes.get(record.sandbox_id)
         if not self._sandboxes.is_ready(sandbox):
             raise RuntimeServiceError(f"sandbox {sandbox.id[:12]} is not ready")
-        cgroups, devices_limited = [], False
+        cgroups = []
+        devices_limited = False
         if self._node.cgroups.available:
             path = f"{sandbox.cgroup}/{record.id}"
             cgroups = self._node.cgroups.create(path, record.config.resources)
@@ -125,7 +129,7 @@ class Containers:
         image = self._images.files(record.config.image)
         volumes = self._images.volumes(record.config.mounts)
         self._images.use(record.id, [image, *volumes.values()])  # a tag may have moved since it was created
-        wanted = spec.container_spec(
+        launch_spec = spec.container_spec(
             record,
             sandbox,
             image,
@@ -137,14 +141,14 @@ class Containers:
             pod_files=self._sandboxes.pod_files(sandbox),
             hide=self._node.hide,
             log_limits=self._node.log_limits,
-            target=self._target(record),
+            target=self._target_pid(record),
         )
         launched: asyncio.Future[str] = asyncio.get_running_loop().create_future()
-        connection = await self._node.spawner.spawn("monitor", wanted)
+        connection = await self._node.spawner.spawn("monitor", launch_spec)
         self._listen_to_shim(record, connection, launched)
         error = await launched
         if error:
-            await self._shims_end(record)
+            await self._await_shim_exit(record)
             raise RuntimeServiceError(f"failed to start container: {error}")
 
     def _sum_cpu_shares(self, sandbox: Sandbox, *, resized: bool) -> None:
@@ -161,7 +165,7 @@ class Containers:
         if total and not sandbox.config.cpu_shares:
             self._node.cgroups.create(sandbox.cgroup, api.LinuxResources(cpu_shares=total))
 
-    def _target(self, record: ContainerRecord) -> int:
+    def _target_pid(self, record: ContainerRecord) -> int:
         """Return the pid of the target container whose PID namespace this one joins, or 0 if there is none."""
         target = self._node.records.containers.get(record.config.target)
         if not record.config.target:
@@ -173,13 +177,13 @@ class Containers:
     def _listen_to_shim(
         self, record: ContainerRecord, sock: Any, launched: "asyncio.Future[str] | None" = None
     ) -> ShimConnection:
-        connection = ShimConnection(sock, lambda message: self._shim_event(record, message, launched))
+        connection = ShimConnection(sock, lambda message: self._on_shim_event(record, message, launched))
         self._track_shim(record, connection, launched)
         return connection
 
     def _connect_shim(self, record: ContainerRecord) -> ShimConnection:
         directory = self._node.records.container_directory(record.id)
-        connection = ShimConnection.to(directory, lambda message: self._shim_event(record, message, None))
+        connection = ShimConnection.to(directory, lambda message: self._on_shim_event(record, message, None))
         self._track_shim(record, connection, None)
         return connection
 
@@ -187,14 +191,14 @@ class Containers:
         self, record: ContainerRecord, connection: ShimConnection, launched: "asyncio.Future[str] | None"
     ) -> None:
         self._shims[record.id] = connection
-        connection.on_close = lambda: self._shim_closed(record, launched)
+        connection.on_close = lambda: self._on_shim_closed(record, launched)
 
-    def _shim_event(
+    def _on_shim_event(
         self, record: ContainerRecord, message: dict[str, Any], launched: "asyncio.Future[str] | None"
     ) -> None:
         kind = message["event"]
         if kind == "note":
-            self._note(message["text"])
+            self._warn_once(message["text"])
             return
         self._node.records.refresh(record)
         if kind == "started":
@@ -202,10 +206,11 @@ class Containers:
         if launched is not None and not launched.done():
             launched.set_result(message.get("error", ""))
 
-    def _shim_closed(self, record: ContainerRecord, launched: "asyncio.Future[str] | None") -> None:
-        """Handle a closed connection to a container's monitor: record the exit, remove the cgroup and publish a stop
-        event. The container either exited normally or was killed with its monitor. ``launched``, if still pending,
-        receives the start error.
+    def _on_shim_closed(self, record: ContainerRecord, launched: "asyncio.Future[str] | None") -> None:
+        """Record a container's exit, remove its cgroup and publish a stop event, once its monitor has disconnected.
+
+        The container either exited normally or was killed with its monitor. ``launched``, if still pending, receives
+        the start error.
         """
         self._shims.pop(record.id, None)
         if record.id not in self._node.records.containers:
@@ -215,12 +220,12 @@ class Containers:
             self._record_lost_exit(record)
         if launched is not None and not launched.done():
             launched.set_result(record.message or "its shim ended")
-        self._drop_cgroup(record)
+        self._remove_cgroup(record)
         self._node.events.publish(record.sandbox_id, record.id, "CONTAINER_STOPPED_EVENT")
 
-    def _note(self, text: str) -> None:
-        if text not in self._notes and len(self._notes) < _MAX_NOTES:
-            self._notes.add(text)
+    def _warn_once(self, text: str) -> None:
+        if text not in self._logged_warnings and len(self._logged_warnings) < _MAX_WARNINGS:
+            self._logged_warnings.add(text)
             logger.warning("%s (further ones are not logged)", text)
 
     def _record_lost_exit(self, record: ContainerRecord) -> None:
@@ -234,12 +239,12 @@ class Containers:
             logger.error("container %s: %s", record.id[:12], message)
         self._node.records.write_exit(record, 137, time.time_ns(), message)
 
-    def _drop_cgroup(self, record: ContainerRecord) -> None:
+    def _remove_cgroup(self, record: ContainerRecord) -> None:
         sandbox = self._node.records.sandboxes.get(record.sandbox_id)
         if sandbox is not None and self._node.cgroups.available:
             self._node.remove_cgroup(f"{sandbox.cgroup}/{record.id}")
 
-    async def _shims_end(self, record: ContainerRecord) -> None:
+    async def _await_shim_exit(self, record: ContainerRecord) -> None:
         connection = self._shims.get(record.id)
         if connection is not None:
             await asyncio.wait_for(connection.ended.wait(), _KILL_SECONDS)
@@ -278,7 +283,7 @@ class Containers:
         if record is None:
             return
         await self.kill(record)
-        self._drop_cgroup(record)
+        self._remove_cgroup(record)
         await self._node.records.remove_container(record.id)
         self._images.release(record.id)
         await self._images.free_replaced()
@@ -328,8 +333,8 @@ class Containers:
             path = f"{self._sandboxes.get(record.sandbox_id).cgroup}/{record.id}"
             try:
                 self._node.cgroups.update(path, resources)
-            except OSError as e:
-                raise RuntimeServiceError(f"update {record.id[:12]}: {e.strerror}") from e
+            except OSError as error:
+                raise RuntimeServiceError(f"update {record.id[:12]}: {error.strerror}") from error
         resized = resources.cpu_shares not in (0, record.config.resources.cpu_shares)
         record.config.resources = record.config.resources.updated(resources)
         if self._node.cgroups.available and resized:
@@ -345,16 +350,16 @@ class Containers:
 
     def stats(self) -> list[api.ContainerStats]:
         """Return the resource usage of the running containers."""
-        found = []
+        stats = []
         for record in self._node.records.containers.values():
             sandbox = self._node.records.sandboxes.get(record.sandbox_id)
             if record.state is ContainerState.RUNNING and sandbox is not None:
-                used = usage.of(self._node.cgroups, f"{sandbox.cgroup}/{record.id}", record.pid)
-                if used is not None:
+                counters = usage.of(self._node.cgroups, f"{sandbox.cgroup}/{record.id}", record.pid)
+                if counters is not None:
                     layer = str(self._node.records.container_directory(record.id) / "upper")
                     name = record.config.metadata.name
-                    found.append(api.ContainerStats(record.id, name, time.time_ns(), *used, writable_layer=layer))
-        return found
+                    stats.append(api.ContainerStats(record.id, name, time.time_ns(), *counters, writable_layer=layer))
+        return stats
 
 
 def signal_number(name: str) -> int:

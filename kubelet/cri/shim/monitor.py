@@ -44,14 +44,18 @@ _LAUNCH_SECONDS = 120.0  # upstream's --runtime-request-timeout: a neighbour in 
 _DRAIN_SECONDS = 2.0  # for output that outlives the main process: a child that left the container's control
 
 
-class _Attached:
+class _AttachedClient:
     """An attached client's output pipe, with the bytes not yet written to it."""
 
     def __init__(self, stream: str, fd: int) -> None:
-        self.stream, self.fd, self.backlog = stream, fd, b""
+        self.stream = stream
+        self.fd = fd
+        self.backlog = b""
 
 
 class Monitor:
+    """The poll loop of one container's monitor. ``control`` is the connection to the kubelet that started it."""
+
     def __init__(self, spec: dict[str, Any], control: Any) -> None:
         self.spec = spec
         self.directory: str = spec["directory"]
@@ -62,14 +66,14 @@ class Monitor:
         self.log = LogFile(spec["log"], *spec["log_limits"])
         self.log_failed = False
         self.single_user = spec["mode"] == "user" and not spec["set_groups"]
-        self.recent = b""  # with single_user: the end of the output, for a message that is written in pieces
+        self.output_tail = b""  # with single_user: the end of the output, for a message that is written in pieces
         self.needs_subids = False
         self.pid = 0
         self.started_at = 0
         self.stdin = -1
         self.master = -1
         self.outputs: dict[int, str] = {}
-        self.attached: list[_Attached] = []
+        self.attached: list[_AttachedClient] = []
         self.execs = Execs(self._watch, self._unwatch, self._send)
         self.exit: dict[str, Any] | None = None
         self._add_client(control)
@@ -145,17 +149,17 @@ class Monitor:
     def _start(self) -> bool:
         for name in ("started", "exit"):
             reserve(self.directory, name)
-        ours, theirs = handshake.pair()
+        monitor_end, container_end = handshake.pair()
         stdio = self._stdio()
         pid = posix.fork()
         if pid == 0:
-            launch.container(self.spec, theirs, stdio)
-        theirs.close()
+            launch.container(self.spec, container_end, stdio)
+        container_end.close()
         if not self.spec["tty"]:
             for fd in stdio:
                 posix.close(fd)
-        error = self._await_launch(ours)
-        ours.close()
+        error = self._await_launch(monitor_end)
+        monitor_end.close()
         if not error and not self.pid:
             error = "the first process of the container ended before its main process existed"
         if error:
@@ -181,27 +185,27 @@ class Monitor:
             stdin, self.stdin = posix.pipe2(posix.O_CLOEXEC)
         else:
             stdin = posix.open("/dev/null", posix.O_RDONLY | posix.O_CLOEXEC)
-        out, stdout = posix.pipe2(posix.O_CLOEXEC)
-        err, stderr = posix.pipe2(posix.O_CLOEXEC)
-        self._add_output(out, "stdout")
-        self._add_output(err, "stderr")
+        stdout_read, stdout = posix.pipe2(posix.O_CLOEXEC)
+        stderr_read, stderr = posix.pipe2(posix.O_CLOEXEC)
+        self._add_output(stdout_read, "stdout")
+        self._add_output(stderr_read, "stderr")
         return stdin, stdout, stderr
 
-    def _await_launch(self, sync: Any) -> str:
+    def _await_launch(self, handshake_socket: Any) -> str:
         """Wait until the container has started; return an error message, or "" on success."""
-        sync.settimeout(_LAUNCH_SECONDS)
+        handshake_socket.settimeout(_LAUNCH_SECONDS)
         while True:
             try:
-                told = handshake.receive(sync)
+                report = handshake.receive(handshake_socket)
             except TimeoutError:
                 return f"it did not start within {_LAUNCH_SECONDS:g} s"
-            if told is None or told.error:
-                return "" if told is None else told.error
-            self.pid = self.pid or told.pid
-            if told.master >= 0 and self.master < 0:
-                self.master = told.master
-            if told.note:
-                self._note(told.note)
+            if report is None or report.error:
+                return "" if report is None else report.error
+            self.pid = self.pid or report.pid
+            if report.master >= 0 and self.master < 0:
+                self.master = report.master
+            if report.note:
+                self._note(report.note)
 
     def _note(self, text: str) -> None:
         self._broadcast({"event": "note", "text": text})
@@ -223,8 +227,8 @@ class Monitor:
             data = b""
         self._log(stream, data)
         if self.single_user and not self.needs_subids:
-            self.recent = self.recent[-256:] + data
-            self.needs_subids = subids.explains(self.recent)
+            self.output_tail = self.output_tail[-256:] + data
+            self.needs_subids = subids.explains(self.output_tail)
         if not data:
             self._unwatch(fd)
             del self.outputs[fd]
@@ -232,7 +236,7 @@ class Monitor:
                 posix.close(fd)
         for reader in [r for r in self.attached if r.stream == stream]:
             if data:
-                self._feed(reader, data)
+                self._write_to_attached(reader, data)
             else:
                 self._detach(reader)
 
@@ -244,12 +248,12 @@ class Monitor:
             else:
                 self.log.finish(stream)
             self.log_failed = False
-        except OSError as e:
+        except OSError as error:
             if not self.log_failed:
-                self._broadcast({"event": "note", "text": f"{self.spec['log']}: {e.strerror}: output is lost"})
+                self._broadcast({"event": "note", "text": f"{self.spec['log']}: {error.strerror}: output is lost"})
             self.log_failed = True
 
-    def _feed(self, reader: _Attached, data: bytes) -> None:
+    def _write_to_attached(self, reader: _AttachedClient, data: bytes) -> None:
         reader.backlog += data
         try:
             while reader.backlog:
@@ -258,14 +262,14 @@ class Monitor:
             if len(reader.backlog) > _ATTACH_BACKLOG:
                 self._detach(reader)
             elif reader.fd not in self.handlers:
-                self._watch(reader.fd, select.POLLOUT, lambda _event: self._feed(reader, b""))
+                self._watch(reader.fd, select.POLLOUT, lambda _event: self._write_to_attached(reader, b""))
             return
         except OSError:  # its reader closed the other end
             self._detach(reader)
             return
         self._unwatch(reader.fd)
 
-    def _detach(self, reader: _Attached) -> None:
+    def _detach(self, reader: _AttachedClient) -> None:
         if reader in self.attached:
             self.attached.remove(reader)
             self._unwatch(reader.fd)
@@ -289,8 +293,8 @@ class Monitor:
             if operation is None:
                 raise OSError(38, f"this container's shim does not know {message['op']!r}")
             operation(client, message, fds)
-        except OSError as e:
-            self._send(client, {"id": message["id"], "error": e.strerror or str(e)})
+        except OSError as error:
+            self._send(client, {"id": message["id"], "error": error.strerror or str(error)})
         finally:
             for fd in fds:
                 posix.close(fd)
@@ -302,7 +306,7 @@ class Monitor:
         if self.exit is None:
             posix.kill(self.pid, message["number"])
             if message.get("all"):
-                self._kill_rest()
+                self._kill_remaining_processes()
         self._send(client, {"id": message["id"]})
 
     def _op_attach(self, client: Any, message: dict[str, Any], fds: list[int]) -> None:
@@ -310,14 +314,14 @@ class Monitor:
         for stream, fd in zip(streams, list(fds), strict=False):
             fds.remove(fd)
             posix.set_blocking(fd, False)
-            self.attached.append(_Attached(stream, fd))
-        give: tuple[int, ...] = ()
+            self.attached.append(_AttachedClient(stream, fd))
+        reply_fds: tuple[int, ...] = ()
         if self.master >= 0:
-            give = (self.master,)
+            reply_fds = (self.master,)
         elif message["stdin"] and self.stdin >= 0:
-            give = (self.stdin,)
-        self._send(client, {"id": message["id"]}, give)
-        if give and self.spec["stdin_once"] and message["stdin"] and self.stdin >= 0:
+            reply_fds = (self.stdin,)
+        self._send(client, {"id": message["id"]}, reply_fds)
+        if reply_fds and self.spec["stdin_once"] and message["stdin"] and self.stdin >= 0:
             # stdinOnce: the first attach brings the only input there will be; its end is the input's end.
             posix.close(self.stdin)
             self.stdin = -1
@@ -335,33 +339,33 @@ class Monitor:
 
     def _watch_children(self) -> None:
         syscalls.prctl(syscalls.PR_SET_CHILD_SUBREAPER, 1)
-        wake, signalled = posix.pipe2(posix.O_CLOEXEC | posix.O_NONBLOCK)
+        wakeup_read, wakeup_write = posix.pipe2(posix.O_CLOEXEC | posix.O_NONBLOCK)
         _signal.signal(_signal.SIGCHLD, lambda _number, _frame: None)
-        _signal.set_wakeup_fd(signalled, warn_on_full_buffer=False)
-        self._watch(wake, select.POLLIN, lambda _event: self._reap(wake))
+        _signal.set_wakeup_fd(wakeup_write, warn_on_full_buffer=False)
+        self._watch(wakeup_read, select.POLLIN, lambda _event: self._reap(wakeup_read))
 
-    def _reap(self, wake: int) -> None:
-        posix.read(wake, 4096)
+    def _reap(self, wakeup_read: int) -> None:
+        posix.read(wakeup_read, 4096)
         while True:
             try:
-                dead = posix.waitid(posix.P_ALL, 0, posix.WEXITED | posix.WNOHANG | posix.WNOWAIT)
+                exited = posix.waitid(posix.P_ALL, 0, posix.WEXITED | posix.WNOHANG | posix.WNOWAIT)
             except ChildProcessError:
                 return
-            if dead is None:
+            if exited is None:
                 return
             self.execs.listen()  # its messages have all arrived, and its pid cannot be reused yet
-            _pid, status = posix.waitpid(dead.si_pid, 0)
+            _pid, status = posix.waitpid(exited.si_pid, 0)
             code = posix.waitstatus_to_exitcode(status)
-            self._ended(dead.si_pid, code if code >= 0 else 128 - code)
+            self._on_process_exit(exited.si_pid, code if code >= 0 else 128 - code)
 
-    def _ended(self, pid: int, code: int) -> None:
+    def _on_process_exit(self, pid: int, code: int) -> None:
         if pid == self.pid:
             self.exit = {"event": "exit", "code": code, "oom": False, "finished_at": time.time_ns()}
-            self._kill_rest()
+            self._kill_remaining_processes()
         else:
             self.execs.reaped(pid, code)
 
-    def _kill_rest(self) -> None:
+    def _kill_remaining_processes(self) -> None:
         """SIGKILL the processes that remain in the container besides its main process.
 
         If the container has its own PID namespace, the kernel kills the processes in it, and this only catches an
@@ -399,9 +403,7 @@ class Monitor:
 
 
 def reserve(directory: str, name: str) -> None:
-    """Preallocate disk space for the state file ``name`` in ``directory``, so that :func:`write_durably` can record the
-    container's start or exit even if the disk is full by then.
-    """
+    """Preallocate the state file ``name``, so that :func:`write_durably` succeeds even if the disk is full by then."""
     fd = posix.open(f"{directory}/{name}.new", posix.O_WRONLY | posix.O_CREAT | posix.O_CLOEXEC, 0o600)
     try:
         if posix.write(fd, bytes(_RESERVED)) < _RESERVED:
@@ -412,7 +414,8 @@ def reserve(directory: str, name: str) -> None:
 
 def write_durably(directory: str, name: str, data: bytes) -> None:
     """Write a file atomically and durably, into the space set aside by :func:`reserve`."""
-    path, data = f"{directory}/{name}", data[:_RESERVED]
+    path = f"{directory}/{name}"
+    data = data[:_RESERVED]
     fd = posix.open(path + ".new", posix.O_WRONLY | posix.O_CREAT | posix.O_CLOEXEC, 0o600)
     try:
         posix.write(fd, data)
@@ -433,10 +436,10 @@ def main(spec: dict[str, Any], control: Any) -> NoReturn:
         for fd in (0, 1, 2):
             posix.dup2(null, fd)
         Monitor(spec, control).run()
-    except BaseException as e:
+    except BaseException as error:
         code = 1
-        _send_crash_report(control, e)
-        _report_crash(spec["directory"], e)
+        _send_crash_report(control, error)
+        _write_crash_report(spec["directory"], error)
     finally:
         posix._exit(code)
 
@@ -450,10 +453,8 @@ def _send_crash_report(control: Any, error: BaseException) -> None:
         pass
 
 
-def _report_crash(directory: str, error: BaseException) -> None:
-    """Write the monitor's traceback to ``shim.crash`` in the container's directory. The kubelet reads that file when it
-    finds the monitor dead; the monitor's stderr is discarded.
-    """
+def _write_crash_report(directory: str, error: BaseException) -> None:
+    """Write the traceback to ``shim.crash``, which the kubelet reads when it finds the monitor dead."""
     text = f"{type(error).__name__}: {error}"
     trace = error.__traceback__
     while trace is not None:

@@ -33,7 +33,7 @@ def test_a_new_pod_gets_a_sandbox_and_all_its_containers() -> None:
 
 def test_running_pod_needs_no_actions() -> None:
     of = pod("a", "b")
-    assert decide(of, observed(of, sandbox(of), run(of, "a"), run(of, "b"))).nothing
+    assert decide(of, observed(of, sandbox(of), run(of, "a"), run(of, "b"))).is_empty
 
 
 def test_an_ended_container_is_restarted_by_policy() -> None:
@@ -128,7 +128,8 @@ def test_a_changed_image_replaces_the_container() -> None:
 def test_a_failed_liveness_probe_kills_and_restarts_unless_the_policy_is_never() -> None:
     for policy, restarted in (("Always", True), ("Never", False)):
         of = pod(container("a", livenessProbe=PROBE), "b", restartPolicy=policy)
-        running, probes = run(of, "a"), ResultsManager()
+        running = run(of, "a")
+        probes = ResultsManager()
         probes.set(ProbeType.LIVENESS, running.id, False, "")
         actions = decide(of, observed(of, sandbox(of), running, run(of, "b")), probes)
         assert len(actions.kill) == 1
@@ -142,7 +143,7 @@ def test_init_containers_run_one_after_the_other() -> None:
     first = decide(of, observed(of))
     assert names(first.init) == ["i1"]
     assert first.containers == []
-    assert decide(of, observed(of, sandbox(of), run(of, "i1"))).nothing
+    assert decide(of, observed(of, sandbox(of), run(of, "i1"))).is_empty
     second = decide(of, observed(of, sandbox(of), run(of, "i1", exit=0)))
     assert names(second.init) == ["i2"]
     third = decide(of, observed(of, sandbox(of), run(of, "i1", exit=0), run(of, "i2", exit=0)))
@@ -173,8 +174,9 @@ def test_running_sidecar_lets_the_next_init_container_start() -> None:
 
 def test_a_sidecar_with_a_startup_probe_holds_the_next_one_until_it_has_started() -> None:
     of = pod("a", init=[sidecar("s", startupProbe=PROBE)])
-    running, probes = run(of, "s"), ResultsManager()
-    assert decide(of, observed(of, sandbox(of), running), probes).nothing
+    running = run(of, "s")
+    probes = ResultsManager()
+    assert decide(of, observed(of, sandbox(of), running), probes).is_empty
     probes.set(ProbeType.STARTUP, running.id, True, "")
     assert names(decide(of, observed(of, sandbox(of), running), probes).containers) == ["a"]
 
@@ -201,7 +203,7 @@ def test_a_container_stuck_in_created_state_is_started() -> None:
 
 def test_completed_init_containers_do_not_run_again_in_a_running_pod() -> None:
     of = pod("a", init=[container("i")])
-    assert decide(of, observed(of, sandbox(of), run(of, "a"))).nothing
+    assert decide(of, observed(of, sandbox(of), run(of, "a"))).is_empty
 
 
 def test_an_ephemeral_container_is_started_once() -> None:
