@@ -78,10 +78,11 @@ class App(FastAPI):
         if not self._context.options.enable_fault_injection:
             return []
         from minik8s.apiserver.faults.filter import FaultFilter
-        from minik8s.apiserver.faults.injector import Injector
+        from minik8s.apiserver.faults.injector import Injector, Settings
         from minik8s.apiserver.routes import faults
 
-        injector = Injector()
+        injector = Injector(self._context.options.fault_injection_log)
+        injector.configure(Settings.model_validate_json(self._context.options.fault_injection_settings))
         self._faults = Middleware(FaultFilter, self._context, injector)
         self._rebuild_filters()
         return [faults.router(injector)]

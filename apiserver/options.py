@@ -116,6 +116,8 @@ class Options(UpstreamFlags, IdentityOptions, Logging):
     enable_fault_injection: bool = flag(
         False, "serve /debug/faults, through which an administrator can disturb clients"
     )
+    fault_injection_settings: str = flag("{}", "the faults to inject from the start, as the JSON of PUT /debug/faults")
+    fault_injection_log: str = flag("", "file to which each injected fault is appended, as a line of JSON")
 
     def __post_init__(self) -> None:
         if self.cert_dir and not (self.tls_cert_file or self.tls_private_key_file):

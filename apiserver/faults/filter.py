@@ -49,7 +49,7 @@ class FaultFilter:
         if script := self._injector.hanging(target):
             await _hang(request, script)
         if info.verb == "watch":
-            await self._watch(request, target)
+            await self._watch(request, endpoint, target)
             return
         choice = self._injector.choose(target, await _possible_faults(request, endpoint))
         if choice and choice.fault == "throttle":
@@ -65,11 +65,11 @@ class FaultFilter:
         else:
             await self._app(request.scope, request.receive, request.send)
 
-    async def _watch(self, request: Request, target: Target) -> None:
+    async def _watch(self, request: Request, endpoint: Endpoint, target: Target) -> None:
         if sockets.is_websocket(request) or only_protobuf(request.header(b"accept")):
             await self._app(request.scope, request.receive, request.send)
         else:
-            await FaultyWatch(self._injector, request, target).serve(self._app)
+            await FaultyWatch(self._injector, request, target, endpoint).serve(self._app)
 
     async def _write(self, request: Request, endpoint: Endpoint, target: Target) -> None:
         """Serve a write. If it succeeds and a fault applies, send a timeout or nothing instead of its response."""

@@ -4,14 +4,16 @@ import asyncio
 from collections import deque
 from dataclasses import dataclass, field
 from random import Random
-from typing import Any, Literal, NamedTuple
+from typing import Annotated, Any, Literal, NamedTuple
 
+import orjson
 from pydantic import BaseModel, ConfigDict, Field
 
 from minik8s.apiserver.request import Request
 from minik8s.componentbase.world import here
 
 Fault = Literal["hold", "delay", "close", "expire", "stale", "conflict", "throttle", "timeout", "hang"]
+_RandomFault = Literal["delay", "close", "expire", "stale", "conflict", "throttle", "timeout"]
 #: The faults that apply to a watch event.
 EVENT_FAULTS: tuple[Fault, ...] = ("hold", "delay", "close", "expire")
 WRITES = frozenset(("create", "update", "patch", "delete", "deletecollection"))
@@ -23,6 +25,10 @@ _CHANCES: dict[Fault, float] = {
 #: The control plane sends many times the requests of an operator, and every test waits for it.
 _COMPONENT_FACTOR = 0.25
 _LONGEST_DELAY = 1.0
+#: client-go doubles its wait before each relist, from 0.8 s to 30 s, until it has needed none for two minutes. A longer
+#: series of expired watches would only run a test into its timeouts.
+_EXPIRIES_IN_A_SERIES = 2
+_SERIES_GAP_SECONDS = 125.0
 _MAX_LOG, _MAX_STREAMS = 2000, 10_000
 #: Their writes happen at no fixed point of a reconciliation, so they are counted only when a rule names them.
 _UNCOUNTED = ("events", "leases")
@@ -36,13 +42,15 @@ class _Document(BaseModel):
 class Settings(_Document):
     """The body of ``PUT /debug/faults``.
 
-    Without a ``seed`` there are no random faults. ``targets`` says who gets them. Clients whose User-Agent begins with
-    one of ``spare`` are not counted among the programs under test.
+    Without a ``seed`` there are no random faults. ``targets`` says who gets them. Clients whose user name is in
+    ``spare``, or whose User-Agent begins with one of those, are not counted among the programs under test. ``rates``
+    names the random faults to inject, each with its chance, or null for the default chance; without it, all are.
     """
 
     seed: str | None = Field(default=None, max_length=4096)
     targets: Literal["programs", "components"] = "programs"
     spare: list[str] = []
+    rates: dict[_RandomFault, Annotated[float, Field(ge=0, le=1)] | None] | None = None
 
 
 class Rule(_Document):
@@ -119,9 +127,10 @@ class Choice(NamedTuple):
 
 
 class Injector:
-    """The fault injection state of one API server."""
+    """The fault injection state of one API server. It also appends each injected fault to ``log_file``, as a line of JSON."""
 
-    def __init__(self) -> None:
+    def __init__(self, log_file: str = "") -> None:
+        self._log_file = log_file
         self.scripts: dict[int, Script] = {}
         self._last_id = 0
         self.configure(Settings())
@@ -132,6 +141,11 @@ class Injector:
             self.remove(number)
         self.settings = settings
         self._streams: dict[tuple[str, ...], Random] = {}
+        self._rates: dict[str, float | None] = dict.fromkeys(_CHANCES)
+        if settings.rates is not None:
+            self._rates = dict(settings.rates.items())
+        #: The length of the latest series of random expiries and the time of its last, by client and kind.
+        self._expiries: dict[tuple[str, str], tuple[int, float]] = {}
         self._began = here().monotonic()
         self._log: deque[dict[str, Any]] = deque(maxlen=_MAX_LOG)
         self._writes: deque[dict[str, Any]] = deque(maxlen=_MAX_LOG)
@@ -161,6 +175,10 @@ class Injector:
 
     def choose(self, target: Target, possible: tuple[Fault, ...]) -> Choice | None:
         """Return which of the ``possible`` faults the target gets, if any. Scripted rules come first."""
+        return self.scripted(target, possible) or self.at_random(target, possible)
+
+    def scripted(self, target: Target, possible: tuple[Fault, ...]) -> Choice | None:
+        """Count the target as a match of the rules that fit it, and return the fault of the first one that is due."""
         chosen = None
         for script in self.scripts.values():
             rule = script.rule
@@ -169,7 +187,7 @@ class Injector:
                 if chosen is None and script.matched >= rule.nth and script.fired < rule.times:
                     script.fired += 1
                     chosen = Choice(rule.fault, rule.seconds, script)
-        return chosen or self._at_random(target, possible)
+        return chosen
 
     def hanging(self, target: Target) -> Script | None:
         """Return the ``hang`` rule that blocks all requests of this client, or None."""
@@ -179,7 +197,11 @@ class Injector:
     def record(self, target: Target, choice: Choice, what: str) -> None:
         """Log an injected fault. ``what`` says what the client saw."""
         self._injected += 1
-        self._log.append({**self._entry(target), "fault": choice.fault, "what": what})
+        entry = {**self._entry(target), "fault": choice.fault, "what": what}
+        self._log.append(entry)
+        if self._log_file:
+            with open(self._log_file, "ab") as file:
+                file.write(orjson.dumps(entry) + b"\n")
 
     def count(self, target: Target) -> None:
         """Count a request if it comes from a program under test, unless it only renews a lease."""
@@ -198,7 +220,8 @@ class Injector:
         }
 
     def _is_program(self, target: Target) -> bool:
-        return not target.is_component and not target.agent.startswith(tuple(self.settings.spare))
+        spare = tuple(self.settings.spare)
+        return not (target.is_component or target.user in spare or target.agent.startswith(spare))
 
     def _is_client(self, client: str, target: Target) -> bool:
         return target.user == client or target.agent.startswith(client) if client else self._is_program(target)
@@ -211,7 +234,7 @@ class Injector:
         verb = "write" if rule.verb == "write" and target.verb in WRITES else target.verb
         return rule.verb in ("", verb) and rule.name in ("", target.name) and self._is_client(rule.client, target)
 
-    def _at_random(self, target: Target, possible: tuple[Fault, ...]) -> Choice | None:
+    def at_random(self, target: Target, possible: tuple[Fault, ...]) -> Choice | None:
         """Choose a random fault or none. Each client, kind and verb has its own generator, so unrelated requests do not
         affect it.
         """
@@ -223,10 +246,28 @@ class Injector:
         if key not in self._streams:
             if len(self._streams) >= _MAX_STREAMS:
                 self._streams.clear()
+                self._expiries.clear()
             self._streams[key] = Random("/".join((settings.seed, *key)))
         stream = self._streams[key]
         draw, seconds = stream.random() / (_COMPONENT_FACTOR if on_components else 1), stream.random() * _LONGEST_DELAY
         for fault in possible:
-            if (draw := draw - _CHANCES.get(fault, 0)) < 0:
-                return Choice(fault, seconds, None)
+            if fault not in self._rates:
+                continue
+            chosen_rate = self._rates[fault]
+            draw -= _CHANCES[fault] if chosen_rate is None else chosen_rate
+            if draw < 0:
+                limited = fault == "expire" and chosen_rate is None and not on_components
+                return None if limited and not self._admit_expiry(target) else Choice(fault, seconds, None)
         return None
+
+    def _admit_expiry(self, target: Target) -> bool:
+        """Count an expiry of this client's watch of this kind. Return False instead if it would make a series too long."""
+        key = (target.client, target.kind)
+        now = here().monotonic()
+        length, last = self._expiries.get(key, (0, now))
+        if now - last > _SERIES_GAP_SECONDS:
+            length = 0
+        if length >= _EXPIRIES_IN_A_SERIES:
+            return False
+        self._expiries[key] = (length + 1, now)
+        return True

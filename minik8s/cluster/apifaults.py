@@ -1,7 +1,8 @@
 """The client of ``/debug/faults``, through which tests and ``mk8s with`` make a cluster's API servers inject faults."""
 
 import asyncio
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from minik8s.cluster import ClusterError
@@ -45,9 +46,18 @@ class FaultClient:
         config = Config.from_kubeconfig(str(home.kubeconfig))
         self._configs = [config._replace(server=spec.api_url(number)) for number in range(spec.apiservers)]
 
-    async def configure(self, seed: str | None, spare: Sequence[str] = (), targets: str = "programs") -> None:
-        """Remove all rules and the log, and inject random faults from ``seed``; None injects none."""
-        await self.call("PUT", body={"seed": seed, "spare": list(spare), "targets": targets})
+    async def configure(
+        self,
+        seed: str | None,
+        spare: Sequence[str] = (),
+        targets: str = "programs",
+        rates: Mapping[str, float | None] | None = None,
+    ) -> None:
+        """Remove all rules and the log, and inject random faults from ``seed``; None injects none.
+
+        ``rates`` limits them to these kinds, each with its chance, or with None for the default chance.
+        """
+        await self.call("PUT", body={"seed": seed, "spare": list(spare), "targets": targets, "rates": rates})
 
     async def log(self) -> list[InjectedFault]:
         """Return the faults injected since ``configure``, oldest first. A server keeps its last 2,000."""
@@ -65,6 +75,19 @@ class FaultClient:
 
         each = [paths] * len(self._configs) if isinstance(paths, str) else paths
         return await asyncio.gather(*map(send, self._configs, each))
+
+
+def _summarize(faults: Sequence[InjectedFault], total: int, seed: int) -> str:
+    """Return how many faults of each kind struck each client. ``faults`` are the last of ``total``."""
+    if not total:
+        return f"no fault was injected with seed {seed}"
+    lines = [f"{total} {'fault was' if total == 1 else 'faults were'} injected with seed {seed}"]
+    if total > len(faults):
+        lines[0] += f"; of the last {len(faults)}"
+    for client in sorted({fault.client for fault in faults}):
+        counts = Counter(fault.fault for fault in faults if fault.client == client)
+        lines.append(f"  {printable(client)}: {', '.join(f'{count} {kind}' for kind, count in counts.most_common())}")
+    return "\n".join(lines)
 
 
 def describe(faults: Sequence[InjectedFault], seed: int | None, command: str) -> str:
