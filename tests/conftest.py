@@ -18,7 +18,14 @@ from _pytest import runner
 from minik8s.testing import plugin
 from tests import workers
 
-pytest_plugins = ["tests.interrupts", "tests.needs", "tests.seeds", "tests.selection", "tests.timeouts"]
+pytest_plugins = [
+    "tests.deadlines",
+    "tests.interrupts",
+    "tests.needs",
+    "tests.seeds",
+    "tests.selection",
+    "tests.timeouts",
+]
 
 REPOSITORY = Path(__file__).resolve().parent.parent
 # Our children only exec. Else gRPC starts its threads anew in a forked child, and they abort it when its descriptors are closed.

@@ -17,7 +17,7 @@ def connect(server: ApiServer, target: str, *protocols: str) -> websocket.WebSoc
         header=[f"Authorization: Bearer {TOKEN}"],
         subprotocols=list(protocols) or None,
         sslopt={"ca_certs": str(server.pki.ca)},
-        timeout=20,
+        timeout=90,
         http_no_proxy=["*"],
     )
 

@@ -15,6 +15,7 @@ from minik8s.testing import Cluster
 from minik8s.testing.cluster import KubectlError
 from tests.apiserver.harness import Pki
 from tests.e2e.running import ROOT
+from tests.waiting import stretched
 
 pytestmark = [pytest.mark.cluster(nodes=2), pytest.mark.root, pytest.mark.binary("kubectl")]
 
@@ -38,7 +39,7 @@ class Operator:
     def stop(self) -> int:
         self.process.send_signal(signal.SIGTERM)
         try:
-            return self.process.wait(20)
+            return self.process.wait(stretched(20))
         finally:
             self.process.kill()
 

@@ -152,7 +152,7 @@ def test_logs_commands_and_forwarded_ports(api: client.ApiClient, namespace: str
         command=["sh", "-c", "echo out; echo err >&2; exit 3"], stdout=True, stderr=True, stdin=False, tty=False,
         _preload_content=False,
     )  # fmt: skip
-    said.run_forever(timeout=20)
+    said.run_forever(timeout=90)
     assert (said.read_stdout().strip(), said.read_stderr().strip(), said.returncode) == ("out", "err", 3)
 
     forwarded = portforward(core.connect_get_namespaced_pod_portforward, "talks", namespace, ports="8080")

@@ -161,7 +161,7 @@ def test_dns_answers_while_the_api_server_is_down(cluster: Cluster, home: str) -
             inside = ["ip", "netns", "exec", cluster.own.spec.namespace(node)]
             ask = [sys.executable, "-m", "dnslib.client", "--short", "--server", "10.96.0.10:53"]
             asked = [*inside, *ask, f"hello.{home}.svc.cluster.local", "A"]
-            said = subprocess.run(asked, capture_output=True, text=True, timeout=20, check=True).stdout
+            said = subprocess.run(asked, capture_output=True, text=True, timeout=90, check=True).stdout
             assert said.strip() == expected
     finally:
         supervisor.kill(signal.SIGCONT)

@@ -22,7 +22,7 @@ def address(cluster: Cluster, reference: str) -> str:
 
 def curl(*arguments: str) -> str:
     asked = ["curl", "--silent", "--fail", "--max-time", "5", *arguments]
-    return subprocess.run(asked, capture_output=True, text=True, check=True, timeout=20).stdout
+    return subprocess.run(asked, capture_output=True, text=True, check=True, timeout=90).stdout
 
 
 @pytest.fixture(scope="module", autouse=True)

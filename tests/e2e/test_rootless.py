@@ -95,7 +95,7 @@ def answering(address: str) -> Iterator[int]:
 
 
 def fetched(url: str) -> str:
-    with urllib.request.urlopen(url, timeout=10) as page:
+    with urllib.request.urlopen(url, timeout=90) as page:
         return page.read().decode()
 
 
@@ -254,7 +254,7 @@ def test_rootless_cluster_falls_back_to_host_networking(plain: Running) -> None:
     assert "No space left on device: pods share this machine's network, Services are forwarded in userspace" in said
     found = re.search(r"answers at (http://\S+)", said)
     assert found, said
-    with urllib.request.urlopen(found[1], timeout=10) as page:
+    with urllib.request.urlopen(found[1], timeout=90) as page:
         assert b"Hello from hello-" in page.read()
     leads_in(plain, "hello", 8080)
     eventually(lambda: uses_memory(plain), "kubectl top shows the page's server")

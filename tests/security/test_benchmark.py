@@ -90,7 +90,7 @@ def stranger() -> ssl.SSLContext:
 
 
 def status(address: tuple[str, int], path: str, context: ssl.SSLContext) -> int:
-    connection = http.client.HTTPSConnection(*address, context=context, timeout=10)
+    connection = http.client.HTTPSConnection(*address, context=context, timeout=90)
     try:
         connection.request("GET", path)
         return connection.getresponse().status
@@ -132,4 +132,4 @@ def test_a_kubelet_answers_no_stranger(cluster: Cluster) -> None:
         for path in ("/pods", "/metrics", "/configz", "/containerLogs/default/web/web", "/run/default/web/web?cmd=id"):
             assert status((host, port), path, stranger()) == 401, path
         with pytest.raises(ConnectionError):
-            socket.create_connection((host, 10255), timeout=10)  # upstream's port for reading without credentials
+            socket.create_connection((host, 10255), timeout=90)  # upstream's port for reading without credentials

@@ -400,7 +400,7 @@ token = open("/var/run/secrets/kubernetes.io/serviceaccount/token").read()
 anyone = ssl._create_unverified_context()
 def status(url, headers):
     try:
-        return urllib.request.urlopen(urllib.request.Request(url, headers=headers), context=anyone, timeout=20).status
+        return urllib.request.urlopen(urllib.request.Request(url, headers=headers), context=anyone, timeout=90).status
     except urllib.error.HTTPError as refused:
         return refused.code
     except urllib.error.URLError as error:

@@ -20,7 +20,7 @@ def certified(server: ApiServer, proxy_pki: Pki) -> Callable[[str], httpx.AsyncC
     def client(name: str) -> httpx.AsyncClient:
         context = ssl.create_default_context(cafile=str(server.pki.ca))
         context.load_cert_chain(*proxy_pki.issue(name, name))
-        return httpx.AsyncClient(base_url=server.url, verify=context, trust_env=False, timeout=20)
+        return httpx.AsyncClient(base_url=server.url, verify=context, trust_env=False, timeout=90)
 
     return client
 

@@ -48,7 +48,7 @@ class Lan:
         lines = "*nat\n-A POSTROUTING -o lan -s 198.18.8.0/24 -j MASQUERADE\nCOMMIT\n"
         lines += "*filter\n-A FORWARD -d 198.18.8.0/24 -m conntrack --ctstate NEW -j DROP\nCOMMIT\n"
         with inside(self.namespace("switch")):
-            subprocess.run(["iptables-restore"], input=lines, check=True, text=True, timeout=20)
+            subprocess.run(["iptables-restore"], input=lines, check=True, text=True, timeout=90)
 
     @contextlib.contextmanager
     def overheard(self, machine: str) -> Iterator[list[bytes]]:

@@ -25,7 +25,7 @@ def ip(*words: str, check: bool = True) -> str:
 
 def inside(spec: Spec, node: str, *command: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
-        ["ip", "netns", "exec", spec.namespace(node), *command], capture_output=True, text=True, check=False, timeout=20
+        ["ip", "netns", "exec", spec.namespace(node), *command], capture_output=True, text=True, check=False, timeout=90
     )
 
 

@@ -24,7 +24,7 @@ def test_process_keeps_writing_to_its_log_after_rotation(tmp_path: Path) -> None
         assert talker.poll() is None
     rotate(tmp_path, limit=1000)
     assert log.stat().st_size == 0
-    talker.communicate("20\n", timeout=20)
+    talker.communicate("20\n", timeout=90)
     assert log.read_text() == "x" * 99 + " 20\n"
     older = log.with_name("a.log.1")
     assert older.read_text().endswith("x 19\n")

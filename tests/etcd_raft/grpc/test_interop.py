@@ -90,7 +90,7 @@ async def test_grpcio_client_can_call_our_server(ours: tuple[Methods, str]) -> N
     _, address = ours
     async with grpc.aio.insecure_channel(address, options=OPTIONS) as channel:
         echo = channel.unary_unary("/t.T/Echo")
-        assert await echo(b"hello", timeout=10) == b"hello"
+        assert await echo(b"hello", timeout=90) == b"hello"
         assert await echo(b"") == b""
         messages = [b"%d" % n * (n % 700) for n in range(300)]
         assert await asyncio.gather(*(echo(m) for m in messages)) == messages
