@@ -123,8 +123,9 @@ class StatusManager:
 
     async def _sync(self, uid: str) -> None:
         try:
-            await self._patch_status(uid)
+            # Read first: a deletion requested during the patch comes with a newer status, which the next sync sends.
             pod = self._to_delete.get(uid)
+            await self._patch_status(uid)
             if pod is not None:
                 meta = pod["metadata"]
                 await self._pods.delete(meta["name"], meta["namespace"], grace_period_seconds=0, uid=uid)

@@ -1,4 +1,8 @@
-from minik8s.kubelet.status.manager import status_patch
+import asyncio
+
+from minik8s.kubelet.status.manager import StatusManager, status_patch
+from tests.kubelet.making import pod
+from tests.waiting import eventually_async
 
 
 def test_equal_statuses_need_no_patch() -> None:
@@ -27,3 +31,39 @@ def test_container_statuses_are_sent_whole() -> None:
 def test_reordered_conditions_need_no_patch() -> None:
     ready, scheduled = {"type": "Ready", "status": "True"}, {"type": "PodScheduled", "status": "True"}
     assert status_patch({"conditions": [ready, scheduled]}, {"conditions": [scheduled, ready]}) == {}
+
+
+class SlowPods:
+    """A pods client that records its calls, and holds the responses to patches until ``respond`` is set."""
+
+    def __init__(self):
+        self.calls = []
+        self.respond = asyncio.Event()
+
+    def resource(self, api_version, plural):
+        return self
+
+    async def patch(self, name, body, namespace, **options):
+        self.calls.append(body["status"]["phase"])
+        await self.respond.wait()
+        return body
+
+    async def delete(self, name, namespace, **options):
+        self.calls.append("delete")
+
+
+async def test_final_status_is_sent_before_the_deletion_while_an_earlier_patch_is_in_flight() -> None:
+    server, web = SlowPods(), pod()
+    manager = StatusManager(server)
+    task = asyncio.create_task(manager.run())
+    try:
+        manager.set(web, {"phase": "Running"})
+        await eventually_async(lambda: server.calls, "the first patch")
+        manager.set(web, {"phase": "Failed"})
+        manager.delete_pod(web)
+        server.respond.set()
+        await eventually_async(lambda: "delete" in server.calls, "the deletion")
+    finally:
+        task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
+    assert server.calls == ["Running", "Failed", "delete"]
