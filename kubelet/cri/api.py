@@ -235,6 +235,15 @@ class Container:
     annotations: dict[str, str]
 
 
+@dataclass(frozen=True, slots=True)
+class ContainerUser:
+    """The identity with which a container's first process started, in the container's user namespace."""
+
+    uid: int
+    gid: int
+    supplemental_groups: tuple[int, ...] = ()
+
+
 @dataclass(slots=True)
 class ContainerStatus(Container):
     started_at: int = 0
@@ -244,6 +253,7 @@ class ContainerStatus(Container):
     message: str = ""
     log_path: str = ""  # absolute
     mounts: list[Mount] = field(default_factory=list)
+    user: ContainerUser | None = None  # None if the runtime does not report it
 
 
 @dataclass(frozen=True, slots=True)

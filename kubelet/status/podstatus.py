@@ -14,7 +14,7 @@ from minik8s.kubelet.container.failures import Failure
 from minik8s.kubelet.container.labels import restart_count
 from minik8s.kubelet.container.mounts import mount_statuses
 from minik8s.kubelet.container.observed import ObservedPod
-from minik8s.kubelet.cri.api import ContainerState
+from minik8s.kubelet.cri.api import ContainerState, ContainerUser
 from minik8s.kubelet.cri.api import ContainerStatus as RuntimeContainer
 from minik8s.kubelet.kuberuntime.actions import should_restart
 from minik8s.kubelet.probes.results import ProbeType, ResultsManager
@@ -163,7 +163,16 @@ def _convert_container_status(pod: Object, container: Object, instance: RuntimeC
         status["state"] = {"terminated": _terminated_state(instance, inputs.runtime)}
     else:
         status["state"] = _waiting_state(pod)
+    if instance.user is not None:
+        status["user"] = _user(instance.user)
     return status
+
+
+def _user(user: ContainerUser) -> Object:
+    linux: Object = {"uid": user.uid, "gid": user.gid}
+    if user.supplemental_groups:
+        linux["supplementalGroups"] = list(user.supplemental_groups)
+    return {"linux": linux}
 
 
 def _terminated_state(instance: RuntimeContainer, runtime: str) -> Object:
@@ -199,7 +208,7 @@ def _missing_container_status(pod: Object, container: Object, inputs: Inputs, ol
     state = old.get("state") or {}
     if "terminated" in state:
         # Removed after it exited: keep the reported state.
-        return {**status, **{k: old[k] for k in ("state", "imageID", "containerID", "image") if k in old}}
+        return {**status, **{k: old[k] for k in ("state", "imageID", "containerID", "image", "user") if k in old}}
     if "running" in state:
         deleted = spec.is_deleting(pod) or inputs.terminating
         unknown_exit = {

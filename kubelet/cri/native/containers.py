@@ -325,6 +325,7 @@ class Containers:
             message=record.message,
             log_path=record.log_path,
             mounts=list(config.mounts),
+            user=self._node.records.user(record.id),
         )
 
     def update(self, container_id: str, resources: api.LinuxResources) -> None:

@@ -1,8 +1,8 @@
 """Persists sandbox and container records, the source of truth across kubelet restarts.
 
 The kubelet writes ``<root>/sandboxes/<id>/sandbox.json`` and ``<root>/containers/<id>/container.json``; beside the
-latter the monitor writes ``started`` and ``exit`` (see ``shim/monitor.py``). A corrupt record is set aside and its
-backup copy is used. A container that may still be running is never removed because of an unreadable file.
+latter the monitor writes ``user``, ``started`` and ``exit`` (see ``shim/monitor.py``). A corrupt record is set aside
+and its backup copy is used. A container that may still be running is never removed because of an unreadable file.
 """
 
 import asyncio
@@ -150,6 +150,17 @@ class Records:
         record.exit_code, record.oom_killed, record.finished_at = int(code), oom == "1", int(finished_at)
         record.message = message
         record.reason = reason(record)
+
+    def user(self, id: str) -> api.ContainerUser | None:
+        """Return the identity that a container started with, or None if its monitor has recorded no valid one."""
+        try:
+            line = (self.container_directory(id) / "user").read_text()
+            uid, gid, *groups = map(int, line.split())
+        except (FileNotFoundError, ValueError):
+            return None
+        if not line.endswith("\n") or not all(0 <= number < 1 << 31 for number in (uid, gid, *groups)):
+            return None
+        return api.ContainerUser(uid, gid, tuple(groups))
 
     def write_exit(self, record: ContainerRecord, code: int, finished_at: int, message: str) -> None:
         """Write the ``exit`` file of a container whose monitor died before doing so."""

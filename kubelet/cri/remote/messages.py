@@ -247,7 +247,14 @@ def container_status(found: Any) -> api.ContainerStatus:
             )
             for mount in found.mounts
         ],
+        user=_user(found.user),
     )
+
+
+def _user(found: Any) -> api.ContainerUser | None:
+    if not found.HasField("linux"):  # containerd reports it since 2.0
+        return None
+    return api.ContainerUser(found.linux.uid, found.linux.gid, tuple(found.linux.supplemental_groups))
 
 
 def stats(found: Any) -> api.ContainerStats:

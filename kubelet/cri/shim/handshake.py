@@ -12,16 +12,21 @@ import fcntl
 import posix
 import struct
 
-_BORN, _NOTE, _ERROR, _TERMINAL = b"b", b"n", b"e", b"t"
+_BORN = b"b"
+_NOTE = b"n"
+_ERROR = b"e"
+_TERMINAL = b"t"
+_USER = b"u"
 MAX_TEXT = 4096
 _TIOCGPTN = 0x80045430
 _CREDENTIALS = struct.Struct("3i")  # struct ucred: pid, uid, gid
 
 
 class Message:
-    """One handshake message: the container process's pid, a note, an error or a PTY master."""
+    """One handshake message: the container process's pid or user, a note, an error or a PTY master."""
 
     pid = 0
+    user = ""
     note = ""
     error = ""
     master = -1
@@ -37,6 +42,13 @@ def pair() -> tuple[_socket.socket, _socket.socket]:
 def born(sock: _socket.socket) -> None:
     """Announce the calling process as the container's (or exec's) main process. Call before anything else."""
     sock.send(_BORN)
+
+
+def user(sock: _socket.socket, uid: int, gid: int, groups: list[int]) -> None:
+    """Report the container's identity as numbers separated by spaces, unless its groups do not fit in a message."""
+    text = " ".join(map(str, (uid, gid, *groups)))
+    if len(text) <= MAX_TEXT:
+        sock.send(_USER + text.encode())
 
 
 def note(sock: _socket.socket, text: str) -> None:
@@ -71,6 +83,8 @@ def receive(sock: _socket.socket) -> Message | None:
         return None
     if kind == _BORN and _is_our_child(speaker):
         message.pid = speaker
+    elif kind == _USER:
+        message.user = text
     elif kind == _NOTE:
         message.note = text
     elif kind == _ERROR:

@@ -85,7 +85,7 @@ def container(spec: dict[str, Any], sync: Any, stdio: tuple[int, int, int]) -> N
         _make_directories(spec["cwd"] or "/")
         if spec["mode"] != "plain":
             rootfs.finish(spec)
-        _run(spec, _become(spec))
+        _run(spec, _become(spec, sync))
     except BaseException as e:
         _fail(sync, e)
 
@@ -250,8 +250,10 @@ def reset_signals() -> None:
     _signal.pthread_sigmask(_signal.SIG_SETMASK, [])
 
 
-def _become(spec: dict[str, Any]) -> dict[str, str]:
-    """Switch to the container's user, capabilities and working directory, and return its environment."""
+def _become(spec: dict[str, Any], sync: Any = None) -> dict[str, str]:
+    """Switch to the container's user, capabilities and working directory, and return its environment. The user is
+    reported over the handshake socket ``sync``, if given.
+    """
     environment = dict(entry.partition("=")[::2] for entry in spec["env"])
     if spec["tty"]:
         environment.setdefault("TERM", "xterm")
@@ -261,7 +263,7 @@ def _become(spec: dict[str, Any]) -> dict[str, str]:
         posix.chdir(cwd)  # as in runc: first as root, then as the user, who may be the only one allowed to
     except PermissionError:
         entered = False
-    home = spec["cwd"] if spec["mode"] == "plain" else _switch_user(spec)
+    home = spec["cwd"] if spec["mode"] == "plain" else _switch_user(spec, sync)
     if not environment.get("HOME"):
         environment["HOME"] = home
     if not entered:
@@ -273,7 +275,7 @@ def _become(spec: dict[str, Any]) -> dict[str, str]:
     return environment
 
 
-def _switch_user(spec: dict[str, Any]) -> str:
+def _switch_user(spec: dict[str, Any], sync: Any) -> str:
     """Take on the container's user, groups and capabilities; returns the user's home directory."""
     uid, gid, groups, home = identity.resolve(spec["user"], spec["group"], spec["groups"], strict=spec["strict_groups"])
     if not spec["set_groups"] and (uid or gid):
@@ -284,6 +286,8 @@ def _switch_user(spec: dict[str, Any]) -> str:
         if spec["mode"] == "user" and spec["set_groups"]:
             raise OSError(22, f"user or group {beyond[0]}: a rootless cluster has ids up to {users.COUNT - 1}")
     _own_stdio(uid)
+    if sync is not None:  # before seccomp, whose profile need not allow sending
+        handshake.user(sync, uid, gid, groups if spec["set_groups"] else [])
     if spec["seccomp"] and not spec["no_new_privs"]:
         syscalls.seccomp(spec["seccomp"])  # while we still have the right to
     identity.become(uid, gid, groups, spec["capabilities"], can_set_groups=spec["set_groups"])

@@ -204,8 +204,18 @@ class Monitor:
             self.pid = self.pid or report.pid
             if report.master >= 0 and self.master < 0:
                 self.master = report.master
+            if report.user:
+                self._record_user(report.user)
             if report.note:
                 self._note(report.note)
+
+    def _record_user(self, user: str) -> None:
+        """Write the file ``user``, unless it exists. It is only displayed, so it is neither reserved nor synced."""
+        try:
+            with open(f"{self.directory}/user", "xb") as file:
+                file.write(f"{user}\n".encode())
+        except OSError as e:
+            self._note(f"a container's user is not reported: {e.strerror}")
 
     def _note(self, text: str) -> None:
         self._broadcast({"event": "note", "text": text})

@@ -7,6 +7,7 @@ import pytest
 
 from minik8s.kubelet.cri.api import (
     ContainerState,
+    ContainerUser,
     LinuxResources,
     Mount,
     NotFound,
@@ -221,6 +222,13 @@ async def test_container_runs_as_the_security_context_user_and_groups(native: No
     script = "id -u; id -g; id -G; grep -E 'CapEff|NoNewPrivs' /proc/self/status | tr -d '\\t'"
     said = await native.output(sandbox, script, security=security)
     assert said.splitlines() == ["1234", "55", "55 66 77", "CapEff:0000000000000000", "NoNewPrivs:1"]
+
+
+async def test_status_reports_the_user_that_a_container_started_with(native: Node) -> None:
+    sandbox = await native.sandbox()
+    security = SecurityContext(run_as_username="daemon", supplemental_groups=[66])
+    container = await native.run(sandbox, "true", security=security)
+    assert (await native.ended(container)).user == ContainerUser(1, 1, (1, 66))
 
 
 async def test_named_user_gets_its_home_directory(native: Node) -> None:

@@ -6,7 +6,7 @@ import pytest
 from minik8s.apimachinery.meta import Object, get_condition
 from minik8s.kubelet.container.failures import Failure
 from minik8s.kubelet.container.observed import ObservedPod
-from minik8s.kubelet.cri.api import ContainerState
+from minik8s.kubelet.cri.api import ContainerState, ContainerUser
 from minik8s.kubelet.probes.results import ProbeType, ResultsManager
 from minik8s.kubelet.status.podstatus import Inputs, generate
 from tests.kubelet.making import container, observed, pod, run, sandbox
@@ -243,3 +243,17 @@ def test_termination_messages_share_a_12_kib_limit() -> None:
     told = status(of, observed(of, sandbox(of), *ended))
     messages = [s["state"]["terminated"]["message"] for s in told["containerStatuses"]]
     assert [len(message.encode()) for message in messages] == [2048] * 6
+
+
+@pytest.mark.parametrize(
+    ("user", "reported"),
+    [
+        (None, None),
+        (ContainerUser(0, 0), {"linux": {"uid": 0, "gid": 0}}),
+        (ContainerUser(5, 6, (6, 7)), {"linux": {"uid": 5, "gid": 6, "supplementalGroups": [6, 7]}}),
+    ],
+)
+def test_user_is_reported_if_the_runtime_reports_it(user, reported) -> None:
+    of = pod()
+    found = status(of, observed(of, sandbox(of), run(of, user=user)))
+    assert found["containerStatuses"][0].get("user") == reported
