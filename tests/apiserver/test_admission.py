@@ -210,6 +210,27 @@ async def test_a_limit_range_sets_defaults_and_annotates_the_pod(api: Api, names
     assert made["status"]["qosClass"] == "Burstable"
 
 
+async def test_a_limit_range_bounds_a_resize(api: Api, namespace: str) -> None:
+    await limits(api, namespace, {"type": "Container", "max": {"cpu": "500m", "memory": "500Mi"}})
+    pods = f"/api/v1/namespaces/{namespace}/pods"
+
+    def sized(cpu: str, memory: str) -> Object:
+        amounts = {"cpu": cpu, "memory": memory}
+        return {"requests": amounts, "limits": amounts}
+
+    async def resize(resources: Object, code: int) -> Object:
+        patch = {"spec": {"containers": [{"name": "c", "resources": resources}]}}
+        return await api.patch(f"{pods}/a/resize", patch, "strategic", code)
+
+    await api.create(pods, pod("a", sized("300m", "300Mi")))
+    await resize(sized("400m", "400Mi"), 200)
+    refused = await resize(sized("250m", "750Mi"), 403)
+    assert "maximum memory usage per Container is 500Mi, but limit is 750Mi" in refused["message"]
+    refused = await resize(sized("600m", "200Mi"), 403)
+    assert "maximum cpu usage per Container is 500m, but limit is 600m" in refused["message"]
+    assert (await api.get(f"{pods}/a"))["spec"]["containers"][0]["resources"] == sized("400m", "400Mi")
+
+
 @pytest.mark.parametrize(
     ("item", "resources", "text"),
     [
