@@ -60,6 +60,7 @@ _ACCOUNTS = {
     "resourceclaim-controller": "resource-claim-controller",
     "root-ca-certificate-publisher-controller": "root-ca-cert-publisher",
     "serviceaccount-controller": "service-account-controller",
+    "podcertificaterequest-cleaner-controller": "podcertificaterequestcleaner",
     "serviceaccount-token-controller": "",  # only the manager's own role may issue tokens
     "taint-eviction-controller": "node-controller",
     "token-cleaner-controller": "token-cleaner",
@@ -227,6 +228,11 @@ CONTROLLERS: tuple[ControllerDescriptor, ...] = (
     ),
     ControllerDescriptor(
         "certificatesigningrequest-cleaner-controller", "certificates.cleaner:CSRCleanerController", _CSRS, "csrcleaner"
+    ),
+    ControllerDescriptor(
+        "podcertificaterequest-cleaner-controller",
+        "certificates._podcleaner:PCRCleanerController",
+        ("certificates.k8s.io/v1/podcertificaterequests",),
     ),
     ControllerDescriptor(
         "bootstrap-signer-controller", "bootstrap.signer:BootstrapSigner", ("v1/secrets",), "bootstrapsigner", False

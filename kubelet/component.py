@@ -73,6 +73,7 @@ from minik8s.kubelet.volumes.tokens import TokenManager
 if TYPE_CHECKING:
     from minik8s.kubelet.cpus.manager import CPUManager
     from minik8s.kubelet.shutdown.manager import ShutdownManager
+    from minik8s.kubelet.volumes._certificates import CertificateProjections
 
 log = logging.getLogger(__name__)
 
@@ -155,7 +156,14 @@ class Kubelet:
         )
         claims = ClaimVolumes(client, layout, self.csi, host)
         allocatable = status.allocatable(self.machine, self.options.max_pods)
-        self.volumes = VolumeManager(layout, self.references, tokens, claims, allocatable, root=root)
+        self.volumes = VolumeManager(
+            layout, self.references, tokens, claims, allocatable, root=root, new_certificates=self._new_certificates
+        )
+
+    def _new_certificates(self) -> "CertificateProjections":
+        from minik8s.kubelet.volumes._certificates import CertificateProjections
+
+        return CertificateProjections(self.client, self.node_state.get_node, self.workers.retry, self.events.event)
 
     def _new_cpu_manager(self) -> "CPUManager | None":
         if self.options.cpu_manager_policy != "static":
@@ -290,6 +298,7 @@ class Kubelet:
             self.workers.stop()
             self.prober.close()
             await self.references.close()
+            await self.volumes.close()
             await self.devices.close()
             await server.stop()
             await self.runtime.close()

@@ -54,6 +54,10 @@ class NodeRestriction(Plugin):
             wrong = _csi_node(node, attributes)
         elif (group, what) == ("resource.k8s.io", "resourceslices"):
             wrong = _slice(node, attributes)
+        elif (group, what) == ("certificates.k8s.io", "podcertificaterequests"):
+            from minik8s.apiserver.admission._podcertificates import check_request
+
+            wrong = await check_request(self._context, node, attributes)
         if wrong is not None:
             raise errors.forbidden(attributes.resource, _name(attributes), wrong)
 

@@ -206,8 +206,12 @@ class Authorizer:
             _follow(_cache(self._cacher, GROUP, plural), _IndexUpdater(rbac.put_binding, rbac.remove_binding))
 
     def _read(self, plural: str, key: str) -> Any:
-        group = {"volumeattachments": "storage.k8s.io", "resourceslices": "resource.k8s.io"}.get(plural, "")
-        cache = _cache(self._cacher, group, plural)
+        groups = {
+            "volumeattachments": "storage.k8s.io",
+            "resourceslices": "resource.k8s.io",
+            "podcertificaterequests": "certificates.k8s.io",
+        }
+        cache = _cache(self._cacher, groups.get(plural, ""), plural)
         entry = cache.get(key)
         return None if entry is None else cache.codec.decode_body(entry.body)
 

@@ -135,6 +135,7 @@ _RULES: dict[str, tuple[Rule, ...]] = {
         may(READ, "nodes"),
         may("patch", "pods/status"),
     ),
+    "podcertificaterequestcleaner": (may("delete get list watch", "podcertificaterequests", "certificates.k8s.io"),),
     "replicaset-controller": (
         may("get list update watch", "replicasets", _APPS),
         may("update", "replicasets/status", _APPS),

@@ -143,8 +143,7 @@ class NodeAuthorizer:
             ("", "pods"): self._pod,
             ("resource.k8s.io", "resourceclaims"): self._get,
             ("resource.k8s.io", "resourceslices"): self._slice,
-            # No kubelet here needs them, and each holds a pod's identity.
-            ("certificates.k8s.io", "podcertificaterequests"): _nothing,
+            ("certificates.k8s.io", "podcertificaterequests"): self._pod_certificate_request,
         }
 
     def decide(self, user: User, action: Action) -> Decision:
@@ -278,6 +277,21 @@ class NodeAuthorizer:
         known = "get, watch, list, create, update, patch, delete, deletecollection"
         return False, f"only the following verbs are allowed for a ResourceSlice: {known}"
 
+    def _pod_certificate_request(self, node: str, action: Action) -> Decision:
+        """Authorize access to the requests of the node's own pods. Admission checks the content of a new one."""
+        if action.subresource:
+            return False, "nodes may not access the status subresource of PodCertificateRequests"
+        if action.verb == "create":
+            return _ALLOWED
+        if action.verb == "get":
+            found = self._read("podcertificaterequests", f"{action.namespace}/{action.name}")
+            return _ALLOWED if found is not None and found["spec"].get("nodeName") == node else _unrelated(node)
+        if action.verb in ("list", "watch"):
+            if action.selects("spec.nodeName") == node:
+                return _ALLOWED
+            return False, "can only list/watch podcertificaterequests with nodeName field selector"
+        return False, f"nodes may not {action.verb} podcertificaterequests"
+
     def _node(self, node: str, action: Action) -> Decision:
         verb, name, subresource = action.verb, action.name, action.subresource
         if verb in _READ and not subresource:
@@ -316,10 +330,6 @@ class NodeAuthorizer:
         if action.verb != "get" and self._load_pod(f"{action.namespace}/{action.name}") is None:
             return _ALLOWED  # the pod is gone, and a 404 tells the kubelet so where a 403 would not
         return _unrelated(node)
-
-
-def _nothing(node: str, action: Action) -> Decision:
-    return _unrelated(node)
 
 
 def _only_get(action: Action) -> Decision | None:

@@ -71,11 +71,6 @@ TABLE = (
     Row("LifecycleHandler", "tcpSocket", "the hook always fails, as upstream; use exec, httpGet or sleep"),
     Row("Volume PersistentVolumeSpec", _IN_TREE_VOLUMES, _NO_PLUGIN),
     Row("Volume", "gitRepo", "the pod does not start; clone into an emptyDir from an init container"),
-    Row(
-        "VolumeProjection",
-        "clusterTrustBundle podCertificate",
-        "the kubelet cannot project this source, so the pod does not start",
-    ),
     # Services and nodes
     Row("Endpoint", "deprecatedTopology", "ignored, as upstream; use zone and nodeName"),
     Row("NodeSpec", "configSource", "dynamic kubelet configuration was removed from Kubernetes"),
@@ -115,7 +110,7 @@ TABLE = (
     Row("VolumeAttachmentSource", "inlineVolumeSpec", "in-tree volumes are not migrated to CSI drivers"),
     # Status
     Row("PodStatus", "allocatedResources resources extendedResourceClaimStatus resize", _NOT_REPORTED),
-    Row("ContainerStatus", "allocatedResourcesStatus user", _NOT_REPORTED),
+    Row("ContainerStatus", "allocatedResourcesStatus", _NOT_REPORTED),
     Row("VolumeMountStatus", "volumeStatus", _NOT_REPORTED),
     Row("StatefulSetStatus DaemonSetStatus", "conditions", _NOT_REPORTED),
     Row("HorizontalPodAutoscalerStatus HorizontalPodAutoscalerCondition", "observedGeneration", _NOT_REPORTED),

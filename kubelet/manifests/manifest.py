@@ -137,4 +137,6 @@ def _reference(pod: Object) -> str:
         sources += (volume.get("projected") or {}).get("sources") or ()
     if any("serviceAccountToken" in source for source in sources):
         return "serviceaccounts"
+    if any("podCertificate" in source for source in sources):
+        return "podcertificates"
     return "clustertrustbundles" if any("clusterTrustBundle" in source for source in sources) else ""

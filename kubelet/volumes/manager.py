@@ -4,8 +4,11 @@ import asyncio
 import logging
 import os
 import posixpath
+from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING
 from urllib.parse import quote
 
 from minik8s.apimachinery import quantity
@@ -25,6 +28,9 @@ from minik8s.kubelet.volumes.ownership import may_assign
 from minik8s.kubelet.volumes.payload import DEFAULT_MODE, VolumeError
 from minik8s.kubelet.volumes.pvc import ClaimError, ClaimVolumes
 from minik8s.kubelet.volumes.tokens import TokenManager
+
+if TYPE_CHECKING:
+    from minik8s.kubelet.volumes._certificates import CertificateProjections
 
 log = logging.getLogger(__name__)
 
@@ -56,7 +62,11 @@ class ClaimFailure(VolumeFailure):
 
 
 class VolumeManager:
-    """Sets up, refreshes and tears down pods' volumes. ``root`` says whether the kubelet may mount file systems."""
+    """Sets up, refreshes and tears down pods' volumes.
+
+    ``root`` says whether the kubelet may mount file systems. ``new_certificates`` is called once, for the first pod
+    that projects a trust bundle or a certificate.
+    """
 
     def __init__(
         self,
@@ -67,11 +77,19 @@ class VolumeManager:
         allocatable: dict[str, str],
         *,
         root: bool,
+        new_certificates: "Callable[[], CertificateProjections] | None" = None,
     ) -> None:
         self.claims = claims
         self._layout, self._references, self._tokens = layout, references, tokens
         self._allocatable, self._root = allocatable, root
         self._written: dict[tuple[str, str], dict[str, atomic.File]] = {}
+        self._new_certificates = new_certificates
+        self._certificates: CertificateProjections | None = None
+
+    async def close(self) -> None:
+        """Stop the watches. Volumes stay as they are."""
+        if self._certificates is not None:
+            await self._certificates.close()
 
     # --- setting up ---------------------------------------------------------------------------------------------
 
@@ -168,7 +186,17 @@ class VolumeManager:
         for part in source.get("sources") or []:
             if "serviceAccountToken" in part:
                 await self._ensure_token(pod, part["serviceAccountToken"])
-        return payload.projected(pod, source, lookup, lambda part: self._tokens.get(pod, part), self._allocatable)
+        certificates = await self._certificate_contents(pod, volume)
+        token = partial(self._tokens.get, pod)
+        return payload.projected(pod, source, lookup, token, self._allocatable, certificates)
+
+    async def _certificate_contents(self, pod: Object, volume: Object) -> dict[int, dict[str, bytes]]:
+        sources = volume["projected"].get("sources") or []
+        wanted = any("clusterTrustBundle" in source or "podCertificate" in source for source in sources)
+        if not wanted or self._new_certificates is None:
+            return {}
+        self._certificates = self._certificates or self._new_certificates()
+        return await self._certificates.contents(pod, volume)
 
     async def _ensure_token(self, pod: Object, source: Object) -> None:
         try:
@@ -280,6 +308,8 @@ class VolumeManager:
         for key in [k for k in self._written if k[0] == uid]:
             del self._written[key]
         self._tokens.forget(uid)
+        if self._certificates is not None:
+            self._certificates.forget(uid)
         path = self._layout.volumes(uid)
         if path.exists():
             await mounting.remove_tree(path)
@@ -290,8 +320,10 @@ class VolumeManager:
             await mounting.remove_tree(path)
 
     def renewal_in(self, uid: str) -> float | None:
-        """Return the seconds until the pod's next token renewal or volume expansion check."""
+        """Return the seconds until the pod's next renewal of a token or certificate, or volume expansion check."""
         due = [self._tokens.renewal_in(uid), self.claims.csi.next_refresh_in(uid)]
+        if self._certificates is not None:
+            due.append(self._certificates.renewal_in(uid))
         return min((seconds for seconds in due if seconds is not None), default=None)
 
 

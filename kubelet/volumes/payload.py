@@ -2,7 +2,7 @@
 
 import base64
 import functools
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 
 from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.container import spec
@@ -103,13 +103,24 @@ def downward_api(pod: Object, source: Object, default_mode: int, allocatable: di
 
 
 def projected(
-    pod: Object, volume: Object, lookup: Lookup, token: Token, allocatable: dict[str, str]
+    pod: Object,
+    volume: Object,
+    lookup: Lookup,
+    token: Token,
+    allocatable: dict[str, str],
+    certificates: Mapping[int, dict[str, bytes]] | None = None,
 ) -> dict[str, File]:
+    """Return a projected volume's files. ``certificates`` maps the index of each ``clusterTrustBundle`` and
+    ``podCertificate`` source to its contents by path.
+    """
     default_mode = volume.get("defaultMode", DEFAULT_MODE)
     files: dict[str, File] = {}
     room = SizeBudget()
-    for source in volume.get("sources") or []:
-        more = _projection(pod, source, lookup, token, allocatable, default_mode)
+    for index, source in enumerate(volume.get("sources") or []):
+        if certificates and index in certificates:
+            more = {path: _credential(pod, data, default_mode) for path, data in certificates[index].items()}
+        else:
+            more = _projection(pod, source, lookup, token, allocatable, default_mode)
         for file in more.values():
             room.take(file.data)
         files.update(more)
@@ -128,8 +139,13 @@ def _projection(
     if source.get("downwardAPI") is not None:
         return downward_api(pod, source["downwardAPI"], default_mode, allocatable)
     if source.get("serviceAccountToken") is not None:
-        inner, user = source["serviceAccountToken"], common_user(pod)
-        # Restrict the token to the containers' user where that is known; the fsGroup can read it like any other file.
-        known = user is not None or fs_group(pod) is not None
-        return {inner["path"]: File(token(inner).encode(), 0o600 if known else default_mode, user)}
+        inner = source["serviceAccountToken"]
+        return {inner["path"]: _credential(pod, token(inner).encode(), default_mode)}
     raise VolumeError(f"unsupported projected volume source: {', '.join(source)}")
+
+
+def _credential(pod: Object, data: bytes, default_mode: int) -> File:
+    """Return a file that is restricted to the containers' user or the pod's fsGroup, if either is known."""
+    user = common_user(pod)
+    known = user is not None or fs_group(pod) is not None
+    return File(data, 0o600 if known else default_mode, user)

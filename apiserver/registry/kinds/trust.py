@@ -60,7 +60,7 @@ def _state(request: Object, now: float) -> str:
 class PodCertificateRequestStrategy(Strategy):
     allow_unconditional_update = False
     has_status = True
-    selectable = ("spec.signerName",)
+    selectable = ("spec.signerName", "spec.podName", "spec.nodeName")
     columns = (
         NAME,
         Column("PodName", at("spec.podName"), description="The pod that gets the certificate."),
@@ -74,7 +74,9 @@ class PodCertificateRequestStrategy(Strategy):
     )  # fmt: skip
 
     def selectable_fields(self, obj: Object) -> dict[str, str]:
-        return super().selectable_fields(obj) | {"spec.signerName": _signer(obj)}
+        spec = obj.get("spec") or {}
+        own = {field: spec.get(field.removeprefix("spec."), "") for field in self.selectable}
+        return super().selectable_fields(obj) | own
 
     def default(self, obj: Object) -> None:
         obj.setdefault("spec", {}).setdefault("maxExpirationSeconds", _DAY)

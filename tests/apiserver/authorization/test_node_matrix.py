@@ -41,12 +41,16 @@ STATUS = "update/status patch/status"
         ("nodes", "", "create"),
         ("pods", "a/web", f"get list watch create delete create/eviction {STATUS}"),
         ("pods", "a/other", "create"),
-        ("podcertificaterequests.certificates.k8s.io", "a/web", ""),
+        ("podcertificaterequests.certificates.k8s.io", "a/ours", "create get"),
+        ("podcertificaterequests.certificates.k8s.io", "a/theirs", "create"),
+        ("podcertificaterequests.certificates.k8s.io", "a/missing", "create"),
     ],
 )
 def test_a_kubelet_may_do_exactly_this(resource, key, allowed, monkeypatch):
     monkeypatch.setitem(OBJECTS, ("volumeattachments", "ours"), {"spec": {"nodeName": "n1"}})
     monkeypatch.setitem(OBJECTS, ("volumeattachments", "theirs"), {"spec": {"nodeName": "n2"}})
+    monkeypatch.setitem(OBJECTS, ("podcertificaterequests", "a/ours"), {"spec": {"nodeName": "n1"}})
+    monkeypatch.setitem(OBJECTS, ("podcertificaterequests", "a/theirs"), {"spec": {"nodeName": "n2"}})
     plural, _, group = resource.partition(".")
     namespace, _, name = key.rpartition("/")
     decide = authorizer().decide

@@ -20,5 +20,6 @@ NOT_COMPARED: dict[str, str] = {
     "local-volume-provisioner": "upstream has no such controller",
     "certificatesigningrequest-cleaner-controller": "it acts on requests that are an hour old, and creation times cannot be set",
     "device-taint-eviction-controller": "1.34 has only an alpha version of its API",
+    "podcertificaterequest-cleaner-controller": "1.34 has only an alpha version of its API",
     "storage-version-migrator-controller": "1.34 has only an alpha version of its API",
 }

@@ -1,0 +1,55 @@
+"""The ``clusterTrustBundle`` and ``podCertificate`` sources of projected volumes. Loaded for the first pod that has one."""
+
+from collections.abc import Callable
+
+from minik8s.apimachinery.meta import Object
+from minik8s.kubeclient import Client
+from minik8s.kubelet.events import RecordEvent
+from minik8s.kubelet.volumes._podcertificates import Credentials, PodCertificateManager
+from minik8s.kubelet.volumes._trustbundles import ClusterTrustBundleManager
+
+
+class CertificateProjections:
+    """Provides the files of both sources, and calls ``on_change(uid)`` when those of a pod may have changed."""
+
+    def __init__(
+        self,
+        client: Client,
+        get_node: Callable[[], Object | None],
+        on_change: Callable[[str], None],
+        record_event: RecordEvent,
+    ) -> None:
+        self._bundles = ClusterTrustBundleManager(client, on_change)
+        self._certificates = PodCertificateManager(client, get_node, on_change, record_event)
+
+    async def contents(self, pod: Object, volume: Object) -> dict[int, dict[str, bytes]]:
+        """Return the contents by path of each such source, by its index. Raises VolumeError until all are there."""
+        found = {}
+        for index, source in enumerate(volume["projected"]["sources"]):
+            if bundle := source.get("clusterTrustBundle"):
+                found[index] = {bundle["path"]: await self._bundles.trust_anchors(pod["metadata"]["uid"], bundle)}
+            elif certificate := source.get("podCertificate"):
+                credentials = await self._certificates.credentials(pod, (volume["name"], index), certificate)
+                found[index] = _credential_files(certificate, credentials)
+        return found
+
+    def renewal_in(self, uid: str) -> float | None:
+        """Return the seconds until one of the pod's certificates needs attention, or None if it has none."""
+        return self._certificates.renewal_in(uid)
+
+    def forget(self, uid: str) -> None:
+        self._bundles.forget(uid)
+        self._certificates.forget(uid)
+
+    async def close(self) -> None:
+        await self._bundles.close()
+        await self._certificates.close()
+
+
+def _credential_files(source: Object, credentials: Credentials) -> dict[str, bytes]:
+    contents = {
+        "credentialBundlePath": credentials.key + credentials.chain,
+        "keyPath": credentials.key,
+        "certificateChainPath": credentials.chain,
+    }
+    return {source[field]: data for field, data in contents.items() if source.get(field)}
