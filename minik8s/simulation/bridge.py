@@ -2,11 +2,13 @@
 
 They live in real time. For a second after each exchange with one, virtual time therefore runs no faster than real
 time, and while one is connected it also passes when the test does not wait. Such a run cannot be repeated exactly.
+While one is attached, or may still be starting, a test's timeouts last as long in real time (``_waits_for_program``).
 """
 
 import asyncio
 import contextlib
 import functools
+import glob
 import queue
 import ssl
 import threading
@@ -49,6 +51,18 @@ class Bridge:
         self._process.spawn(self._pace())
         self._driver = threading.Thread(target=self._drive, name="mk8s-simulation", daemon=True)
         self._driver.start()
+        self._own_tasks = _threads_and_children()
+
+    def _waits_for_program(self, deadline: float) -> bool:
+        """Return whether a wait whose virtual time is up goes on, because a real program is attached and the real
+        ``deadline`` has not passed. If so, virtual time keeps pace with real time for the next second.
+
+        A program is attached while it is connected. Before that it can only be seen as a new thread or child process.
+        """
+        if time.monotonic() >= deadline or not (self._outside or _threads_and_children() - self._own_tasks):
+            return False
+        self._simulation.loop.call_soon_threadsafe(self._wake, context=self._process.context())
+        return True
 
     async def _listen(self, pki: Pki) -> asyncio.Server:
         context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=pki.certificate("ca"))
@@ -165,6 +179,15 @@ class _Inside(asyncio.Protocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._outside.send(None)
+
+
+def _threads_and_children() -> set[object]:
+    """Return this process's Python threads, and the IDs of its child processes."""
+    found: set[object] = set(threading.enumerate())
+    for path in glob.glob("/proc/self/task/*/children"):
+        with contextlib.suppress(OSError):  # the thread has ended
+            found.update(Path(path).read_text().split())
+    return found
 
 
 def _forward(transport: asyncio.Transport, data: bytes | None) -> None:

@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import re
 import signal
+import time
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 from functools import cached_property, partial
@@ -11,6 +12,7 @@ from pathlib import Path
 from random import Random
 from typing import Any, NoReturn, TypeVar
 
+from minik8s.apimachinery.meta import Object
 from minik8s.cli.util._warnings import print_warnings
 from minik8s.cluster import ClusterError
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
@@ -29,6 +31,8 @@ from minik8s.testing.report import FailureReporter
 _T = TypeVar("_T")
 #: ``wait_until`` polls at first this often, in seconds, and later after this fraction of the time that it has waited.
 _POLL_SECONDS, _POLL_FRACTION = 0.02, 0.01
+#: While ``wait_for`` waits for a real program, it checks this often whether that is still attached.
+_ATTACHED_SECONDS = 0.5
 
 
 class SimulatedCluster(Cluster):
@@ -51,7 +55,7 @@ class SimulatedCluster(Cluster):
         self._kept = _Folder(self._simulation.folder)  # type: ignore[assignment]
         self.namespace, self.own, self.client = "default", None, self._simulation.client
         self.client.on_warning = partial(print_warnings, set())
-        self.objects = Objects(self.client, str(self._simulation.folder / "discovery"))
+        self.objects = _Objects(self.client, str(self._simulation.folder / "discovery"), self._waits_for_program)
         self.since = _Reporter(self)
 
     def close(self) -> None:
@@ -80,11 +84,12 @@ class SimulatedCluster(Cluster):
 
     def wait_until(self, holds: Callable[[], Any], timeout: float = 30.0, what: str = "") -> Any:
         """Poll ``holds`` and return its first true result. Exceptions count as false. Raises NotInTime after
-        ``timeout`` virtual seconds.
+        ``timeout`` virtual seconds, or, while a real program is attached, after as many real ones.
         """
         __tracebackhide__ = True
         loop = self._simulation.loop
         began = loop.now
+        real_deadline = time.monotonic() + timeout
         while True:
             try:
                 if last := holds():
@@ -94,9 +99,12 @@ class SimulatedCluster(Cluster):
             except Exception as error:
                 last = error
             waited = loop.now - began
-            if waited >= timeout:
+            if waited < timeout:
+                self.sleep(min(max(_POLL_SECONDS, waited * _POLL_FRACTION), timeout - waited))
+            elif self._waits_for_program(real_deadline):
+                self.sleep(_POLL_SECONDS)
+            else:
                 raise NotInTime(f"not within {timeout:g} s{what and f': {what}'}; the last result was {last!r}")
-            self.sleep(min(max(_POLL_SECONDS, waited * _POLL_FRACTION), timeout - waited))
 
     @cached_property
     def clock(self) -> Clock:
@@ -190,6 +198,9 @@ class SimulatedCluster(Cluster):
     def _bridge(self) -> Bridge:
         return self._call(lambda: Bridge(self._simulation, self._simulation.folder / "bridge"))
 
+    def _waits_for_program(self, real_deadline: float) -> bool:
+        return "_bridge" in self.__dict__ and self._bridge._waits_for_program(real_deadline)
+
     @property
     def kubeconfig(self) -> Path:  # type: ignore[override]
         """A kubeconfig for real programs. While they are active, virtual time keeps pace with real time."""
@@ -212,6 +223,24 @@ class SimulatedCluster(Cluster):
     def home(self) -> NoReturn:
         """Raise ClusterError: a simulated cluster has no directory, no real processes and no images."""
         raise ClusterError("this operation needs a real cluster: a simulated one has no processes and no images")
+
+
+class _Objects(Objects):
+    """Extends ``wait_for`` past its virtual timeout for as long as ``goes_on(real deadline)`` is true."""
+
+    def __init__(self, client: Client, cache: str, goes_on: Callable[[float], bool]) -> None:
+        super().__init__(client, cache)
+        self._goes_on = goes_on
+
+    async def _watch(self, resource: Any, name: str, namespace: str | None, wait: Any, timeout: float) -> Object:
+        real_deadline = time.monotonic() + timeout
+        while True:
+            try:
+                return await super()._watch(resource, name, namespace, wait, timeout)
+            except TimeoutError:
+                if not self._goes_on(real_deadline):
+                    raise
+            timeout = _ATTACHED_SECONDS
 
 
 class _Folder:

@@ -6,6 +6,7 @@ import signal
 import ssl
 import subprocess
 import sys
+import time
 import weakref
 
 import httpx
@@ -23,6 +24,13 @@ from tests.simulation.objects import configmap, workload
 @pytest.fixture(scope="module")
 def shared():
     with SimulatedCluster(nodes=2, apiservers=2) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def fresh():
+    """A cluster that cannot mistake the threads and processes of other tests for its own programs."""
+    with SimulatedCluster(nodes=1) as cluster:
         yield cluster
 
 
@@ -46,13 +54,13 @@ def test_one_test_runs_on_a_real_and_on_a_simulated_cluster(cluster, namespace, 
         scale_through_a_restart(shared)
 
 
-def test_timeouts_are_in_virtual_time(shared):
-    before = shared.clock.now()
+def test_timeouts_are_in_virtual_time(fresh):
+    before = fresh.clock.now()
     with pytest.raises(NotInTime, match="there was no such object"):
-        shared.wait_for("pod/never", timeout=100)
+        fresh.wait_for("pod/never", timeout=100)
     with pytest.raises(NotInTime, match="not within 50 s: never"):
-        shared.wait_until(lambda: False, 50, "never")
-    assert round((shared.clock.now() - before).total_seconds()) == 150
+        fresh.wait_until(lambda: False, 50, "never")
+    assert round((fresh.clock.now() - before).total_seconds()) == 150
 
 
 def test_paused_scheduler_binds_nothing_until_it_continues(shared):
@@ -130,6 +138,38 @@ def test_real_programs_reach_it_only_with_its_kubeconfig(shared):
     assert shared.get("configmap/real")
     with pytest.raises((httpx.TransportError, ssl.SSLError)):
         httpx.get(f"{shared.url}/api", headers={"authorization": "Bearer admin"}, verify=False, trust_env=False)
+
+
+LATE_PROGRAM = """
+import asyncio, sys, time
+from minik8s.kubeclient import Client, Config
+
+async def main():
+    async with Client(Config.load()) as client:
+        await client.resource("v1", "configmaps").create({"metadata": {"name": sys.argv[1]}}, "default")
+
+time.sleep(1.5)
+asyncio.run(main())
+"""
+
+
+@pytest.mark.parametrize("method", ["for", "until"])
+def test_a_wait_outlasts_the_start_of_a_real_program(fresh, method):
+    name = f"late-{method}"
+    with subprocess.Popen([sys.executable, "-c", LATE_PROGRAM, name], env=fresh.environment):
+        if method == "for":
+            assert fresh.wait_for(f"configmap/{name}", timeout=120)
+        else:
+            assert fresh.wait_until(lambda: fresh.get(f"configmap/{name}"), timeout=120)
+
+
+def test_a_timeout_is_real_time_only_while_a_real_program_runs(fresh):
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE, env=fresh.environment):
+        began = time.monotonic()
+        with pytest.raises(NotInTime, match="within 1 s"):
+            fresh.wait_for("pod/never", timeout=1)
+        assert time.monotonic() - began >= 1
+    assert not fresh._waits_for_program(time.monotonic() + 60)
 
 
 def test_mistakes_get_clear_errors(shared):
