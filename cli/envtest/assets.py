@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import argparse
+import hashlib
+import json
 import shlex
 import shutil
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from minik8s.cli.local import _faultflags
 from minik8s.cluster import ClusterError, home
 
 if TYPE_CHECKING:
@@ -16,6 +20,9 @@ if TYPE_CHECKING:
 
 
 _HEADER = "#!/bin/sh\n# Written by mk8s envtest.\n"
+_PYTHON = (sys.executable, "-P", "-m")
+#: The value of a bare ``--faults``: each start of the API server draws a seed.
+_NEW_SEED = -1
 
 
 def main(argv: list[str]) -> int:
@@ -28,31 +35,72 @@ def main(argv: list[str]) -> int:
     parser.add_argument("--controllers", action="store_true", help="also run the controller manager and the scheduler")
     parser.add_argument("--node", action="store_true", help="also run a node, so that pods run; implies --controllers")
     parser.add_argument("--bin-dir", type=Path, help="where to write them (default: below $MK8S_HOME/.envtest)")
+    parser.add_argument(
+        "--faults",
+        nargs="?",
+        type=_seed,
+        const=_NEW_SEED,
+        metavar="SEED",
+        help="disturb the suite's watches with random faults that a real cluster can produce",
+    )
+    _faultflags.add(parser, default_kinds="watch")
     options: EnvtestOptions = parser.parse_args(argv)
-    mode = "node" if options.node else "controllers" if options.controllers else "apiserver"
+    _faultflags.check(parser, options)
+    mode = "controllers" if options.controllers else "apiserver"
+    if options.node:
+        mode = "node"
+    settings = None if options.faults is None else _fault_settings(options)
+    # Suites with other faults, or none, may be running at the same time.
+    name = f"{mode}-faults-{hashlib.sha256(settings.encode()).hexdigest()[:8]}" if settings else mode
     try:
-        directory = (options.bin_dir or home.root() / ".envtest" / mode).absolute()
-        write(directory, mode)
+        directory = (options.bin_dir or home.root() / ".envtest" / name).absolute()
+        log = directory / "faults.log"
+        launcher = (
+            [*_PYTHON, "minik8s.cli.envtest._faults", settings, _without_seed(argv), str(log)] if settings else []
+        )
+        write(directory, mode, launcher)
     except (ClusterError, OSError) as error:
         print(f"error: {error}", file=sys.stderr)
         return 1
+    if settings:
+        print(f"The API server reports its faults when the suite stops it, also in {log}", file=sys.stderr)
     print(directory)
     return 0
 
 
-def write(directory: Path, mode: str) -> None:
+def _seed(text: str) -> int:
+    if not (text.isascii() and text.isdigit()):
+        raise argparse.ArgumentTypeError(f"the seed must be a whole number, not {text!r}")
+    return int(text)
+
+
+def _fault_settings(options: EnvtestOptions) -> str:
+    """Return the JSON that configures the API server's faults."""
+    seed = {} if options.faults == _NEW_SEED else {"seed": str(options.faults)}
+    rates = _faultflags.rates(options, _faultflags.WATCH_KINDS)
+    return json.dumps({**seed, "rates": rates, "spare": _faultflags.spared(options)})
+
+
+def _without_seed(argv: list[str]) -> str:
+    """Return the command's options other than ``--faults``, as shell words."""
+    parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
+    parser.add_argument("--faults", nargs="?")
+    return shlex.join(parser.parse_known_args(argv)[1])
+
+
+def write(directory: Path, mode: str, launcher: Sequence[str] = ()) -> None:
     """Write the ``etcd``, ``kube-apiserver`` and ``kubectl`` wrapper scripts into ``directory``.
 
-    ``mode`` says how much the ``kube-apiserver`` script starts: ``apiserver``, ``controllers`` or ``node``. Raises
-    ClusterError, and changes nothing, if that would overwrite a program that ``mk8s envtest`` did not write.
+    ``mode`` says how much the ``kube-apiserver`` script starts: ``apiserver``, ``controllers`` or ``node``. It
+    does so through the command ``launcher``, if given. Raises ClusterError, and changes nothing, if that would overwrite
+    a program that ``mk8s envtest`` did not write.
     """
-    python = [sys.executable, "-P", "-m"]
     apiserver = ["minik8s.apiserver"] if mode == "apiserver" else ["minik8s.cli.envtest.controlplane", mode]
     kubectl = shutil.which("kubectl")
     commands = {
-        "etcd": [*python, "minik8s.etcd_raft"],
-        "kube-apiserver": [*python, *apiserver],
-        "kubectl": [kubectl] if kubectl and not _is_ours(Path(kubectl)) else [*python, "minik8s.cli"],
+        "etcd": [*_PYTHON, "minik8s.etcd_raft"],
+        "kube-apiserver": [*launcher, *_PYTHON, *apiserver],
+        "kubectl": [kubectl] if kubectl and not _is_ours(Path(kubectl)) else [*_PYTHON, "minik8s.cli"],
     }
     for name in commands:
         if (directory / name).exists() and not _is_ours(directory / name):

@@ -23,7 +23,7 @@ _APISERVER = [sys.executable, "-P", "-m", "minik8s.apiserver"]
 #: Prefixes of flags. These describe the frontend's listener and clients, and are not for the cluster's own server.
 _FRONTEND_ONLY = (
     "--cert-dir", "--tls-", "--client-ca-file", "--secure-port", "--bind-address", "--advertise-address",
-    "--authorization-", "--audit-", "--endpoint-reconciler-type",
+    "--authorization-", "--audit-", "--endpoint-reconciler-type", "--enable-fault-injection", "--fault-injection-",
 )  # fmt: skip
 #: The frontend takes these from the cluster's server: tokens must be valid on both, and kubelets must trust both.
 _FROM_CLUSTER = ("--service-account-issuer", "--service-account-key-file", "--service-account-signing-", "--kubelet-")

@@ -13,6 +13,7 @@ import subprocess
 import sys
 from typing import TYPE_CHECKING
 
+from minik8s.cli.local import _faultflags
 from minik8s.cli.local.lifecycle import Parser, apply_and_wait, deadline_of, interrupt, parse_up, report, up_options
 from minik8s.cluster import temporary
 from minik8s.cluster.lifecycle.progress import Progress
@@ -24,6 +25,8 @@ if TYPE_CHECKING:
 #: The signals that are forwarded to the command.
 _FORWARDED = {signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT, signal.SIGUSR1, signal.SIGUSR2}
 _NOT_FOUND = 127
+#: How many of the latest faults the report of a failure lists.
+_LISTED_FAULTS = 60
 
 
 def main(argv: list[str]) -> int:
@@ -40,11 +43,13 @@ def main(argv: list[str]) -> int:
         metavar="SEED",
         help="disturb the command's requests and watches with random faults that a real cluster can produce",
     )
+    _faultflags.add(parser, default_kinds="all")
     middle = argv.index("--") if "--" in argv else len(argv)
     command = argv[middle + 1 :]
     if not command and not {"-h", "--help"} & {*argv}:
         parser.error("a command is required after --")
     options: WithFlags = parse_up(parser, argv[:middle])
+    _faultflags.check(parser, options)
     if shutil.which(command[0]) is None:
         print(f"error: {command[0]}: there is no such command", file=sys.stderr)
         return _NOT_FOUND
@@ -72,32 +77,54 @@ def _with_cluster(options: WithFlags, command: list[str], flags: list[str]) -> i
             if code:
                 return code
         if options.faults is not None:
-            return _run_with_faults(cluster, options.faults, command, flags)
+            return _run_with_faults(cluster, options.faults, options, command, flags)
         return run(command, {**os.environ, **cluster.environment})
     finally:
         signal.signal(signal.SIGTERM, signal.SIG_IGN)  # do not leave the cluster half removed
         cluster.stop()
 
 
-def _run_with_faults(cluster: temporary.Temporary, seed: int, command: list[str], flags: list[str]) -> int:
-    """Run the command under random faults. If it fails, print them, and the command line that repeats them."""
+def _run_with_faults(
+    cluster: temporary.Temporary, seed: int, options: WithFlags, command: list[str], flags: list[str]
+) -> int:
+    """Run the command under random faults, and print what struck. If it fails, also print how to repeat the run."""
     from minik8s.cluster import apifaults
     from minik8s.kubeclient.wire import TransportError
 
     client = apifaults.FaultClient(cluster.home)
-    asyncio.run(client.configure(str(seed)))
-    print(f"injecting faults with --faults={seed}", file=sys.stderr)
+    spared = _faultflags.spared(options)
+    asyncio.run(client.configure(str(seed), spared, rates=_faultflags.rates(options, _faultflags.ALL_KINDS)))
+    print(f"faults are enabled for this cluster with --faults={seed}", file=sys.stderr)
     code = run(command, {**os.environ, **cluster.environment})
+    try:
+        statuses = asyncio.run(client.call("GET"))
+        faults = asyncio.run(client.log())
+    except TransportError as error:
+        lines = [f"the log of faults cannot be read: {error}"]
+    else:
+        lines = [apifaults._summarize(faults, sum(status["injected"] for status in statuses), seed)]
+        if not faults:
+            lines.append(_why_none_struck(sum(status["requests"] for status in statuses), spared))
+        elif code:
+            lines += ["The latest:", *map(str, faults[-_LISTED_FAULTS:])]
     if code:
         others = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
         others.add_argument("--faults", nargs="?")
         program = os.environ.get("MK8S_COMMAND", "mk8s")
         again = shlex.join([program, "with", f"--faults={seed}", *others.parse_known_args(flags)[1], "--", *command])
-        try:
-            print(apifaults.describe(asyncio.run(client.log()), seed, again), file=sys.stderr)
-        except TransportError as error:
-            print(f"the log of faults cannot be read: {error}\nTo repeat: {again}", file=sys.stderr)
+        lines.append(f"To repeat: {again}")
+    print("\n".join(lines), file=sys.stderr)
     return code
+
+
+def _why_none_struck(requests: int, spared: list[str]) -> str:
+    if requests:
+        return f"None of {requests} requests drew one. Try another seed, or raise --fault-rates."
+    apart = f", apart from the spared clients (--fault-spare={','.join(spared)})" if spared else ""
+    return (
+        f"No program used this cluster{apart}.\n"
+        'An envtest suite starts its own API server: run it with KUBEBUILDER_ASSETS="$(mk8s envtest --faults)".'
+    )
 
 
 def run(command: list[str], environment: dict[str, str]) -> int:

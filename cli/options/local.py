@@ -117,7 +117,16 @@ class DoctorOptions(Protocol):
     apparmor_profile: bool
 
 
-class EnvtestOptions(Protocol):
+class _FaultFlags(Protocol):
+    """The flags that choose random faults. ``faults`` is the seed, or None for no faults."""
+
+    faults: int | None
+    fault_kinds: list[str] | None
+    fault_rates: list[tuple[str, float]] | None
+    fault_spare: list[str] | None
+
+
+class EnvtestOptions(_FaultFlags, Protocol):
     """The options of ``mk8s envtest``."""
 
     controllers: bool
@@ -125,7 +134,5 @@ class EnvtestOptions(Protocol):
     bin_dir: Path | None
 
 
-class WithFlags(ClusterFlags, Protocol):
-    """The flags of ``mk8s with``. ``faults`` is the seed of random faults, or None for none."""
-
-    faults: int | None
+class WithFlags(ClusterFlags, _FaultFlags, Protocol):
+    """The flags of ``mk8s with``."""

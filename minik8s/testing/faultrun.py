@@ -40,6 +40,13 @@ class FaultRun:
         with contextlib.suppress(ApiError, TransportError):  # the test has stopped the API server, which forgets them
             self._cluster.faults.clear()
 
+    def _injected(self) -> int:
+        """Return how many faults have struck. An API server that is down, or was restarted, has forgotten its own."""
+        try:
+            return sum(status["injected"] for status in self._cluster.faults._call("GET"))
+        except (ApiError, TransportError):
+            return 0
+
     def report(self, path: str) -> str:
         """Describe the injected faults and how to repeat them. ``path`` is the test as the command line would name it."""
         flags = [] if self._seed is None else [f"--mk8s-faults={self._seed}"]

@@ -60,6 +60,18 @@ def pytest_report_header(config: pytest.Config) -> list[str]:
     return [] if (seed := _seed(config)) is None else [f"minik8s: injecting faults with --mk8s-faults={seed}"]
 
 
+def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
+    """Say how many faults struck in a run with ``--mk8s-faults``, and why if none did."""
+    if (seed := _seed(config)) is None:
+        return
+    reports = (report for some in terminalreporter.stats.values() for report in some)
+    struck = [count for report in reports if (count := getattr(report, "mk8s_faults", 0))]
+    outcome = f"faults injected: {sum(struck)}; tests that got any: {len(struck)}"
+    if not struck:
+        outcome = "no fault was injected; they strike only other programs that use the cluster fixture's cluster"
+    terminalreporter.write_line(f"minik8s: --mk8s-faults={seed}: {outcome}")
+
+
 def _seed(config: pytest.Config) -> int | None:
     given = config.getoption("--mk8s-faults")
     if given is not None and not (given.isascii() and given.isdigit()):
@@ -237,6 +249,8 @@ def pytest_runtest_makereport(item: pytest.Item, call: "pytest.CallInfo[None]") 
         if report.failed:
             test = f"{os.path.relpath(item.path, item.config.invocation_params.dir)}::{item.nodeid.partition('::')[2]}"
             report.sections.append(("injected faults", run.report(test)))
+        if _seed(item.config) is not None:
+            report.mk8s_faults = run._injected()  # an attribute of the report also crosses pytest-xdist's processes
         run.stop()
     if cluster and report.failed and report.when != "teardown":
         report.sections += cluster.since.sections()

@@ -5,6 +5,7 @@ import re
 import ssl
 import subprocess
 import sys
+from pathlib import Path
 
 import httpx
 import pytest
@@ -18,7 +19,14 @@ PRIVILEGED = {"name": "main", "image": "any", "securityContext": {"privileged": 
 
 
 @pytest.fixture
-def envtest(tmp_path):
+def stack():
+    """Holds what ``envtest`` starts."""
+    with contextlib.ExitStack() as started:
+        yield started
+
+
+@pytest.fixture
+def envtest(tmp_path, stack):
     """Provide ``envtest(mk8s envtest options, *API server flags)``, which starts the servers and returns an admin
     client.
     """
@@ -57,8 +65,7 @@ def envtest(tmp_path):
         assert server.stop(seconds=60) == 0, server.log.read_text()
         assert not list(tmp_path.glob("home/.temporary/*"))
 
-    with contextlib.ExitStack() as stack:
-        yield start
+    return start
 
 
 def healthy(client, url):
@@ -77,6 +84,52 @@ def test_api_server_takes_envtests_flags_and_issues_valid_tokens(envtest):
     token = create(api, "/api/v1/namespaces/default/serviceaccounts/robot/token", "robot", spec={})["status"]["token"]
     review = create(api, "/apis/authentication.k8s.io/v1/tokenreviews", "", spec={"token": token})
     assert review["status"]["user"]["username"] == "system:serviceaccount:default:robot"
+
+
+def test_faults_strike_only_watches_and_are_reported_at_the_end(envtest, stack, tmp_path):
+    api = envtest(["--faults=7", "--fault-rates=close=1", "--fault-kinds=close"])
+    path = "/api/v1/namespaces/default/configmaps"
+    created = [create(api, path, f"m{number}") for number in range(50)]
+    assert api.get(path, params={"watch": 1, "resourceVersion": created[0]["metadata"]["resourceVersion"]}).text == ""
+    stack.close()
+    for log in (tmp_path / "kube-apiserver.log", tmp_path / "it's here" / "faults.log"):
+        assert "1 fault was injected with seed 7\n  python-httpx: 1 close\n" in log.read_text()
+        assert "To repeat: mk8s envtest --faults=7 --bin-dir " in log.read_text()
+
+
+def test_the_report_of_faults_reaches_a_suite_that_discards_the_servers_output(tmp_path):
+    launcher = [sys.executable, "-m", "minik8s.cli.envtest._faults", "{}", "--node", str(tmp_path / "log"), "true"]
+    suite = "import subprocess, sys; subprocess.run(sys.argv[1:], stderr=subprocess.DEVNULL)"
+    output = subprocess.run([sys.executable, "-c", suite, *launcher], capture_output=True, text=True, check=True).stderr
+    expected = r"mk8s envtest: no fault was injected with seed (\d+)\nTo repeat: mk8s envtest --faults=\1 --node\n"
+    assert re.fullmatch(expected, output)
+
+
+def test_default_faults_are_those_of_watches_in_a_directory_of_their_own(tmp_path, monkeypatch, capsys):
+    monkeypatch.setenv("MK8S_HOME", str(tmp_path))
+    assert assets.main([]) == assets.main(["--faults"]) == 0
+    plain, faulty = (Path(line, "kube-apiserver").read_text() for line in capsys.readouterr().out.splitlines())
+    assert '"rates"' not in plain
+    assert '"rates": {"delay": null, "close": null, "expire": null}' in faulty
+
+
+@pytest.mark.parametrize(
+    ("flags", "message"),
+    [
+        (["--fault-kinds=delay"], "need --faults"),
+        (["--faults=-1"], "must be a whole number"),
+        (["--faults", "--fault-kinds=flood"], "there is no fault 'flood'"),
+        (["--faults", "--fault-kinds="], "there is no fault ''"),
+        (["--faults", "--fault-rates=delay=30"], "a chance from 0 to 1"),
+        (["--faults", "--fault-rates=delay=nan"], "a chance from 0 to 1"),
+        (["--faults", "--fault-rates=0.3"], "a chance from 0 to 1"),
+        (["--faults", "--fault-rates=watch=0.5"], "may add up to 1 at most"),
+    ],
+)
+def test_unusable_fault_flags_are_rejected(flags, message, capsys):
+    with pytest.raises(SystemExit):
+        assets.main(flags)
+    assert message in capsys.readouterr().err
 
 
 @pytest.mark.cluster
