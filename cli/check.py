@@ -22,6 +22,7 @@ CHECKS = (
     ("format", ["ruff", "format", "--check", "--quiet"]),
     ("lint", ["ruff", "check", "--quiet"]),
     ("import layers", ["lint-imports", "--config", str(ROOT / "pyproject.toml")]),
+    ("option types", ["python", "-m", "minik8s.cli.options.commands"]),  # writes a stub for the type check
 )
 #: The type check runs alongside the tests, because in a new clone it takes most of a minute on one core.
 BESIDE_THE_TESTS = (

@@ -17,7 +17,7 @@ from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import APPLY_PATCH, JSON_PATCH, ApiError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.deploy import ApplyOptions
+    from minik8s.cli.options.commands import ApplyOptions
 
 _CONFLICT_ADVICE = """
 Please review the fields above--they currently have other managers. Here

@@ -9,7 +9,7 @@ from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.settings import ApiResourcesOptions, ApiVersionsOptions
+    from minik8s.cli.options.commands import ApiResourcesOptions, ApiVersionsOptions
 
 
 async def api_resources(session: Session, options: ApiResourcesOptions) -> int:

@@ -20,7 +20,7 @@ from minik8s.componentbase import jsontext
 from minik8s.kubeclient.rest import MERGE_PATCH, STRATEGIC_MERGE_PATCH, ApiError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.deploy import ApplyOptions
+    from minik8s.cli.options.commands import ApplyOptions
 
 
 #: Another client may write between our read and our patch. kubectl makes as many attempts.

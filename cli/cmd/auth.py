@@ -11,7 +11,7 @@ from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.troubleshooting import AuthCanIOptions, AuthWhoamiOptions
+    from minik8s.cli.options.commands import AuthCanIOptions, AuthWhoamiOptions
 
 
 _VERBS = (

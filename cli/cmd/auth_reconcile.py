@@ -16,7 +16,7 @@ from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import ApiError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.troubleshooting import AuthReconcileOptions
+    from minik8s.cli.options.commands import AuthReconcileOptions
 
 
 _GROUP = "rbac.authorization.k8s.io"

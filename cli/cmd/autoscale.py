@@ -12,7 +12,7 @@ from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session, require
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.deploy import AutoscaleOptions
+    from minik8s.cli.options.commands import AutoscaleOptions
 
 
 async def autoscale(session: Session, options: AutoscaleOptions) -> int:

@@ -11,7 +11,7 @@ from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import ApiError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.cluster import CertificateOptions
+    from minik8s.cli.options.commands import CertificateOptions
 
 
 async def approve_or_deny(session: Session, options: CertificateOptions) -> int:

@@ -13,7 +13,7 @@ from minik8s.cli.util.session import Session, pretty_json
 from minik8s.kubeclient.rest import ApiError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.cluster import ClusterInfoDumpOptions, ClusterInfoOptions
+    from minik8s.cli.options.commands import ClusterInfoDumpOptions, ClusterInfoOptions
 
 
 _KINDS = (

@@ -12,7 +12,7 @@ from minik8s.cli.util.flags import flags_of, parse
 from minik8s.cli.util.session import Session
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.settings import CompletionOptions, PluginListOptions
+    from minik8s.cli.options.commands import CompletionOptions, PluginListOptions
     from minik8s.cli.options.shared import GlobalOptions
 
 

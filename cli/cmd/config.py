@@ -12,7 +12,7 @@ from minik8s.cli.util.session import Session, kubeconfig_path, pretty_json
 from minik8s.componentbase import kubeconfigfile, reader, statefile
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.settings import (
+    from minik8s.cli.options.commands import (
         ConfigCurrentContextOptions,
         ConfigDeleteOptions,
         ConfigGetContextsOptions,

@@ -20,7 +20,7 @@ from minik8s.kubeclient import streams
 from minik8s.kubeclient.wire import ConnectionBroken
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.troubleshooting import CpOptions
+    from minik8s.cli.options.commands import CpOptions
 
 
 _CHUNK = 1 << 16

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from functools import wraps
 from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
@@ -14,7 +15,7 @@ from minik8s.cli.util.session import Session, pretty_json
 from minik8s.kubeclient.rest import ApiError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.create import CreateOptions
+    from minik8s.cli.options.commands import CreateOptions
     from minik8s.cli.options.shared import GeneratorFlags, RawFlags
 
 
@@ -78,6 +79,7 @@ def creates(what: str) -> Callable[[Generator], Callable[[Session, GeneratorFlag
     """
 
     def decorate(generate: Any) -> Callable[[Session, GeneratorFlags], Awaitable[int]]:
+        @wraps(generate)
         async def command(session: Session, options: GeneratorFlags) -> int:
             made = generate(options) if generate.__code__.co_argcount == 1 else await generate(session, options)
             await create_generated(session, options, made, what)

@@ -18,7 +18,7 @@ from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.troubleshooting import DebugOptions
+    from minik8s.cli.options.commands import DebugOptions
 
 
 #: The alphabet of generated names: no vowels, and no digits that resemble them.

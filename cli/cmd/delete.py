@@ -12,7 +12,7 @@ from minik8s.cli.util.session import Session, with_timeout
 from minik8s.kubeclient.rest import ApiError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.basic import DeleteOptions
+    from minik8s.cli.options.commands import DeleteOptions
 
 
 _CASCADES = ("background", "foreground", "orphan")

@@ -15,7 +15,7 @@ from minik8s.cli.util.errors import CliError, Failures
 from minik8s.cli.util.session import Session
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.troubleshooting import DescribeOptions
+    from minik8s.cli.options.commands import DescribeOptions
 
 
 #: kubectl shows no events for these kinds.

@@ -24,7 +24,7 @@ from minik8s.kubeclient.rest import APPLY_PATCH, ApiError
 from minik8s.kubeclient.wire import TransportError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.deploy import DiffOptions
+    from minik8s.cli.options.commands import DiffOptions
 
 
 async def diff(session: Session, options: DiffOptions) -> int:

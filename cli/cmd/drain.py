@@ -14,7 +14,7 @@ from minik8s.cli.util.session import Session, concurrent, with_timeout
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH, ApiError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.cluster import CordonOptions, DrainOptions, UncordonOptions
+    from minik8s.cli.options.commands import CordonOptions, DrainOptions, UncordonOptions
     from minik8s.cli.options.shared import CordonFlags, DryRunFlags, SelectorFlags
 
 

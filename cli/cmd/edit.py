@@ -18,7 +18,7 @@ from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import MERGE_PATCH, STRATEGIC_MERGE_PATCH, ApiError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.basic import EditOptions
+    from minik8s.cli.options.commands import EditOptions
     from minik8s.cli.options.shared import EditorFlags
 
 

@@ -14,7 +14,7 @@ from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.troubleshooting import EventsOptions
+    from minik8s.cli.options.commands import EventsOptions
 
 
 async def events(session: Session, options: EventsOptions) -> int:

@@ -25,8 +25,8 @@ from minik8s.kubeclient import streams
 from minik8s.kubeclient.rest import ApiError
 
 if TYPE_CHECKING:
+    from minik8s.cli.options.commands import AttachOptions, ExecOptions
     from minik8s.cli.options.shared import AttachFlags
-    from minik8s.cli.options.troubleshooting import AttachOptions, ExecOptions
 
 
 PROTOCOLS = ["v5.channel.k8s.io", "v4.channel.k8s.io"]

@@ -10,7 +10,7 @@ from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.basic import ExplainOptions
+    from minik8s.cli.options.commands import ExplainOptions
 
 
 Schema = dict[str, Any]

@@ -13,7 +13,7 @@ from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.create import ExposeOptions
+    from minik8s.cli.options.commands import ExposeOptions
 
 
 _EXPOSED = {

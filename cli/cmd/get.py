@@ -13,7 +13,7 @@ from minik8s.cli.util.errors import CliError, Failures, UsageError
 from minik8s.cli.util.session import Session
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.basic import GetOptions
+    from minik8s.cli.options.commands import GetOptions
 
 
 _TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"

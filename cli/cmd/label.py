@@ -14,7 +14,7 @@ from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import MERGE_PATCH, ApiError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.settings import AnnotateOptions, LabelOptions
+    from minik8s.cli.options.commands import AnnotateOptions, LabelOptions
     from minik8s.cli.options.shared import MetadataFlags
 
 

@@ -17,7 +17,7 @@ from minik8s.componentbase import jsontext
 from minik8s.kubeclient.rest import MERGE_PATCH
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.deploy import (
+    from minik8s.cli.options.commands import (
         ApplyEditLastAppliedOptions,
         ApplySetLastAppliedOptions,
         ApplyViewLastAppliedOptions,

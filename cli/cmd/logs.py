@@ -15,7 +15,7 @@ from minik8s.cli.util.session import Session, concurrent
 from minik8s.kubeclient.rest import ApiError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.troubleshooting import LogsOptions
+    from minik8s.cli.options.commands import LogsOptions
 
 
 _EXPECTED = "expected 'logs [-f] [-p] (POD | TYPE/NAME) [-c CONTAINER]'.\nPOD or TYPE/NAME is a required argument for the logs command"

@@ -13,7 +13,7 @@ from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH, ApiError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.deploy import PatchOptions
+    from minik8s.cli.options.commands import PatchOptions
 
 
 async def patch(session: Session, options: PatchOptions) -> int:

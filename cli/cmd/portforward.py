@@ -19,7 +19,7 @@ from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.wire import TransportError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.troubleshooting import PortForwardOptions
+    from minik8s.cli.options.commands import PortForwardOptions
 
 
 _DATA, _ERROR = 0, 1

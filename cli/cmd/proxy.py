@@ -14,7 +14,7 @@ from minik8s.componentbase.httprequest import encode_head
 from minik8s.kubeclient.http import route
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.troubleshooting import ProxyOptions
+    from minik8s.cli.options.commands import ProxyOptions
 
 
 _MAX_HEAD = 1 << 16

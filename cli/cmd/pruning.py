@@ -13,7 +13,7 @@ from minik8s.cli.util.errors import CliError, print_error
 from minik8s.cli.util.session import Session, with_timeout
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.deploy import ApplyOptions, DiffOptions
+    from minik8s.cli.options.commands import ApplyOptions, DiffOptions
     from minik8s.cli.options.shared import PruneFlags, SelectorFlags
 
 

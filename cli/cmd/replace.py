@@ -15,7 +15,7 @@ from minik8s.cli.util.session import Session, with_timeout
 from minik8s.kubeclient.rest import ApiError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.deploy import ReplaceOptions
+    from minik8s.cli.options.commands import ReplaceOptions
 
 
 async def replace(session: Session, options: ReplaceOptions) -> int:

@@ -19,7 +19,7 @@ from minik8s.cli.util.session import Session, with_timeout
 from minik8s.kubeclient.rest import JSON_PATCH, STRATEGIC_MERGE_PATCH, ApiError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.deploy import (
+    from minik8s.cli.options.commands import (
         RolloutHistoryOptions,
         RolloutPauseOptions,
         RolloutRestartOptions,

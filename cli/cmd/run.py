@@ -16,7 +16,7 @@ from minik8s.cli.util.errors import CliError, UsageError, print_error
 from minik8s.cli.util.session import Session, require, with_timeout
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.create import RunOptions
+    from minik8s.cli.options.commands import RunOptions
 
 
 #: An image reference: optional host and port, lowercase path, optional tag and digest.

@@ -11,7 +11,7 @@ from minik8s.cli.util.session import Session, require, with_timeout
 from minik8s.kubeclient.rest import MERGE_PATCH
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.deploy import ScaleOptions
+    from minik8s.cli.options.commands import ScaleOptions
 
 
 async def scale(session: Session, options: ScaleOptions) -> int:

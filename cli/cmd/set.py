@@ -22,7 +22,7 @@ from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import MERGE_PATCH, STRATEGIC_MERGE_PATCH, ApiError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.create import (
+    from minik8s.cli.options.commands import (
         SetEnvOptions,
         SetImageOptions,
         SetResourcesOptions,

@@ -11,7 +11,7 @@ from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import MERGE_PATCH, ApiError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.cluster import TaintOptions
+    from minik8s.cli.options.commands import TaintOptions
 
 
 _NO_KEY = (

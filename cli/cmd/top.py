@@ -14,7 +14,7 @@ from minik8s.cli.util.session import Session
 from minik8s.kubeclient import ApiError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.cluster import TopNodeOptions, TopPodOptions
+    from minik8s.cli.options.commands import TopNodeOptions, TopPodOptions
     from minik8s.cli.options.shared import TopFlags
 
 

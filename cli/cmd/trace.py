@@ -29,9 +29,14 @@ from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.wire import TransportError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.deploy import ApplyOptions
+    from minik8s.cli.options.commands import (
+        ApplyOptions,
+        TraceListOptions,
+        TraceOnOptions,
+        TraceOptions,
+        TraceShowOptions,
+    )
     from minik8s.cli.options.shared import GlobalOptions
-    from minik8s.cli.options.tracing import TraceListOptions, TraceOnOptions, TraceOptions, TraceShowOptions
 
 _ROOT = "/debug/tracing"
 #: A trace is complete once it has had no new span for this long. The proxy pauses up to a second between two syncs.

@@ -10,7 +10,7 @@ from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session, pretty_json
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.settings import VersionOptions
+    from minik8s.cli.options.commands import VersionOptions
 
 
 def client_version() -> str:

@@ -16,7 +16,7 @@ from minik8s.cli.util.session import Session, with_timeout
 from minik8s.kubeclient.rest import ApiError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.deploy import WaitOptions
+    from minik8s.cli.options.commands import WaitOptions
 
 
 class WaitCondition:

@@ -19,7 +19,7 @@ from minik8s.diagnosis import Diagnosis, Finding, Ref, Survey, Url, _components,
 from minik8s.kubeclient.rest import ApiError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.diagnosis import WhyOptions
+    from minik8s.cli.options.commands import WhyOptions
 
 #: With ``--exit-code``, for a finding. Lower codes mean that the question could not be answered.
 _FOUND = 3

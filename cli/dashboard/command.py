@@ -22,7 +22,7 @@ from minik8s.cli.util.session import Session, concurrent
 from minik8s.kubeclient.rest import ApiError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.dashboard import DashboardOptions
+    from minik8s.cli.options.commands import DashboardOptions
 
 
 @concurrent

@@ -20,7 +20,7 @@ from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.wire import TransportError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.federation import FederationGetOptions
+    from minik8s.cli.options.commands import FederationGetOptions
 
 _TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"
 #: Added to each object in JSON, YAML and template output.

@@ -33,7 +33,7 @@ from minik8s.kubeclient.rest import ApiError, Client
 from minik8s.kubeclient.wire import TransportError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.federation import FederationJoinOptions, FederationUnjoinOptions
+    from minik8s.cli.options.commands import FederationJoinOptions, FederationUnjoinOptions
 
 
 async def join(session: Session, options: FederationJoinOptions) -> int:

@@ -15,7 +15,7 @@ from minik8s.cli.util.session import Session
 from minik8s.kubeclient.federation import API_VERSION, members
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.federation import FederationRebalanceOptions
+    from minik8s.cli.options.commands import FederationRebalanceOptions
 
 _TRIGGER = "rescheduleTriggeredAt"
 

@@ -14,7 +14,7 @@ from minik8s.cli.util.session import Session, one_name, require
 from minik8s.kubeclient.rest import ApiError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.create import (
+    from minik8s.cli.options.commands import (
         CreateClusterRoleBindingOptions,
         CreateClusterRoleOptions,
         CreateRoleBindingOptions,

@@ -16,7 +16,7 @@ from minik8s.cli.util.session import one_name
 from minik8s.componentbase import reader
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.create import (
+    from minik8s.cli.options.commands import (
         CreateConfigMapOptions,
         CreateNamespaceOptions,
         CreatePodDisruptionBudgetOptions,

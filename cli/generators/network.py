@@ -12,7 +12,7 @@ from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import one_name, require
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.create import (
+    from minik8s.cli.options.commands import (
         CreateIngressOptions,
         CreateServiceClusterIPOptions,
         CreateServiceExternalNameOptions,

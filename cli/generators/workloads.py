@@ -12,7 +12,7 @@ from minik8s.cli.util.errors import CliError, UsageError
 from minik8s.cli.util.session import Session, one_name, require
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.create import CreateCronJobOptions, CreateDeploymentOptions, CreateJobOptions
+    from minik8s.cli.options.commands import CreateCronJobOptions, CreateDeploymentOptions, CreateJobOptions
     from minik8s.cli.options.shared import GlobalOptions
 
 

@@ -21,7 +21,7 @@ from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.deploy import KustomizeOptions
+    from minik8s.cli.options.commands import KustomizeOptions
 
 
 def is_kustomization(path: str) -> bool:

@@ -17,7 +17,7 @@ from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.wire import TransportError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.troubleshooting import LogsOptions
+    from minik8s.cli.options.commands import LogsOptions
 
 _PREFIX = "component/"
 _POLL_SECONDS = 0.1

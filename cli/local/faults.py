@@ -13,7 +13,7 @@ from minik8s.cluster import ClusterError, faults, selection
 from minik8s.cluster.home import Home
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.diagnosis import FaultOptions, PartitionOptions
+    from minik8s.cli.options.commands import FaultOptions, PartitionOptions
     from minik8s.cli.util.session import Session
 
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from minik8s.cli.util.errors import CliError, UsageError
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.images import ImageBuildOptions, ImageLoadOptions, ImageOptions
+    from minik8s.cli.options.commands import ImageBuildOptions, ImageLoadOptions, ImageOptions
     from minik8s.cli.options.shared import ClusterNameFlags
     from minik8s.cli.util.session import Session
     from minik8s.cluster.home import Home

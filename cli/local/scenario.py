@@ -17,7 +17,7 @@ from minik8s.scenario.engine import Run
 from minik8s.scenario.results import StepResult, percentile
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.scenario import ScenarioRunOptions
+    from minik8s.cli.options.commands import ScenarioRunOptions
     from minik8s.kubeclient import Client
     from minik8s.scenario.model import Scenario
 

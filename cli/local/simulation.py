@@ -10,7 +10,7 @@ from minik8s.cli.util.errors import UsageError
 from minik8s.cluster.processes.control import environment
 
 if TYPE_CHECKING:
-    from minik8s.cli.options.simulation import ScenarioSimulateOptions
+    from minik8s.cli.options.commands import ScenarioSimulateOptions
     from minik8s.cli.util.session import Session
 
 _VALUES = ("seed", "seeds", "faults", "etcd", "apiservers", "start")

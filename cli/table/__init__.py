@@ -1,6 +1,6 @@
 """The command table: every ``mk8s`` command with its flags and help, read by the parser, help and completion.
 
-To add a command, add a row here, its flag types in :mod:`cli.options`, and its function.
+To add a command, add a row here, and its function. :mod:`cli.options.commands` derives its options' type from the row.
 """
 
 from minik8s.cli.table import (

@@ -11,7 +11,7 @@ import gc
 import os
 import sys
 from collections.abc import Callable, Coroutine
-from functools import cached_property
+from functools import cached_property, wraps
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
 from minik8s.cli.util.errors import CliError, UsageError, format_api_error
@@ -122,6 +122,7 @@ def concurrent(
 ) -> Callable[Concatenate[Session, _P], Coroutine[Any, Any, _T]]:
     """Decorate a command, or a part of one, so that it runs on an event loop with an asynchronous session."""
 
+    @wraps(part)
     async def run(session: Session, /, *args: _P.args, **kwargs: _P.kwargs) -> _T:
         if session.concurrent:
             return await part(session, *args, **kwargs)

@@ -5,17 +5,15 @@ import re
 import subprocess
 import sys
 import typing
-from importlib import import_module
 from pathlib import Path
 
 import pytest
 
-from minik8s.cli import options, root
-from minik8s.cli.options import local, shared
+from minik8s.cli import root
+from minik8s.cli.options import commands, local, shared
 from minik8s.cli.table import COMMANDS, CONNECTION
 from minik8s.cli.util.flags import Options, flags_of
 
-TABLE_COMMANDS = [command for command in COMMANDS.values() if command.function and command.flags is not None]
 ARGPARSE_COMMANDS = {
     "up": local.UpFlags,
     "with": local.WithFlags,
@@ -33,8 +31,7 @@ ARGPARSE_COMMANDS = {
     "token list": local.NameOptions,
     "token delete": local.TokenDeleteOptions,
 }
-MODULES = [import_module(f"{options.__name__}.{file.stem}") for file in Path(options.__file__).parent.glob("[a-z]*.py")]
-PROTOCOLS = {name: value for module in MODULES for name, value in vars(module).items() if isinstance(value, type)}
+PROTOCOLS = [value for module in (local, shared) for value in vars(module).values() if isinstance(value, type)]
 
 
 def declared_flags(protocol):
@@ -54,19 +51,25 @@ def table_flags(lines):
     return {name: kind for name, kind in types.items() if (name, kind) != ("user", str)}
 
 
-def protocol_of(command):
-    """Return the Protocol that annotates the ``options`` parameter of the command's function."""
-    module, _, function = command.function.partition(":")
-    source = Path(import_module(f"minik8s.cli.{module}").__file__).read_text()
-    return PROTOCOLS[re.search(rf"def {function}\([^)]*options: (\w+)", source)[1]]
+def test_the_stub_gives_each_option_its_parsed_type():
+    stub = {}
+    exec(commands._stub(), stub)
+    hints = typing.get_type_hints(stub["DeleteOptions"])
+    expected = {"all": bool, "grace_period": int, "timeout": float, "filename": list[str], "namespace": str}
+    assert {name: hints[name] for name in expected} == expected
+    assert "watch" not in hints
+    assert typing.get_type_hints(stub["DescribeOptions"])["all"] is bool
 
 
-@pytest.mark.parametrize("command", TABLE_COMMANDS, ids=lambda command: command.name)
-def test_command_protocol_declares_exactly_the_tables_flags(command):
-    declared = {
-        name: kind for name, kind in declared_flags(protocol_of(command)).items() if kind is not str or name != "user"
-    }
-    assert declared == table_flags(f"{CONNECTION}\n{command.flags}")
+def test_the_types_exist_at_run_time_too():
+    assert declared_flags(commands.GetOptions) == table_flags(f"{CONNECTION}\n{COMMANDS['get'].flags}")
+    assert not hasattr(commands, "MisspeltOptions")
+
+
+def test_commands_with_different_flags_cannot_share_a_type(monkeypatch):
+    monkeypatch.setitem(COMMANDS, "resume", COMMANDS["resume"]._replace(flags="--force=false: insist"))
+    with pytest.raises(TypeError, match="'resume' has other flags than FaultOptions"):
+        commands._stub()
 
 
 def test_global_options_declare_exactly_the_global_flags():
@@ -88,7 +91,8 @@ def test_argparse_protocol_declares_exactly_the_parsers_arguments(name, monkeypa
 
 
 def test_optional_flags_read_with_getattr_exist_in_some_protocol():
-    known = {name for protocol in PROTOCOLS.values() for name in getattr(protocol, "__annotations__", ())}
+    known = {name for protocol in PROTOCOLS for name in getattr(protocol, "__annotations__", ())}
+    known.update(*commands._option_types().values())
     for file in Path(root.__file__).parent.rglob("*.py"):
         assert set(re.findall(r'(?:get|has)attr\((?:session\.)?options, "(\w+)"', file.read_text())) <= known, file
 
