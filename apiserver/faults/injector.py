@@ -10,7 +10,7 @@ import orjson
 from pydantic import BaseModel, ConfigDict, Field
 
 from minik8s.apiserver.request import Request
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 Fault = Literal["hold", "delay", "close", "expire", "stale", "conflict", "throttle", "timeout", "hang"]
 _RandomFault = Literal["delay", "close", "expire", "stale", "conflict", "throttle", "timeout"]
@@ -146,7 +146,7 @@ class Injector:
             self._rates = dict(settings.rates.items())
         #: The length of the latest series of random expiries and the time of its last, by client and kind.
         self._expiries: dict[tuple[str, str], tuple[int, float]] = {}
-        self._began = here().monotonic()
+        self._began = current_world().monotonic()
         self._log: deque[dict[str, Any]] = deque(maxlen=_MAX_LOG)
         self._writes: deque[dict[str, Any]] = deque(maxlen=_MAX_LOG)
         self._injected = self._requests = 0
@@ -214,7 +214,7 @@ class Injector:
 
     def _entry(self, target: Target) -> dict[str, Any]:
         return {
-            "seconds": round(here().monotonic() - self._began, 3),
+            "seconds": round(current_world().monotonic() - self._began, 3),
             "client": target.client,
             **{key: getattr(target, key) for key in ("user", "agent", "verb", "kind", "namespace", "name")},
         }
@@ -263,7 +263,7 @@ class Injector:
     def _admit_expiry(self, target: Target) -> bool:
         """Count an expiry of this client's watch of this kind. Return False instead if it would make a series too long."""
         key = (target.client, target.kind)
-        now = here().monotonic()
+        now = current_world().monotonic()
         length, last = self._expiries.get(key, (0, now))
         if now - last > _SERIES_GAP_SECONDS:
             length = 0

@@ -12,7 +12,7 @@ from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.faults import _streaming
 from minik8s.apiserver.faults.injector import EVENT_FAULTS, Choice, Injector, Target
 from minik8s.apiserver.request import SEND_EVENTS, Request
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 
 class _EndOfWatch(Exception):
@@ -35,7 +35,7 @@ class FaultyWatch:
         self._request = request
         self._target = target
         self._endpoint = endpoint
-        self._began = here().monotonic()
+        self._began = current_world().monotonic()
         #: ADDED events up to this revision belong to the initial list.
         self._listed_revision = 0
         #: The events of a stale list, and how long the change that it lacks then stays away.
@@ -126,7 +126,7 @@ class FaultyWatch:
         # A delay counts from the change, so the time spent behind earlier events is part of it.
         age = self._age(int(version or 0), choice.seconds)
         if choice.script or target.verb == "list":
-            age = min(age, here().monotonic() - self._began)
+            age = min(age, current_world().monotonic() - self._began)
         if choice.script or age < choice.seconds:
             self._injector.record(target, choice, f"{choice.seconds:.2f} s late")
             await self._wait(choice, choice.seconds - age)
@@ -135,7 +135,7 @@ class FaultyWatch:
         """Return the seconds since the change of this revision, or ``limit`` if that is less."""
         if self._endpoint is None:
             return 0.0
-        now = here().monotonic()
+        now = current_world().monotonic()
         for change in reversed(self._endpoint.cache.history.changes):
             if change.revision < revision or now - change.at >= limit:
                 break

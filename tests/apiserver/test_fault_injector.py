@@ -29,7 +29,7 @@ def test_a_rate_is_the_share_of_events_that_get_the_fault():
 
 def test_at_the_default_rate_expiries_pause_until_client_go_has_reset_its_back_off(monkeypatch):
     now = 0.0
-    monkeypatch.setattr(injector, "here", lambda: types.SimpleNamespace(monotonic=lambda: now))
+    monkeypatch.setattr(injector, "current_world", lambda: types.SimpleNamespace(monotonic=lambda: now))
     faults = configured(expire=None)
     assert drawn(faults) == ["expire"] * 2
     now = 119.0
