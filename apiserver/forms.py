@@ -1,7 +1,7 @@
 """Serializes objects, lists and watch events in each negotiated form: plain JSON, Table or PartialObjectMetadata.
 
 The plain form in the storage version joins cached bytes without decoding. The other forms decode each object once
-for all watchers whose form has the same ``key``.
+for all watchers whose form has the same ``key``. ``protobuf._form`` does the same for protobuf.
 """
 
 from collections.abc import Sequence
@@ -44,11 +44,14 @@ def list_metadata(revision: int, continue_token: str = "", remaining: int | None
 class PlainForm:
     """Serializes objects as they are, as JSON."""
 
+    is_json = True
+
     def __init__(self, resource: Resource, codec: Codec, converter: Converter | None) -> None:
         self.codec = codec
         self.converter = converter
         self.key: object = resource.api_version
-        kind, version = resource.kind.encode(), resource.api_version.encode()
+        kind = resource.kind.encode()
+        version = resource.api_version.encode()
         many = resource.list_kind.encode()
         self._object = b'{"kind":"%s","apiVersion":"%s",' % (kind, version)
         self._list = b'{"kind":"%s","apiVersion":"%s","metadata":' % (many, version)
@@ -77,7 +80,7 @@ class PlainForm:
         return b"%b%b}\n" % (self._events[event_type], self._served(body))
 
     def bookmark(self, revision: int, initial_events_end: bool) -> bytes:
-        return self._bookmark + orjson.dumps(_bookmark_metadata(revision, initial_events_end)) + b"}}\n"
+        return self._bookmark + orjson.dumps(bookmark_metadata(revision, initial_events_end)) + b"}}\n"
 
     def _served(self, body: bytes) -> bytes:
         if self.converter is None:
@@ -91,6 +94,7 @@ class _DecodedForm:
     """The base of the forms that must decode objects to serialize them."""
 
     key: object
+    is_json = True
 
     def __init__(self, codec: Codec, converter: Converter | None) -> None:
         self.codec = codec
@@ -122,7 +126,7 @@ class _DecodedForm:
         return orjson.dumps({"type": event_type, "object": self.single(body)}) + b"\n"
 
     def bookmark(self, revision: int, initial_events_end: bool) -> bytes:
-        obj = self.empty(_bookmark_metadata(revision, initial_events_end))
+        obj = self.empty(bookmark_metadata(revision, initial_events_end))
         return orjson.dumps({"type": "BOOKMARK", "object": obj}) + b"\n"
 
 
@@ -231,7 +235,8 @@ def form_for(
     return PartialForm(codec, converter, form.version)
 
 
-def _bookmark_metadata(revision: int, initial_events_end: bool) -> Object:
+def bookmark_metadata(revision: int, initial_events_end: bool) -> Object:
+    """Return the metadata of a BOOKMARK event's object."""
     metadata: Object = {"resourceVersion": str(revision)}
     if initial_events_end:
         metadata["annotations"] = {INITIAL_EVENTS_END: "true"}

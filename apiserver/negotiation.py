@@ -1,8 +1,8 @@
 """Content negotiation: picks the object, ``Table`` or ``PartialObjectMetadata`` form and its encoding from the Accept
 header.
 
-Protobuf is sent only to clients that accept nothing else. CBOR is not served: clients that ask for it also accept
-JSON.
+Protobuf is served for built-in kinds, and for the metadata of any kind. CBOR is not served: clients that ask for it
+also accept JSON.
 
 Upstream: ``k8s.io/apiserver/pkg/endpoints/handlers/negotiation``.
 """
@@ -12,19 +12,27 @@ from typing import NamedTuple
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.resources import Resource
+from minik8s.apimachinery.stringcache import string_cache
 
-JSON_TYPE, YAML_TYPE, PROTOBUF_TYPE = "application/json", "application/yaml", "application/vnd.kubernetes.protobuf"
+JSON_TYPE = "application/json"
+YAML_TYPE = "application/yaml"
+PROTOBUF_TYPE = "application/vnd.kubernetes.protobuf"
 _MEDIA = (JSON_TYPE, YAML_TYPE, "application/*", "*/*")
 _META_VERSIONS = ("v1", "v1beta1")
 _AS_OBJECT = ("Table", "PartialObjectMetadata")
 _AS_LIST = ("Table", "PartialObjectMetadataList")
+#: The built-in groups whose protobuf messages this server lacks.
+_JSON_GROUPS = ("apiextensions.k8s.io", "apiregistration.k8s.io")
 
 
 class Form(NamedTuple):
-    """A negotiated representation: the ``as`` kind (empty for plain objects) and its ``meta.k8s.io`` version."""
+    """A negotiated representation: the ``as`` kind (empty for plain objects), its ``meta.k8s.io`` version, and
+    whether it is sent as protobuf.
+    """
 
     as_kind: str = ""
     version: str = "v1"
+    protobuf: bool = False
 
 
 PLAIN = Form()
@@ -39,31 +47,40 @@ def negotiate(
     - ``collection``: the response is a list.
     - ``stream``: the response is a watch, which is never YAML.
     - ``table``: False for kinds that are never stored and so have no Table.
-    - ``resource``: named in the error if the client asks for a list form of one object, or the reverse.
+    - ``resource``: what is served. Without it, the kind is taken to have a protobuf form.
 
     ``prefers_yaml`` picks the encoding separately.
     """
     if not accept or accept == JSON_TYPE or accept == "*/*":
         return PLAIN
     kinds = _AS_LIST if collection else _AS_OBJECT
-    served: tuple[str, ...] = _MEDIA
-    if only_protobuf(accept):
-        served, table = (PROTOBUF_TYPE,), False
-    for clause in _by_quality(accept):
-        media, parameters = clause
-        if media not in served or (stream and media == YAML_TYPE):
+    for media, parameters in _by_quality(accept):
+        protobuf = media == PROTOBUF_TYPE
+        if protobuf and not _has_protobuf(parameters, resource):
+            continue
+        if not (protobuf or media in _MEDIA) or (stream and media == YAML_TYPE):
             continue
         as_kind = parameters.get("as", "")
         if not as_kind:
-            return PLAIN
+            return Form(protobuf=protobuf)
         if parameters.get("g") != "meta.k8s.io" or parameters.get("v") not in _META_VERSIONS:
             continue
         if as_kind in kinds and (table or as_kind != "Table"):
-            return Form(as_kind, parameters["v"])
+            return Form(as_kind, parameters["v"], protobuf)
         if as_kind in _AS_OBJECT[1:] + _AS_LIST[1:] and not stream:
             # Upstream commits to this form before checking it, even if the client accepts others.
             raise _no_such_shape(as_kind, collection, resource)
     raise errors.not_acceptable((f"{JSON_TYPE};stream=watch",) if stream else (JSON_TYPE, YAML_TYPE))
+
+
+def _has_protobuf(parameters: dict[str, str], resource: Resource | None) -> bool:
+    """Return whether the form that an Accept clause asks for can be sent as protobuf."""
+    as_kind = parameters.get("as")
+    if not as_kind:
+        return resource is None or (resource.definition is None and resource.group not in _JSON_GROUPS)
+    if as_kind == "PartialObjectMetadataList":
+        return parameters.get("v") == "v1"  # v1beta1 numbers the list's fields differently
+    return as_kind == "PartialObjectMetadata"
 
 
 def _no_such_shape(as_kind: str, collection: bool, resource: Resource | None) -> StatusError:
@@ -81,6 +98,14 @@ def prefers_yaml(accept: str) -> bool:
     return next((media for media, _ in _by_quality(accept) if media in _MEDIA), "") == YAML_TYPE
 
 
+def prefers_protobuf(accept: str, as_kind: str = "") -> bool:
+    """Return whether protobuf is the client's preferred encoding for plain objects, or for the form ``as_kind``."""
+    for media, parameters in _by_quality(accept):
+        if parameters.get("as", "") == as_kind and (media == PROTOBUF_TYPE or media in _MEDIA):
+            return media == PROTOBUF_TYPE and _has_protobuf(parameters, None)
+    return only_protobuf(accept)
+
+
 def only_protobuf(accept: str) -> bool:
     """Return whether protobuf is the only served encoding that the client accepts."""
     if PROTOBUF_TYPE not in accept or JSON_TYPE in accept:
@@ -88,7 +113,9 @@ def only_protobuf(accept: str) -> bool:
     return not any(media in _MEDIA for media, _ in _by_quality(accept))
 
 
+@string_cache(64)
 def _by_quality(accept: str) -> list[tuple[str, dict[str, str]]]:
+    """Return an Accept header's media types with their parameters, most preferred first. Do not change the result."""
     clauses = []
     for part in accept.split(","):
         media, *raw = (p.strip() for p in part.split(";"))

@@ -1,4 +1,4 @@
-"""HTTP responses, either complete or streamed, and helpers that build the common ones. Errors are ``Status`` objects."""
+"""HTTP responses, complete or streamed, and helpers that build the common ones. Errors are ``Status`` objects."""
 
 import asyncio
 import zlib
@@ -15,6 +15,7 @@ from minik8s.apiserver.request import Request
 from minik8s.componentbase.httpstream import HttpError
 
 JSON = b"application/json"
+PROTOBUF = PROTOBUF_TYPE.encode()
 #: Responses of at least this size are gzipped, at the fastest level, if the client accepts it (upstream's threshold).
 GZIP_FROM = 128 * 1024
 _NO_CACHE = (b"cache-control", b"no-cache, private")
@@ -50,10 +51,10 @@ class Response:
 
     def to_protobuf(self) -> None:
         """Re-encode the JSON body as protobuf."""
-        from minik8s.apiserver.protobuf.encode import encode_body  # rarely needed
+        from minik8s.apiserver.protobuf.encode import encode_body  # loaded on first use
 
         self.body = encode_body(orjson.loads(whole(self.body)))
-        self.content_type = PROTOBUF_TYPE.encode()
+        self.content_type = PROTOBUF
 
     async def send(self, request: Request) -> None:
         body = self.body

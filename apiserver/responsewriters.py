@@ -4,16 +4,19 @@ Upstream: ``k8s.io/apiserver/pkg/endpoints/handlers/responsewriters``.
 """
 
 import asyncio
+import contextlib
 import logging
 import time
+
+import orjson
 
 from minik8s.apimachinery.errors import StatusError, internal
 from minik8s.apiserver import _redaction
 from minik8s.apiserver.metrics import Labels, Metrics
-from minik8s.apiserver.negotiation import only_protobuf, prefers_yaml
-from minik8s.apiserver.pieces import PIECE_BYTES
+from minik8s.apiserver.negotiation import PROTOBUF_TYPE, prefers_protobuf, prefers_yaml
+from minik8s.apiserver.pieces import PIECE_BYTES, whole
 from minik8s.apiserver.request import AuditRecorder, Request, RequestInfo
-from minik8s.apiserver.response import JSON, Response, Stream, error_response
+from minik8s.apiserver.response import JSON, PROTOBUF, Response, Stream, error_response
 
 log = logging.getLogger(__name__)
 #: How long a request keeps its flow-control seats while a large response is being sent.
@@ -25,7 +28,8 @@ async def write_response(request: Request, response: Response | Stream, metrics:
     if request.inflight:
         metrics.inflight[request.inflight] -= 1
         request.inflight = ""
-    audit, seconds = request.audit, None
+    audit = request.audit
+    seconds = None
     if audit is not None:
         _record_head(audit, response)
     if isinstance(response, Stream):
@@ -37,10 +41,10 @@ async def write_response(request: Request, response: Response | Stream, metrics:
             if audit is not None:
                 audit.record_response(response.body)
             accept = request.header(b"accept")
-            if prefers_yaml(accept):
+            if PROTOBUF_TYPE in accept:
+                await _offer_protobuf(request, response)
+            if response.content_type == JSON and prefers_yaml(accept):
                 response.to_yaml()
-            elif response.status != 406 and only_protobuf(accept):
-                await asyncio.to_thread(response.to_protobuf)
         seconds = time.perf_counter() - request.began
         if len(response.body) > PIECE_BYTES:
             # Sending is a good part of the work, but a slow reader must not hold seats for long.
@@ -48,6 +52,31 @@ async def write_response(request: Request, response: Response | Stream, metrics:
     metrics.observe(_labels(request.info), response.status, seconds)
     request.responded = True
     await response.send(request)
+
+
+async def _offer_protobuf(request: Request, response: Response) -> None:
+    """Re-encode a JSON response as protobuf if the client prefers that and the response's kind has that form."""
+    if response.status == 406 or (response.status == 200 and request.info.verb == "list"):
+        return  # nothing is acceptable, or the list handler has already chosen JSON
+    accept = request.header(b"accept")
+    if len(response.body) > PIECE_BYTES:
+        await asyncio.to_thread(_to_preferred_protobuf, response, accept)
+    else:
+        _to_preferred_protobuf(response, accept)
+
+
+def _to_preferred_protobuf(response: Response, accept: str) -> None:
+    from minik8s.apiserver.protobuf import MalformedBody  # loaded on first use
+    from minik8s.apiserver.protobuf.encode import encode_body
+
+    obj = orjson.loads(whole(response.body))
+    if not isinstance(obj, dict) or "kind" not in obj or "apiVersion" not in obj:
+        return
+    as_kind = obj["kind"] if obj["apiVersion"].startswith("meta.k8s.io/") else ""
+    if prefers_protobuf(accept, as_kind):
+        with contextlib.suppress(MalformedBody):  # a kind that has only JSON, such as a custom one
+            response.body = encode_body(obj)
+            response.content_type = PROTOBUF
 
 
 async def write_document(request: Request, response: Response) -> None:

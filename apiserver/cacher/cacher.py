@@ -26,9 +26,10 @@ from minik8s.etcd_raft.client import Compacted, EtcdError, WatchBatch
 
 log = logging.getLogger(__name__)
 
-#: How long a read waits for the cache to reach a revision (upstream: 3 s), and when it requests a progress
-#: notification.
-WAIT_SECONDS, NUDGE_SECONDS = 3.0, 0.05
+#: How long a read waits for the cache to reach a revision, as upstream.
+WAIT_SECONDS = 3.0
+#: How often a waiting read requests a progress notification.
+NUDGE_SECONDS = 0.05
 _PAGE = 2000
 _EXPIRE_SECONDS = 30.0
 #: The changes applied before other tasks get a turn.
@@ -58,8 +59,8 @@ class Cacher:
                 self.keep(ResourceCache(resource, fields, self.outbox))
         self._waiting: list[tuple[int, int, asyncio.Future[None]]] = []
         self._order = itertools.count()
-        self._questions: list[asyncio.Future[int]] = []
-        self._asking: asyncio.Task[None] | None = None
+        self._revision_requests: list[asyncio.Future[int]] = []
+        self._fetching: asyncio.Task[None] | None = None
         self._watch: Any = None
         self.on_change: list[Callable[[str], None]] = []
         """Called with the key of each change outside all resources' prefixes, such as other API servers' leases."""
@@ -127,8 +128,8 @@ class Cacher:
                         loaded[cache].put(key, cache.entry(key, item.value, item.revision))
                     else:
                         unclaimed.setdefault(item.key.partition("/")[0], []).append(item)
-                        for other in self.on_other_key:
-                            other(item)
+                        for on_other_key in self.on_other_key:
+                            on_other_key(item)
             self.unclaimed = unclaimed
             self._advance(page.revision)
             self.backfill.loaded(page.revision)
@@ -147,14 +148,14 @@ class Cacher:
         revision = page.revision
         while page.more:
             start = page.items[-1].key + "\0"
-            following = asyncio.ensure_future(self.store.range(prefix, start=start, revision=revision, limit=_PAGE))
+            next_page = asyncio.ensure_future(self.store.range(prefix, start=start, revision=revision, limit=_PAGE))
             try:
                 await asyncio.sleep(0)  # start the call
                 await asyncio.sleep(0)  # write it to the socket
                 yield page
-                page = (await following)._replace(revision=revision)
+                page = (await next_page)._replace(revision=revision)
             finally:
-                following.cancel()
+                next_page.cancel()
         yield page
 
     async def _follow(self) -> None:
@@ -177,13 +178,13 @@ class Cacher:
         self.unclaimed = None
         for event in batch.events:
             kv = event.kv
-            full = self.store.relative(kv.key)
-            cache, key = self._locate(full)
+            store_key = self.store.relative(kv.key)
+            cache, key = self._locate(store_key)
             if cache is None:
                 for listener in self.on_change:
-                    listener(full)
-                for other in self.on_other_key:
-                    other(KeyValue(full, kv.value, kv.mod_revision))
+                    listener(store_key)
+                for on_other_key in self.on_other_key:
+                    on_other_key(KeyValue(store_key, kv.value, kv.mod_revision))
             elif event.type == "PUT":
                 cache.put(key, kv.value, kv.mod_revision)
             else:
@@ -218,7 +219,7 @@ class Cacher:
         return self.revision
 
     async def wait_for(self, revision: int) -> None:
-        """Wait until the cache has reached ``revision``. Raise 504, as upstream, if that takes more than a few seconds."""
+        """Wait until the cache has reached ``revision``. Raise 504, as upstream, after a few seconds."""
         if self.revision >= revision:
             return
         loop = asyncio.get_running_loop()
@@ -239,27 +240,28 @@ class Cacher:
     async def _store_revision(self) -> int:
         """Return the store's revision, read after this call began. Concurrent callers share one read."""
         future: asyncio.Future[int] = asyncio.get_running_loop().create_future()
-        self._questions.append(future)
-        if self._asking is None:
-            self._asking = asyncio.create_task(self._fetch_revisions(), name="read index")
+        self._revision_requests.append(future)
+        if self._fetching is None:
+            self._fetching = asyncio.create_task(self._fetch_revisions(), name="read index")
         return await future
 
     async def _fetch_revisions(self) -> None:
         try:
-            while self._questions:
-                asked, self._questions = self._questions, []
+            while self._revision_requests:
+                requests = self._revision_requests
+                self._revision_requests = []
                 try:
                     revision = await self.store.revision()
                 except StatusError as error:
-                    for future in asked:
+                    for future in requests:
                         if not future.done():
                             future.set_exception(StatusError(error.code, error.reason, error.message, error.details))
                 else:
-                    for future in asked:
+                    for future in requests:
                         if not future.done():
                             future.set_result(revision)
         finally:
-            self._asking = None
+            self._fetching = None
 
 
 def too_large_resource_version(asked: int, current: int) -> StatusError:

@@ -5,12 +5,13 @@ no lock is needed and a watch that starts between two changes misses none.
 """
 
 import sys
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
 from typing import Any
 
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.resources import Resource
+from minik8s.apiserver.cacher._encodings import Encodings
 from minik8s.apiserver.cacher.contents import Contents
 from minik8s.apiserver.cacher.entry import Attributes, Change, Entry, Fields
 from minik8s.apiserver.cacher.history import History
@@ -21,9 +22,11 @@ from minik8s.apiserver.cacher.watcher import Matches, Outbox, Representation, Wa
 from minik8s.apiserver.storage.codec import Codec
 from minik8s.componentbase.world import current_world
 
-#: Bounds of the event history: the minimum count, the maximum count, and the age up to which more than the minimum are
-#: kept.
-WINDOW_MIN, WINDOW_MAX, WINDOW_SECONDS = 512, 20_000, 75.0
+#: The history keeps between this many changes and that many.
+WINDOW_MIN = 512
+WINDOW_MAX = 20_000
+#: The age up to which more than the minimum are kept.
+WINDOW_SECONDS = 75.0
 #: The history's size limit in bytes; a client may update a one-megabyte object many times a second.
 WINDOW_BYTES = 64 << 20
 #: The history of a large resource may exceed those limits, up to one change and this many bytes for each object: it
@@ -46,6 +49,8 @@ class ResourceCache:
         self.fields = fields
         self.contents = Contents(resource)
         self.history = History(self._tags)
+        self.encodings: defaultdict[object, Encodings] = defaultdict(Encodings)
+        """The objects that clients have recently asked for in protobuf, by the key of the representation."""
         self._snapshots: dict[int, Snapshot] = {}
         self._watchers: dict[str, dict[Watcher, None]] = {}
         self._outbox = outbox or Outbox()
@@ -108,8 +113,8 @@ class ResourceCache:
     def load(self, items: list[tuple[str, bytes, int]], revision: int) -> None:
         """Replace the content by a list of ``(key, value, revision)`` taken at ``revision``; see ``replace``."""
         contents = Contents(self.resource)
-        for key, value, at in items:
-            contents.put(key, self.entry(key, value, at))
+        for key, value, mod_revision in items:
+            contents.put(key, self.entry(key, value, mod_revision))
         self.replace(contents, revision)
 
     def replace(self, contents: Contents, revision: int) -> None:
@@ -123,36 +128,53 @@ class ResourceCache:
 
     def put(self, key: str, value: bytes, revision: int) -> None:
         """Apply the creation or update of an object, given its stored value."""
-        entry = Entry(key, self.codec.body(value, revision), revision)
-        self._announce(Change(key, entry, self.contents.put(key, entry), revision, current_world().monotonic()))
+        entry = self.entry(key, value, revision)
+        previous = self.contents.put(key, entry)
+        self._dispatch(Change(key, entry, previous, revision, current_world().monotonic()))
 
     def remove(self, key: str, revision: int) -> None:
         """Apply the deletion of an object."""
         previous = self.contents.put(key, None)
         if previous is not None:
-            self._announce(Change(key, None, previous, revision, current_world().monotonic()))
+            self._dispatch(Change(key, None, previous, revision, current_world().monotonic()))
 
     def expire(self) -> None:
         """Release old changes and unused snapshots and indexes. Call periodically, since no further write may come."""
-        now, history, contents = current_world().monotonic(), self.history, self.contents
+        now = current_world().monotonic()
+        history = self.history
+        contents = self.contents
         self._trim(now)
         while history.changes and history.changes[0].at < now - _IDLE_SECONDS:
             history.evict()
         history.drop_index()
-        self._snapshots = {at: s for at, s in self._snapshots.items() if s.used_at >= now - WINDOW_SECONDS}
-        contents.indexes = {name: i for name, i in contents.indexes.items() if i.used_at >= now - _IDLE_SECONDS}
+        self._snapshots = {
+            revision: snapshot
+            for revision, snapshot in self._snapshots.items()
+            if snapshot.used_at >= now - WINDOW_SECONDS
+        }
+        contents.indexes = {
+            name: index for name, index in contents.indexes.items() if index.used_at >= now - _IDLE_SECONDS
+        }
         contents.shrink()
 
     def _trim(self, now: float) -> None:
-        history, objects = self.history, len(self.contents.entries)
-        changes = history.changes
-        while (history.size > WINDOW_BYTES and history.size > objects * _WINDOW_BYTES_AN_OBJECT) or (
-            len(changes) > WINDOW_MIN
-            and (changes[0].at < now - WINDOW_SECONDS or (len(changes) > WINDOW_MAX and len(changes) > objects))
-        ):
-            history.evict()
+        while self._history_too_long(now):
+            self.history.evict()
 
-    def _announce(self, change: Change) -> None:
+    def _history_too_long(self, now: float) -> bool:
+        changes = self.history.changes
+        objects = len(self.contents.entries)
+        if self.history.size > max(WINDOW_BYTES, objects * _WINDOW_BYTES_AN_OBJECT):
+            return True
+        if len(changes) <= WINDOW_MIN:
+            return False
+        return changes[0].at < now - WINDOW_SECONDS or len(changes) > max(WINDOW_MAX, objects)
+
+    def _dispatch(self, change: Change) -> None:
+        """Pass an applied change to the listeners, the history and the watchers."""
+        if change.previous is not None:
+            for encodings in self.encodings.values():
+                encodings.discard(change.previous.body)
         for listener in self.listeners:
             listener(change)
         self.history.changes.append(change)
@@ -166,18 +188,16 @@ class ResourceCache:
         return self.codec.rebody(entry.body, revision)
 
     def _interested(self, change: Change) -> Iterator[Watcher]:
-        watchers, key = self._watchers, change.key
-        if watchers:
+        """Yield the watchers whose scope and index include the changed object."""
+        key = change.key
+        if self._watchers:
             namespace, slash, _ = key.rpartition("/")
-            for scope in ("", namespace + "/", key) if slash else ("", key):
-                some = watchers.get(scope)
-                if some:
-                    yield from list(some)  # a slow watcher may unregister itself meanwhile
+            scopes = ("", namespace + "/", key) if slash else ("", key)
+            for scope in scopes:
+                yield from list(self._watchers.get(scope, ()))  # a slow watcher may unregister itself meanwhile
         if self._by_term:
             for term in self._terms(change):
-                some = self._by_term.get(term)
-                if some:
-                    yield from [watcher for watcher in some if key.startswith(watcher.scope)]
+                yield from [watcher for watcher in self._by_term.get(term, ()) if key.startswith(watcher.scope)]
 
     def _terms(self, change: Change) -> dict[Term, None]:
         """Return the terms that the old or the new object satisfies, for the indexes that watchers use."""
@@ -233,24 +253,26 @@ class ResourceCache:
         return watcher
 
     def _missed(self, scope: str, since: int, index: Term | None) -> list[Change]:
+        """Return the changes in a watch's scope after revision ``since``. Raise 410 if the history starts later."""
         history = self.history
         if since < history.start:
             raise StatusError(410, "Expired", f"too old resource version: {since} ({history.start})")
         node = index[1] if index is not None and index[0] == NODE_NAME and self.contents.by_node is not None else ""
-        changes = history.about(node or scope, since) if node or scope else history.after(since)
+        tag = node or scope
+        changes = history.about(tag, since) if tag else history.after(since)
         return [change for change in changes if _in_scope(change.key, scope)] if scope else changes
 
     def _forget(self, watcher: Watcher) -> None:
         if watcher.index is not None:
-            _take_out(self._by_term, watcher.index, watcher)
+            _unregister(self._by_term, watcher.index, watcher)
             self._watched_indexes -= Counter([watcher.index[0]])
         else:
-            _take_out(self._watchers, watcher.scope, watcher)
+            _unregister(self._watchers, watcher.scope, watcher)
 
     def close_watchers(self) -> None:
         """End all open watches."""
-        for some in [*self._watchers.values(), *self._by_term.values()]:
-            for watcher in list(some):
+        for watchers in [*self._watchers.values(), *self._by_term.values()]:
+            for watcher in list(watchers):
                 watcher.close()
 
 
@@ -265,9 +287,9 @@ def _in_scope(key: str, scope: str) -> bool:
     return key.startswith(scope) if scope.endswith("/") else key == scope
 
 
-def _take_out(registry: dict[Any, dict[Watcher, None]], key: Any, watcher: Watcher) -> None:
-    some = registry.get(key)
-    if some is not None:
-        some.pop(watcher, None)
-        if not some:
+def _unregister(registry: dict[Any, dict[Watcher, None]], key: Any, watcher: Watcher) -> None:
+    watchers = registry.get(key)
+    if watchers is not None:
+        watchers.pop(watcher, None)
+        if not watchers:
             del registry[key]

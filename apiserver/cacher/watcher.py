@@ -18,11 +18,16 @@ MAX_WAITING_BYTES = 16 << 20
 MAX_WAITING_EVENTS = 20_000
 #: The size of one write. Written bytes are no longer shared, so a stalled client holds about this much memory.
 WRITE_BYTES = 256 * 1024
-#: The length of one slice of writing, the share of that time then left to other tasks, and the debt allowed before
-#: pausing.
-_SLICE_SECONDS, _OTHERS_SHARE, _BURST_SECONDS = 0.002, 0.5, 0.02
+#: The length of one slice of writing.
+_SLICE_SECONDS = 0.002
+#: The share of the time spent writing that is then left to other tasks.
+_OTHERS_SHARE = 0.5
+#: How much of that may be owed before writing pauses.
+_BURST_SECONDS = 0.02
 #: After a round of writes to at least this many watchers, the next waits this long for each of them, up to a limit.
-_MANY_WATCHERS, _GAP_A_WATCHER, _LONGEST_GAP = 32, 0.00008, 0.01
+_MANY_WATCHERS = 32
+_GAP_A_WATCHER = 0.00008
+_LONGEST_GAP = 0.01
 #: The objects or changes from a watch's backlog that one write looks at.
 _BACKLOG_STEP = 100
 #: How many times the usual limits may queue up behind a backlog.
@@ -33,7 +38,12 @@ _T = TypeVar("_T")
 
 
 class Representation(Protocol):
-    """The encoding of watch events: plain JSON, Table or PartialObjectMetadata. Equal encodings have the same ``key``."""
+    """The encoding of watch events: objects, Table or PartialObjectMetadata, in JSON or protobuf. Equal encodings have
+    the same ``key``.
+    """
+
+    @property
+    def is_json(self) -> bool: ...
 
     @property
     def key(self) -> object: ...
@@ -62,12 +72,13 @@ class Outbox:
         self._dirty: deque[Watcher] = deque()
         self._planned = False
         self.stamp: Callable[[bytes, int], bytes] | None = None
-        """While tracing is on, adds the trace context of a revision to its encoded events."""
+        """While tracing is on, adds the trace context of a revision to its JSON events."""
         self._clock = current_world().monotonic
         self._earned_until = self._clock()
         """The time at which ``_credit``, the seconds of writing allowed without a pause, was last topped up."""
         self._credit = _BURST_SECONDS
-        self._round_size = self._round_left = 0  # the watchers that were waiting when the current round began
+        self._round_size = 0  # the watchers that were waiting when the current round began
+        self._round_left = 0
         self._gap_until = 0.0
 
     def add(self, watcher: "Watcher") -> None:
@@ -78,7 +89,8 @@ class Outbox:
             self._plan()
 
     def _plan(self) -> None:
-        now, loop = self._refill_budget(), asyncio.get_running_loop()
+        now = self._refill_budget()
+        loop = asyncio.get_running_loop()
         pause = max(-self._credit, self._gap_until - now)
         if pause <= 0:
             loop.call_soon(self._slice)
@@ -92,10 +104,12 @@ class Outbox:
         return now
 
     def _slice(self) -> None:
-        began, dirty = self._refill_budget(), self._dirty
+        began = self._refill_budget()
+        dirty = self._dirty
         while dirty and self._clock() - began < _SLICE_SECONDS:
             if not self._round_left:
-                self._round_size = self._round_left = len(dirty)
+                self._round_size = len(dirty)
+                self._round_left = len(dirty)
             self._round_left -= 1
             dirty.popleft().flush()
             if not self._round_left and self._round_size >= _MANY_WATCHERS:
@@ -114,11 +128,11 @@ class Outbox:
 
 
 class Watcher:
-    """One client's queue of watch events. ``ResourceCache.watch`` creates and registers it; ``close`` unregisters it."""
+    """One client's queue of watch events. ``ResourceCache.watch`` registers it, and ``close`` unregisters it."""
 
     __slots__ = (
-        "_backlog", "_bytes", "_closed_by", "_matches", "_out", "_outbox", "_push", "_queued", "_refused",
-        "_representation", "_room", "_since", "_wake", "closed", "index", "scope",
+        "_backlog", "_bytes", "_closed_by", "_limit_factor", "_matches", "_out", "_outbox", "_push", "_queued",
+        "_refused", "_representation", "_since", "_wake", "closed", "index", "scope",
     )  # fmt: skip
 
     def __init__(
@@ -145,7 +159,7 @@ class Watcher:
         self._queued = False
         self._backlog: Iterator[bytes] | None = None  # precedes `_out`; yields b"" for each item that is not selected
         self._refused = b""  # a part of the backlog that the client could not take yet
-        self._room = 1
+        self._limit_factor = 1
 
     def begin_with_objects(self, entries: list[Entry], attributes: Callable[[Entry], Attributes]) -> None:
         """Start with an ADDED event for each selected object. They are encoded as the client reads, however many."""
@@ -167,15 +181,18 @@ class Watcher:
             for item in items:
                 data = encode(item, representation)
                 if data:
-                    self._representation = representation = representation.following
+                    representation = representation.following
+                    self._representation = representation
                 yield data
 
         if items:
-            self._backlog, self._room = events(self._representation), _BEHIND_BACKLOG
+            self._backlog = events(self._representation)
+            self._limit_factor = _BEHIND_BACKLOG
 
     def _from_backlog(self) -> bytes:
         """Encode and return the next part of the backlog, which may be empty."""
-        part, size = [], 0
+        part = []
+        size = 0
         for data in self._backlog or ():
             part.append(data)
             size += len(data)
@@ -212,18 +229,17 @@ class Watcher:
         encoded: dict[object, bytes],
     ) -> bytes:
         """Return the event for a change, or empty bytes if it is not selected. ``encoded`` caches the results."""
-        entry, previous, matches = change.entry, change.previous, self._matches
-        if matches is None:
-            event_type = "DELETED" if entry is None else "ADDED" if previous is None else "MODIFIED"
+        entry = change.entry
+        previous = change.previous
+        matches = self._matches
+        matches_now = entry is not None and (matches is None or matches(attributes(entry)))
+        matched_before = previous is not None and (matches is None or matches(attributes(previous)))
+        if matches_now:
+            event_type = "MODIFIED" if matched_before else "ADDED"
+        elif matched_before:
+            event_type = "DELETED"
         else:
-            now = entry is not None and matches(attributes(entry))
-            before = previous is not None and matches(attributes(previous))
-            if now:
-                event_type = "MODIFIED" if before else "ADDED"
-            elif before:
-                event_type = "DELETED"
-            else:
-                return b""
+            return b""
         key = (event_type, representation.key)
         data = encoded.get(key)
         if data is None:
@@ -234,7 +250,7 @@ class Watcher:
                 assert entry is not None, "what matches now is there"
                 body = entry.body
             data = representation.event(event_type, body)
-            if self._outbox.stamp is not None:
+            if self._outbox.stamp is not None and representation.is_json:
                 data = self._outbox.stamp(data, change.revision)
             encoded[key] = data
         return data
@@ -245,7 +261,8 @@ class Watcher:
             return
         self._out.append(data)
         self._bytes += len(data)
-        if self._bytes > MAX_WAITING_BYTES * self._room or len(self._out) > MAX_WAITING_EVENTS * self._room:
+        factor = self._limit_factor
+        if self._bytes > MAX_WAITING_BYTES * factor or len(self._out) > MAX_WAITING_EVENTS * factor:
             self.close()
         elif self._push is not None:
             if not self._queued:
@@ -265,26 +282,25 @@ class Watcher:
         self.flush()
 
     def flush(self) -> None:
-        """Write queued events until the client stops reading. Called by the outbox, and when the client has caught up."""
+        """Write queued events until the client stops reading. Called by the outbox, and when it reads again."""
         self._queued = False
-        if self._room > 1 and not self._flush_backlog():
+        if self._limit_factor > 1 and not self._flush_backlog():
             return
         while self._out and self._push is not None:
-            count, size = len(self._out), self._bytes
-            if size > WRITE_BYTES:
-                count, size = self._part()
-            if not self._push(self._out[0] if count == 1 else b"".join(self._out[:count])):
+            count, size = self._next_write()
+            if not self._push(b"".join(self._out[:count])):
                 return
             del self._out[:count]
             self._bytes -= size
         if not self._out:
-            self._room = 1
+            self._limit_factor = 1
 
     def _flush_backlog(self) -> bool:
         """Write one part of the backlog, and schedule the next. Return whether all of it has been written."""
         if self._push is None:
             return False
-        data, self._refused = self._refused or self._from_backlog(), b""
+        data = self._refused or self._from_backlog()
+        self._refused = b""
         if data and not self._push(data):
             self._refused = data
             return False
@@ -294,8 +310,10 @@ class Watcher:
         self._outbox.add(self)
         return False
 
-    def _part(self) -> tuple[int, int]:
+    def _next_write(self) -> tuple[int, int]:
         """Return how many queued events fit into one write, and their size."""
+        if self._bytes <= WRITE_BYTES:
+            return len(self._out), self._bytes
         size = 0
         for count, data in enumerate(self._out, 1):
             size += len(data)
@@ -311,18 +329,17 @@ class Watcher:
 
     async def _sleep(self, timeout: float) -> None:
         loop = asyncio.get_running_loop()
-        self._wake = wake = loop.create_future()
-        timer = loop.call_later(timeout, _wake_on_timeout, wake)
+        self._wake = loop.create_future()
+        timer = loop.call_later(timeout, self._wake_up)
         try:
-            await wake
+            await self._wake
         finally:
             self._wake = None
             timer.cancel()
 
     def _wake_up(self) -> None:
-        wake, self._wake = self._wake, None
-        if wake is not None and not wake.done():
-            wake.set_result(None)
+        if self._wake is not None and not self._wake.done():
+            self._wake.set_result(None)
 
     def put_added(self, entry: Entry) -> None:
         """Queue a synthetic ADDED event for an object that existed when the watch started."""
@@ -345,11 +362,11 @@ class Watcher:
                 return data
         if not self._out and not self.closed:
             await self._sleep(timeout)
-        out = self._out
-        if not out:
-            return b""
-        self._out, self._bytes, self._room = [], 0, 1
-        return out[0] if len(out) == 1 else b"".join(out)
+        data = b"".join(self._out)
+        self._out = []
+        self._bytes = 0
+        self._limit_factor = 1
+        return data
 
     def close(self) -> None:
         """End the watch. No more events are added, but queued ones can still be taken."""
@@ -362,9 +379,8 @@ class Watcher:
     def discard(self) -> None:
         """End the watch and drop the events that have not been sent."""
         self.close()
-        self._backlog, self._push, self._refused, self._out, self._bytes = None, None, b"", [], 0
-
-
-def _wake_on_timeout(wake: asyncio.Future[None]) -> None:
-    if not wake.done():
-        wake.set_result(None)
+        self._backlog = None
+        self._push = None
+        self._refused = b""
+        self._out = []
+        self._bytes = 0

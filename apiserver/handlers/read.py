@@ -2,7 +2,7 @@
 ``resourceVersionMatch`` select.
 """
 
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError
@@ -13,12 +13,15 @@ from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.forms import list_metadata
 from minik8s.apiserver.handlers.listbody import encode_list, indented
 from minik8s.apiserver.handlers.listoptions import Continue, check_list_options, parse_resource_version
-from minik8s.apiserver.negotiation import negotiate
+from minik8s.apiserver.negotiation import Form, negotiate
 from minik8s.apiserver.pieces import Pieces
 from minik8s.apiserver.queryoptions import GetOptions, ListOptions, TableOptions
 from minik8s.apiserver.request import Request
-from minik8s.apiserver.response import Response, wants_pretty
+from minik8s.apiserver.response import PROTOBUF, Response, wants_pretty
 from minik8s.apiserver.selection import Selection, select
+
+if TYPE_CHECKING:
+    from minik8s.apiserver.protobuf._form import ProtobufForm
 
 _PAGE = 500
 _EXPIRED_LIST = "The resourceVersion for the provided list is too old."
@@ -36,17 +39,30 @@ _INCONSISTENT_CONTINUE = (
 
 async def get(request: Request, endpoint: Endpoint) -> Response:
     """Serve one object from the watch cache."""
-    info, options = request.info, GetOptions.of(request)
+    info = request.info
+    options = GetOptions.of(request)
     form = negotiate(request.header(b"accept"), collection=False, resource=endpoint.resource)
-    wanted = parse_resource_version(options.resource_version)
-    if wanted is None:
+    version = parse_resource_version(options.resource_version)
+    if version is None:
         await endpoint.cacher.consistent()
     else:
-        await endpoint.cacher.wait_for(wanted)
+        await endpoint.cacher.wait_for(version)
     entry = endpoint.cache.get(endpoint.key(info.namespace, info.name))
     if entry is None:
         raise endpoint.not_found(info.name)
-    return body_response(request, endpoint.form(form, options.include_object).object(entry.body))
+    json_form = endpoint.form(form, options.include_object)
+    if not form.protobuf:
+        return body_response(request, json_form.object(entry.body))
+    if request.audit is not None:
+        request.audit.record_response(json_form.object(entry.body))
+    return Response(protobuf_form(endpoint, form).object(entry.body), content_type=PROTOBUF)
+
+
+def protobuf_form(endpoint: Endpoint, form: Form) -> "ProtobufForm":
+    """Return the serializer for a form that was negotiated as protobuf."""
+    from minik8s.apiserver.protobuf._form import ProtobufForm  # loaded on first use
+
+    return ProtobufForm(endpoint, form)
 
 
 def body_response(request: Request, data: bytes | Pieces) -> Response:
@@ -65,23 +81,28 @@ async def list_(request: Request, endpoint: Endpoint) -> Response:
     """Serve a list, or one page of it."""
     form = negotiate(request.header(b"accept"), collection=True, resource=endpoint.resource)
     selection = select(request, endpoint.strategy)
-    found = await listing(request, endpoint, selection)
-    shaped = endpoint.form(form, TableOptions.of(request).include_object if form.as_kind else "")
-    return Response(await encode_list(shaped, found.bodies, found.metadata, pretty=wants_pretty(request)))
+    bodies, metadata = await listing(request, endpoint, selection)
+    json_form = endpoint.form(form, TableOptions.of(request).include_object if form.as_kind else "")
+    if not form.protobuf:
+        return Response(await encode_list(json_form, bodies, metadata, pretty=wants_pretty(request)))
+    if request.audit is not None:
+        request.audit.record_response(await encode_list(json_form, bodies, metadata, pretty=False))
+    return Response(await protobuf_form(endpoint, form).list(bodies, metadata), content_type=PROTOBUF)
 
 
 async def listing(request: Request, endpoint: Endpoint, selection: Selection) -> Listing:
     """Return the selected objects at the revision, and from the page, that the request's options ask for."""
     check_list_options(request.query, watch=False)
-    options, cacher = ListOptions.of(request), endpoint.cacher
+    options = ListOptions.of(request)
+    cacher = endpoint.cacher
     limit = max(options.limit or 0, 0)
-    match, asked = options.resource_version_match, options.resource_version
+    match = options.resource_version_match
     if options.continue_token:
         token = Continue.decode(options.continue_token)
-        if asked not in ("", "0"):
+        if options.resource_version not in ("", "0"):
             raise errors.bad_request("specifying resource version is not allowed when using continue")
         return await _continue(endpoint, selection, token, limit)
-    version = parse_resource_version(asked, "invalid resource version: ")
+    version = parse_resource_version(options.resource_version, "invalid resource version: ")
     if version and (match == "Exact" or (not match and limit)):
         return await _historical(endpoint, selection, version, limit)
     if version is None:
@@ -115,16 +136,18 @@ def _prefix_length(selection: Selection) -> int:
 
 
 async def _continue(endpoint: Endpoint, selection: Selection, token: Continue, limit: int) -> Listing:
+    """List the page that a continue token names."""
     try:
         return await _pages(endpoint, selection, max(token.revision, 0), token.start, limit)
     except StatusError as error:
         if error.code != 410:
             raise
         # The client may continue from the same key, without a consistent snapshot.
-        raise _inconsistent(token) from None
+        raise _expired_continue(token) from None
 
 
-def _inconsistent(token: Continue) -> StatusError:
+def _expired_continue(token: Continue) -> StatusError:
+    """Return the 410 for an expired token. It carries a new token, which continues at the latest revision."""
     error = errors.expired(_INCONSISTENT_CONTINUE)
     status = error.status
 
@@ -138,6 +161,7 @@ def _inconsistent(token: Continue) -> StatusError:
 
 
 async def _historical(endpoint: Endpoint, selection: Selection, revision: int, limit: int) -> Listing:
+    """List the first page at exactly ``revision``."""
     cacher = endpoint.cacher
     if revision > cacher.revision:
         await cacher.consistent()
@@ -160,8 +184,8 @@ async def _pages(endpoint: Endpoint, selection: Selection, revision: int, start:
         # No key has this prefix. The store only says whether the revision has expired, so that all servers agree.
         await endpoint.store.range(endpoint.cache.prefix + "\0", revision=revision, limit=1)
     # The history of a cache that has not been loaded starts at 0.
-    current = endpoint.cache.history.start > 0 and revision <= endpoint.cacher.revision
-    cached = await _from_cache(endpoint, selection, revision, start, limit) if current else None
+    in_cache = endpoint.cache.history.start > 0 and revision <= endpoint.cacher.revision
+    cached = await _from_cache(endpoint, selection, revision, start, limit) if in_cache else None
     return cached or await _from_store(endpoint, selection, revision, start, limit)
 
 
@@ -172,8 +196,8 @@ async def _from_store(endpoint: Endpoint, selection: Selection, revision: int, s
     next_key = prefix + start
     bodies: list[bytes] = []
     while True:
-        wanted = limit - len(bodies) if limit and selection.matches is None else _PAGE
-        page = await endpoint.store.range(prefix, start=next_key, revision=revision, limit=wanted)
+        page_size = limit - len(bodies) if limit and selection.matches is None else _PAGE
+        page = await endpoint.store.range(prefix, start=next_key, revision=revision, limit=page_size)
         revision = revision or page.revision
         for i, item in enumerate(page.items):
             key = item.key[len(endpoint.cache.prefix) :]

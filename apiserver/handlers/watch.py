@@ -1,4 +1,4 @@
-"""The watch handler: streams events from the watch cache, one JSON document per line."""
+"""The watch handler: streams events from the watch cache, as lines of JSON or as protobuf frames."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -9,12 +9,14 @@ import orjson
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver import sockets
 from minik8s.apiserver.cacher import Watcher
+from minik8s.apiserver.cacher.watcher import Representation
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers.listoptions import check_list_options, parse_resource_version
-from minik8s.apiserver.negotiation import PROTOBUF_TYPE, negotiate, only_protobuf
+from minik8s.apiserver.handlers.read import protobuf_form
+from minik8s.apiserver.negotiation import Form, negotiate
 from minik8s.apiserver.queryoptions import TableOptions, WatchOptions
 from minik8s.apiserver.request import SEND_EVENTS, Request
-from minik8s.apiserver.response import Stream
+from minik8s.apiserver.response import JSON, PROTOBUF, Stream
 from minik8s.apiserver.selection import select
 from minik8s.componentbase.world import current_world
 
@@ -23,63 +25,86 @@ MIN_SECONDS = 1800.0
 BOOKMARK_SECONDS = 60.0
 #: A watch sends a last bookmark this long before it ends, so that the client can resume from there.
 _LAST_BOOKMARK_SECONDS = 2.0
-_WATCH_TYPE = b"application/json;stream=watch"
+_WATCH = b";stream=watch"
 
 
 async def watch(request: Request, endpoint: Endpoint) -> Stream:
-    accepted = negotiate(request.header(b"accept"), collection=False, stream=True)
-    form = endpoint.form(accepted, TableOptions.of(request).include_object if accepted.as_kind else "")
+    """Serve a watch. With ``sendInitialEvents`` it is a streaming list: every object, a bookmark, then the changes."""
+    form = _negotiate(request, endpoint)
+    representation = _representation(request, endpoint, form)
     check_list_options(request.query, watch=True)
     selection = select(request, endpoint.strategy)
     options = WatchOptions.of(request)
     version = parse_resource_version(options.resource_version)
-    timeout = options.timeout_seconds or 0
-    seconds = float(timeout) if timeout > 0 else MIN_SECONDS * (1 + current_world().random.random())
-    bookmarks, initial = options.allow_watch_bookmarks, options.send_initial_events
 
     # From here on, errors are sent as ERROR events in the stream, as upstream does.
     try:
-        cacher = endpoint.cacher
-        if version is None:
-            await cacher.consistent()
-        else:
-            # Even for revision 0, a converted version's cache loads here.
-            await cacher.wait_for(version if initial else 0)
-        if initial is not None:
-            since = None if initial else version or cacher.revision
-        else:
-            since = version or None
-        if since is not None and since < endpoint.cache.history.start:
-            await cacher.backfill.extend(endpoint.cache, since)
-        watcher = endpoint.cache.watch(selection.scope, selection.matches, form, since, selection.index)
+        since = await _start_revision(endpoint, version, options.send_initial_events)
+        watcher = endpoint.cache.watch(selection.scope, selection.matches, representation, since, selection.index)
     except StatusError as error:
-        if sockets.is_websocket(request):
-            return sockets.events(request, _failed(error))
-        return _streamed(request, _failed(error))
-    if initial and bookmarks:
-        watcher.put_bookmark(cacher.revision, initial_events_end=True)
-    events = _Watch(watcher, endpoint, seconds, bookmarks)
+        return _stream(request, form, _error_event(error, form))
+    if options.send_initial_events and options.allow_watch_bookmarks:
+        watcher.put_bookmark(endpoint.cacher.revision, initial_events_end=True)
+
+    events = _Watch(watcher, endpoint, _timeout(options), options.allow_watch_bookmarks)
     connection = request.scope.get("connection")
-    if sockets.is_websocket(request):
-        return sockets.events(request, events.pulled())
-    if connection is None:
-        return _streamed(request, events.pulled())
+    if connection is None or sockets.is_websocket(request):
+        return _stream(request, form, events.pulled())
     connection.on_lost(watcher.close)
-    pushed = not only_protobuf(request.header(b"accept")) and SEND_EVENTS not in request.scope
-    return _streamed(request, events.pushed(connection) if pushed else events.pulled())
+    return _stream(request, form, events.pulled() if SEND_EVENTS in request.scope else events.pushed(connection))
 
 
-def _streamed(request: Request, lines: AsyncIterator[bytes]) -> Stream:
-    accept = request.header(b"accept")
-    if only_protobuf(accept):
-        from minik8s.apiserver.protobuf.encode import encode_events  # rarely needed
-
-        return Stream(encode_events(lines), content_type=PROTOBUF_TYPE.encode() + b";stream=watch")
-    return Stream(lines, content_type=_WATCH_TYPE if "stream=watch" in accept else b"application/json")
+def _negotiate(request: Request, endpoint: Endpoint) -> Form:
+    form = negotiate(request.header(b"accept"), collection=False, stream=True, resource=endpoint.resource)
+    # A WebSocket's messages are text, and fault injection reads events as lines.
+    needs_lines = sockets.is_websocket(request) or SEND_EVENTS in request.scope
+    return form._replace(protobuf=False) if needs_lines else form
 
 
-async def _failed(error: StatusError) -> AsyncIterator[bytes]:
-    yield orjson.dumps({"type": "ERROR", "object": error.status()}) + b"\n"
+def _representation(request: Request, endpoint: Endpoint, form: Form) -> Representation:
+    if form.protobuf:
+        return protobuf_form(endpoint, form)
+    return endpoint.form(form, TableOptions.of(request).include_object if form.as_kind else "")
+
+
+async def _start_revision(endpoint: Endpoint, version: int | None, send_initial_events: bool | None) -> int | None:
+    """Wait until the cache can serve a watch from the requested version. Return the revision after which its events
+    begin, or None if it begins with the current objects.
+    """
+    cacher = endpoint.cacher
+    if version is None:
+        await cacher.consistent()
+    else:
+        # Even for revision 0, a converted version's cache loads here.
+        await cacher.wait_for(version if send_initial_events else 0)
+    if send_initial_events or (send_initial_events is None and not version):
+        return None
+    since = version or cacher.revision
+    if since < endpoint.cache.history.start:
+        await cacher.backfill.extend(endpoint.cache, since)
+    return since
+
+
+def _timeout(options: WatchOptions) -> float:
+    seconds = options.timeout_seconds or 0
+    return float(seconds) if seconds > 0 else MIN_SECONDS * (1 + current_world().random.random())
+
+
+def _stream(request: Request, form: Form, events: AsyncIterator[bytes]) -> Stream:
+    if sockets.is_websocket(request):
+        return sockets.events(request, events)
+    if form.protobuf:
+        return Stream(events, content_type=PROTOBUF + _WATCH)
+    return Stream(events, content_type=JSON + _WATCH if "stream=watch" in request.header(b"accept") else JSON)
+
+
+async def _error_event(error: StatusError, form: Form) -> AsyncIterator[bytes]:
+    if form.protobuf:
+        from minik8s.apiserver.protobuf.encode import encode_body, encode_event  # loaded on first use
+
+        yield encode_event("ERROR", encode_body(error.status()))
+    else:
+        yield orjson.dumps({"type": "ERROR", "object": error.status()}) + b"\n"
 
 
 class _Watch:
@@ -91,15 +116,16 @@ class _Watch:
         self._bookmarks = bookmarks
         self._time = asyncio.get_running_loop().time
         self._end = self._time() + seconds
-        early = bookmarks and seconds > 2 * _LAST_BOOKMARK_SECONDS
-        self._last_bookmark = self._end - _LAST_BOOKMARK_SECONDS if early else self._end
+        ends_with_bookmark = bookmarks and seconds > 2 * _LAST_BOOKMARK_SECONDS
+        self._last_bookmark = self._end - _LAST_BOOKMARK_SECONDS if ends_with_bookmark else self._end
 
     def _pause(self) -> float:
         """Return the seconds until the next bookmark or the timeout; 0 once the watch has expired."""
         now = self._time()
         if not self._bookmarks or now >= self._end:
             return max(self._end - now, 0.0)
-        return min((self._last_bookmark if now < self._last_bookmark else self._end) - now, BOOKMARK_SECONDS)
+        deadline = self._last_bookmark if now < self._last_bookmark else self._end
+        return min(deadline - now, BOOKMARK_SECONDS)
 
     def _bookmark(self) -> None:
         if self._bookmarks and self._time() < self._end:
@@ -128,6 +154,7 @@ class _Watch:
             connection.on_writable(None)
 
     async def pulled(self) -> AsyncIterator[bytes]:
+        """Yield the watch's events in chunks, until the watch ends."""
         watcher = self._watcher
         try:
             while pause := self._pause():

@@ -8,7 +8,6 @@ to it.
 import base64
 import functools
 import gzip
-import struct
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -17,15 +16,27 @@ from typing import Any
 import orjson
 
 from minik8s.apimachinery.meta import Object, utc_text
-from minik8s.apimachinery.protowire import packed, wire
+from minik8s.apimachinery.protowire import packed, varint
+from minik8s.apimachinery.resources import RESOURCES
 from minik8s.apimachinery.schema.depth import MAX_OBJECTS, TOO_DEEP, TOO_MANY, too_deep, too_many
 
 MEDIA_TYPE = "application/vnd.kubernetes.protobuf"
 MAGIC = b"k8s\0"
 MACHINERY = "k8s.io.apimachinery.pkg."
-_UNKNOWN = MACHINERY + "runtime.Unknown"
-_MAX_DEPTH = 100
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+#: Messages that are a list in JSON.
+WRAPPERS = ("ExtraValue", "AttestationValue", ".Verbs")
+_UNKNOWN = MACHINERY + "runtime.Unknown"
+_BUILT_IN_GROUPS = frozenset(resource.group for resource in RESOURCES)
+#: Wire types.
+_VARINT = 0
+_SIZED = 2
+_FIXED_SIZES = {1: 8, 5: 4}
+
+#: Converts a field's integer or bytes to its JSON value.
+_Read = Callable[[Any], Any]
+#: A message's fields by tag (number and wire type): JSON name, label and reader.
+_Fields = dict[int, tuple[str, str, _Read]]
 
 
 class MalformedBody(ValueError):
@@ -41,9 +52,9 @@ def _messages() -> dict[str, dict[str, list[str]]]:
 
 def fields_of(message: str) -> dict[str, list[str]]:
     """Return a message's fields by number, each as JSON name, label (``optional``, ``repeated``, ``map`` or ``inline``)
-    and type.
+    and type. A message of an API version that is not served has none; only disabled fields refer to those.
     """
-    return _messages()[message]
+    return _messages().get(message, {})
 
 
 def decode_body(body: bytes) -> Object:
@@ -51,24 +62,24 @@ def decode_body(body: bytes) -> Object:
     if not body.startswith(MAGIC):
         raise MalformedBody("provided data does not appear to be a protobuf message, expected prefix [107 56 115 0]")
     try:
-        unknown = _message(_UNKNOWN, body[len(MAGIC) :], 0)
-        meta = unknown.get("typeMeta") or {}
-        raw = base64.b64decode(unknown.get("raw", ""))
-        name = message_name(meta.get("apiVersion", ""), meta.get("kind", ""))
-        obj = _message(name, raw, 0)
+        unknown = _reader(_UNKNOWN)(body[len(MAGIC) :])
+        meta = unknown.get("typeMeta", {})
+        api_version = meta.get("apiVersion", "")
+        kind = meta.get("kind", "")
+        obj = _reader(message_name(api_version, kind))(unknown.get("raw", b""))
     except MalformedBody:
         raise
-    except EOFError as error:
-        raise MalformedBody(str(error)) from None
-    except (AttributeError, TypeError) as error:  # a number instead of bytes, or the reverse
-        raise MalformedBody(f"proto: wrong wireType: {error}") from None
-    except (IndexError, struct.error, OverflowError, ValueError) as error:
+    except IndexError:
+        raise MalformedBody("unexpected EOF") from None
+    except (OverflowError, ValueError) as error:
         raise MalformedBody(f"proto: {error}") from None
+    if not isinstance(obj, dict):  # the envelope names a message such as Time
+        raise _unregistered(api_version, kind)
     if too_deep(obj):  # embedded raw JSON can nest further
         raise MalformedBody(f"proto: {TOO_DEEP}")
     if len(body) > MAX_OBJECTS and too_many(obj):
         raise MalformedBody(f"proto: {TOO_MANY}")
-    return {"apiVersion": meta["apiVersion"], "kind": meta["kind"], **obj}
+    return {"apiVersion": api_version, "kind": kind, **obj}
 
 
 def message_name(api_version: str, kind: str) -> str:
@@ -76,153 +87,178 @@ def message_name(api_version: str, kind: str) -> str:
     if (api_version, kind) == ("policy/v1beta1", "Eviction"):  # still accepted, and has the same fields
         api_version = "policy/v1"
     group, _, version = api_version.rpartition("/")
-    package = group.removesuffix(".k8s.io").split(".")[0] or "core"
-    for name in (f"k8s.io.api.{package}.{version}.{kind}", f"{MACHINERY}apis.meta.v1.{kind}"):
-        if name in _messages():
-            return name
-    raise MalformedBody(f'no kind "{kind}" is registered for version "{api_version}"')
+    package = group.partition(".")[0] or "core"
+    name = f"k8s.io.api.{package}.{version}.{kind}"
+    if group in _BUILT_IN_GROUPS and name in _messages():
+        return name
+    # Clients send options in the group of the resource, which may be a custom one.
+    shared = group in ("", "meta.k8s.io") or kind == "DeleteOptions"
+    name = f"{MACHINERY}apis.meta.v1.{kind}"
+    if shared and name in _messages():
+        return name
+    raise _unregistered(api_version, kind)
 
 
-def _message(name: str, data: bytes, depth: int) -> Any:
-    if depth > _MAX_DEPTH:
-        raise MalformedBody("proto: exceeded max depth")
-    special = _SPECIAL.get(name)
-    if special is not None:
-        return special({number: value for number, _, value in wire(data)})
-    fields = _messages().get(name)
-    if fields is None:
-        raise MalformedBody(f"proto: unknown message {name}")
-    if name.endswith(WRAPPERS):
-        return [_scalar("string", value) for _, _, value in wire(data)]
-    out: Object = {}
-    for number, wire_type, value in wire(data):
-        field = fields.get(str(number))
-        if field is not None:
-            _put(out, field, wire_type, value, depth)
-    return out
+def _unregistered(api_version: str, kind: str) -> MalformedBody:
+    return MalformedBody(f'no kind "{kind}" is registered for version "{api_version}"')
 
 
-#: Messages that are a list in JSON.
-WRAPPERS = ("ExtraValue", ".Verbs")
+@functools.cache
+def _reader(kind: str) -> _Read:
+    if kind in _SCALARS:
+        return _SCALARS[kind]
+    read = functools.partial(_message, _fields(fields_of(kind), raw_bytes=kind.startswith(MACHINERY)))
+    convert = _only_field if kind.endswith(WRAPPERS) else _SPECIAL.get(kind)
+    return read if convert is None else lambda data: convert(read(data))
 
 
-def _put(out: Object, field: list[str], wire_type: int, value: Any, depth: int) -> None:
-    name, label, kind = field
-    if label == "inline":
-        out.update(_message(kind, value, depth + 1))
-    elif label == "map":
-        key, item = _entry(kind, value, depth)
-        out.setdefault(name, {})[key] = item
-    elif label == "repeated":
-        items = out.setdefault(name, [])
-        if wire_type == 2 and kind in _VARINTS:
-            items += [_VARINTS[kind](number) for number in packed(value)]
+def _fields(declared: dict[str, list[str]], *, raw_bytes: bool = False) -> _Fields:
+    fields: _Fields = {}
+    for key, (name, label, kind) in declared.items():
+        tag = int(key) << 3
+        if label == "map":
+            fields[tag | _SIZED] = (name, label, _entry_reader(kind))
+        elif kind in _INTEGERS:
+            fields[tag | _VARINT] = (name, label, _reader(kind))
+            if label == "repeated":
+                fields[tag | _SIZED] = (name, "packed", _reader(kind))
+        elif kind == "bytes" and raw_bytes:
+            fields[tag | _SIZED] = (name, label, bytes)
         else:
-            if len(items) >= MAX_OBJECTS:
-                raise MalformedBody(f"proto: {TOO_MANY}")
-            items.append(_value(kind, value, depth))
+            fields[tag | _SIZED] = (name, label, _reader(kind))
+    return fields
+
+
+def _entry_reader(kind: str) -> _Read:
+    """Return a reader of a map's entry, which returns the key and the value."""
+    fields = _fields({"1": ["key", "optional", "string"], "2": ["value", "optional", kind]})
+
+    def read(data: bytes) -> tuple[str, Any]:
+        entry = _message(fields, data)
+        return entry.get("key", ""), entry["value"] if "value" in entry else _reader(kind)(b"")
+
+    return read
+
+
+def _message(fields: _Fields, data: bytes) -> Object:
+    """Decode one message. Most tags and lengths are one byte, and reading those in place halves the time."""
+    obj: Object = {}
+    position = 0
+    end = len(data)
+    value: Any
+    while position < end:
+        tag = data[position]
+        position += 1
+        if tag >= 0x80:
+            tag, position = varint(data, position - 1)
+        if tag not in fields:
+            position = _skip(fields, tag, data, position)
+            continue
+        value = data[position]
+        position += 1
+        if value >= 0x80:
+            value, position = varint(data, position - 1)
+        if tag & _SIZED:
+            start = position
+            position += value
+            value = data[start:position]
+        name, label, read = fields[tag]
+        if label == "optional":
+            obj[name] = read(value)
+        else:
+            _add(obj, name, label, read, value)
+    if position > end:
+        raise MalformedBody("unexpected EOF")
+    return obj
+
+
+def _add(obj: Object, name: str, label: str, read: _Read, value: Any) -> None:
+    """Add one occurrence of a field that is a list, a map or an embedded struct."""
+    if label == "inline":
+        obj.update(read(value))
+    elif label == "map":
+        key, item = read(value)
+        obj.setdefault(name, {})[key] = item
+    elif label == "packed":
+        obj.setdefault(name, []).extend(map(read, packed(value)))
     else:
-        out[name] = _value(kind, value, depth)
+        items = obj.setdefault(name, [])
+        if len(items) >= MAX_OBJECTS:
+            raise MalformedBody(f"proto: {TOO_MANY}")
+        items.append(read(value))
 
 
-def _entry(kind: str, data: bytes, depth: int) -> tuple[str, Any]:
-    key, raw = "", None
-    for number, _, value in wire(data):
-        if number == 1:
-            key = _scalar("string", value)
-        elif number == 2:
-            raw = value
-    if raw is None:
-        raw = b"" if kind not in _VARINTS else 0
-    return key, _value(kind, raw, depth)
-
-
-def _value(kind: str, value: Any, depth: int) -> Any:
-    if "." in kind:
-        if not isinstance(value, bytes):
-            raise MalformedBody("proto: wrong wireType")
-        return _message(kind, value, depth + 1)
-    return _scalar(kind, value)
+def _skip(fields: _Fields, tag: int, data: bytes, position: int) -> int:
+    """Return the position after an unknown field's value. Raise if the number is known with another wire type."""
+    wire_type = tag & 7
+    for known in (tag & ~7 | _VARINT, tag & ~7 | _SIZED):
+        if known in fields:
+            raise MalformedBody(f"proto: wrong wireType = {wire_type} for field {fields[known][0]}")
+    if wire_type in _FIXED_SIZES:
+        return position + _FIXED_SIZES[wire_type]
+    if wire_type not in (_VARINT, _SIZED):
+        raise MalformedBody(f"proto: illegal wireType {wire_type}")
+    value, position = varint(data, position)
+    return position + value if wire_type == _SIZED else position
 
 
 def _signed(bits: int) -> Callable[[int], int]:
+    limit = 1 << (bits - 1)
+
     def signed(number: int) -> int:
-        number &= (1 << 64) - 1
-        number = number - (1 << 64) if number >> 63 else number
-        if not -(1 << (bits - 1)) <= number < 1 << (bits - 1):
+        if number < limit:
+            return number
+        number = (number & ((1 << 64) - 1)) - (1 << 64)
+        if number < -limit:
             raise MalformedBody("proto: integer overflow")
         return number
 
     return signed
 
 
-_VARINTS: dict[str, Callable[[int], Any]] = {
-    "bool": bool,
-    "int32": _signed(32),
-    "int64": _signed(64),
-    "uint32": lambda n: n,
-    "uint64": lambda n: n,
+_INTEGERS: dict[str, _Read] = {"bool": bool, "int32": _signed(32), "int64": _signed(64)}
+_SCALARS: dict[str, _Read] = {
+    **_INTEGERS,
+    "string": bytes.decode,
+    "bytes": lambda value: base64.b64encode(value).decode(),
 }
-
-
-def _scalar(kind: str, value: Any) -> Any:
-    if kind in _VARINTS:
-        if not isinstance(value, int):
-            raise MalformedBody("proto: wrong wireType")
-        return _VARINTS[kind](value)
-    if not isinstance(value, bytes):
-        raise MalformedBody("proto: wrong wireType")
-    if kind == "string":
-        return value.decode()
-    if kind == "bytes":
-        return base64.b64encode(value).decode()
-    return struct.unpack("<d", value)[0]
 
 
 # --- types with a JSON form of their own --------------------------------------------------------------------------
 
-Numbers = dict[int, Any]
+
+def _only_field(fields: Object) -> list[str]:
+    return next(iter(fields.values()), [])
 
 
-def _time(fields: Numbers) -> str | None:
-    moment = _decode_timestamp(fields)
-    return None if moment is None else utc_text(moment)
+def _time(fields: Object) -> str | None:
+    """Convert a ``Time``. The zero time is an empty message, and None in JSON."""
+    return utc_text(_moment(fields)) if fields else None
 
 
-def _micro_time(fields: Numbers) -> str | None:
-    moment = _decode_timestamp(fields)
-    return None if moment is None else utc_text(moment, "microseconds")
+def _micro_time(fields: Object) -> str | None:
+    return utc_text(_moment(fields), "microseconds") if fields else None
 
 
-def _decode_timestamp(fields: Numbers) -> datetime | None:
-    """Decode a timestamp message. The zero time is an empty message, and None in JSON."""
-    if not fields:
-        return None
-    seconds = _VARINTS["int64"](fields.get(1, 0))
-    return EPOCH + timedelta(seconds=seconds, microseconds=fields.get(2, 0) // 1000)
+def _moment(fields: Object) -> datetime:
+    return EPOCH + timedelta(seconds=fields.get("seconds", 0), microseconds=fields.get("nanos", 0) // 1000)
 
 
-def _int_or_string(fields: Numbers) -> int | str:
-    if fields.get(1, 0) == 0:
-        return int(_VARINTS["int32"](fields.get(2, 0)))
-    return str(fields.get(3, b"").decode())
+def _int_or_string(fields: Object) -> Any:
+    return fields.get("strVal", "") if fields.get("type") else fields.get("intVal", 0)
 
 
-def _raw_json(fields: Numbers) -> Any:
-    raw = fields.get(1, b"")
+def _raw_json(fields: Object) -> Any:
+    raw = next(iter(fields.values()), b"")
     return orjson.loads(raw) if raw else None
 
 
-def _duration(fields: Numbers) -> str:
-    return f"{_VARINTS['int64'](fields.get(1, 0)) / 1e9:g}s"
-
-
-_SPECIAL: dict[str, Callable[[Numbers], Any]] = {
+_SPECIAL: dict[str, Callable[[Object], Any]] = {
     MACHINERY + "apis.meta.v1.Time": _time,
     MACHINERY + "apis.meta.v1.MicroTime": _micro_time,
-    MACHINERY + "apis.meta.v1.Duration": _duration,
+    MACHINERY + "apis.meta.v1.Duration": lambda fields: f"{fields.get('duration', 0) / 1e9:g}s",
     MACHINERY + "apis.meta.v1.FieldsV1": _raw_json,
     MACHINERY + "runtime.RawExtension": _raw_json,
     MACHINERY + "util.intstr.IntOrString": _int_or_string,
-    MACHINERY + "api.resource.Quantity": lambda fields: fields.get(1, b"0").decode(),
+    MACHINERY + "api.resource.Quantity": lambda fields: fields.get("string", "0"),
 }

@@ -1,12 +1,11 @@
-"""Encodes JSON-like objects as protobuf; the inverse of :mod:`.decode`.
+"""Encodes JSON-like objects as protobuf; the inverse of :mod:`.decode`. Fields without a protobuf number are omitted.
 
-Used only for clients that do not accept JSON. JSON is ready in the cache, while encoding a pod costs half a
-millisecond, more than it saves a Go client. Fields without a protobuf number are omitted.
+An object and a list's item are both field 2 of what contains them (``runtime.Unknown`` and the list), so
+``encode_item``'s bytes serve for a single object, for lists and for watch events.
 """
 
 import base64
 import functools
-import struct
 from collections.abc import AsyncIterator, Callable
 from datetime import datetime, timedelta
 from typing import Any
@@ -18,28 +17,78 @@ from minik8s.apiserver.protobuf.decode import EPOCH, MACHINERY, MAGIC, WRAPPERS,
 from minik8s.componentbase.flags import duration
 from minik8s.etcd_raft.varint import encode_varint
 
-#: Encodes a value, without its field tag.
+#: Encodes a value, without its field's tag and length.
 Write = Callable[[Any], bytes]
-_TYPE_META = MACHINERY + "runtime.TypeMeta"
+_INTEGERS = ("bool", "int32", "int64")
+_SECOND = timedelta(seconds=1)
 
 
 def encode_body(obj: Object) -> bytes:
-    """Encode an object in the envelope that names its kind. Raise ``MalformedBody`` if the kind has no protobuf form."""
-    raw = _writer(message_name(obj["apiVersion"], obj["kind"]))(obj)
-    return MAGIC + _sized(b"\x0a", _writer(_TYPE_META)(obj)) + _sized(b"\x12", raw)
+    """Encode an object in the envelope that names its kind. Raise ``MalformedBody`` if it has no protobuf form."""
+    message = message_name(obj["apiVersion"], obj["kind"])
+    return envelope(obj["apiVersion"], obj["kind"]) + encode_item(message, obj)
+
+
+def envelope(api_version: str, kind: str) -> bytes:
+    """Return the start of a body, which ``encode_item``'s bytes complete."""
+    return MAGIC + _sized(1, _sized(1, api_version.encode()) + _sized(2, kind.encode()))
+
+
+def encode_item(message: str, obj: Object) -> bytes:
+    """Encode an object as the named message, with the tag and length of field 2."""
+    return _sized(2, _writer(message)(obj))
+
+
+def list_head(metadata: Object, items_size: int) -> bytes:
+    """Return what stands between a list's envelope and its encoded items, which take ``items_size`` bytes."""
+    encoded = _sized(1, _writer(MACHINERY + "apis.meta.v1.ListMeta")(metadata))
+    return _SECOND_FIELD[len(encoded) + items_size] + encoded
+
+
+def encode_event(event_type: str, body: bytes) -> bytes:
+    """Return the frame of a watch event, given its object's body: four bytes of length, and a ``WatchEvent``."""
+    raw_head = _FIRST_FIELD[len(body)]
+    head = _sized(1, event_type.encode()) + _SECOND_FIELD[len(raw_head) + len(body)] + raw_head
+    return (len(head) + len(body)).to_bytes(4, "big") + head + body
 
 
 async def encode_events(lines: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
-    """Convert a stream of JSON watch events, one per line, to length-prefixed protobuf messages."""
+    """Convert a stream of JSON watch events, one per line, to protobuf frames."""
     async for chunk in lines:
         for event in map(orjson.loads, chunk.splitlines()):
-            obj = _sized(b"\x0a", encode_body(event["object"]))
-            message = _sized(b"\x0a", event["type"].encode()) + _sized(b"\x12", obj)
-            yield struct.pack(">I", len(message)) + message
+            yield encode_event(event["type"], encode_body(event["object"]))
 
 
-def _sized(tag: bytes, data: bytes) -> bytes:
-    return tag + encode_varint(len(data)) + data
+class _Heads(dict[int, bytes]):
+    """Maps an integer to a field's tag followed by that integer, which is the field's value or its length."""
+
+    def __init__(self, tag: int) -> None:
+        self._tag = encode_varint(tag)
+
+    def __missing__(self, number: int) -> bytes:
+        head = self._tag + encode_varint(number)
+        if 0 <= number < 256:
+            self[number] = head
+        return head
+
+
+_heads = functools.cache(_Heads)
+
+
+def _length_heads(number: int) -> _Heads:
+    return _heads(number << 3 | 2)
+
+
+_FIRST_FIELD = _length_heads(1)
+_SECOND_FIELD = _length_heads(2)
+
+
+def _sized(number: int, data: bytes) -> bytes:
+    return _length_heads(number)[len(data)] + data
+
+
+#: How to write a field: the heads for its length and its encoder, or None and an encoder that writes the tags too.
+_Field = tuple[_Heads | None, Write]
 
 
 @functools.cache
@@ -47,76 +96,107 @@ def _writer(kind: str) -> Write:
     if kind in _PLAIN:
         return _PLAIN[kind]
     if kind.endswith(WRAPPERS):
-        return lambda items: b"".join(_sized(b"\x0a", item.encode()) for item in items)
-    own, embedded = _fields(kind)
+        return _repeated(1, "string")
+    fields = _fields(kind)
 
     def write(obj: Object) -> bytes:
-        parts = [own[name](value) for name, value in obj.items() if value is not None and name in own]
-        return b"".join(parts + [inner(obj) for names, inner in embedded if not names.isdisjoint(obj)])
+        parts: list[bytes] = []
+        for name, value in obj.items():
+            if value is not None and name in fields:
+                heads, encode = fields[name]
+                data = encode(value)
+                if heads is not None:
+                    parts.append(heads[len(data)])
+                parts.append(data)
+        return b"".join(parts)
 
     return write
 
 
-@functools.cache
-def _fields(kind: str) -> tuple[dict[str, Write], list[tuple[frozenset[str], Write]]]:
-    """Return the encoders for a protobuf message's fields as ``(own, embedded)``.
-
-    ``own`` maps JSON field names to encoders. ``embedded`` has, for each Go struct whose fields JSON inlines into
-    this message, the names of those fields and the struct's encoder.
-    """
-    own, embedded = {}, []
-    for number, (name, label, inner) in fields_of(kind).items():
-        write = _field(int(number), label, inner)
+def _fields(message: str) -> dict[str, _Field]:
+    """Return how to write each of a message's fields, by JSON name."""
+    fields: dict[str, _Field] = {}
+    for key, (name, label, kind) in fields_of(message).items():
+        number = int(key)
         if label == "inline":
-            names, deeper = _fields(inner)
-            embedded.append((frozenset(names).union(*(more for more, _ in deeper)), write))
+            # Each field of an embedded struct is written as an occurrence of that struct; decoders merge them.
+            fields |= {inner: (_length_heads(number), _alone(kind, inner)) for inner in _fields(kind)}
+        elif label == "repeated":
+            fields[name] = (None, _repeated(number, kind))
+        elif label == "map":
+            fields[name] = (None, _map(number, kind))
+        elif kind in _INTEGERS:
+            fields[name] = (None, _heads(number << 3).__getitem__)
         else:
-            own[name] = write
-    return own, embedded
+            fields[name] = (_length_heads(number), _writer(kind))
+    return fields
 
 
-def _field(number: int, label: str, kind: str) -> Write:
-    sized = kind not in ("bool", "int32", "int64")
-    tag = encode_varint(number << 3 | 2 * sized)
+def _alone(message: str, name: str) -> Write:
+    write = _writer(message)
+    return lambda value: write({name: value})
 
-    def one(value: Any) -> bytes:
-        data = _writer(kind)(value)  # looked up late, because messages are mutually recursive
-        return _sized(tag, data) if sized else tag + data
 
-    if label == "repeated":
-        return lambda items: b"".join(map(one, items))
-    if label == "map":
-        outer, entry = encode_varint(number << 3 | 2), _field(2, "optional", kind)
-        return lambda items: b"".join(
-            _sized(outer, _sized(b"\x0a", key.encode()) + entry(value)) for key, value in items.items()
-        )
-    return one
+def _repeated(number: int, kind: str) -> Write:
+    if kind in _INTEGERS:
+        values = _heads(number << 3)
+        return lambda items: b"".join([values[item] for item in items])
+    heads = _length_heads(number)
+    encode = _writer(kind)
+
+    def write(items: list[Any]) -> bytes:
+        parts: list[bytes] = []
+        for item in items:
+            data = encode(item)
+            parts += (heads[len(data)], data)
+        return b"".join(parts)
+
+    return write
+
+
+def _map(number: int, kind: str) -> Write:
+    heads = _length_heads(number)
+    encode = _writer(kind)
+
+    def write(items: Object) -> bytes:
+        parts: list[bytes] = []
+        for name, item in items.items():
+            key = name.encode()
+            value = encode(item)
+            entry = b"".join((_FIRST_FIELD[len(key)], key, _SECOND_FIELD[len(value)], value))
+            parts += (heads[len(entry)], entry)
+        return b"".join(parts)
+
+    return write
 
 
 def _time(text: str) -> bytes:
-    seconds, rest = divmod(datetime.fromisoformat(text) - EPOCH, timedelta(seconds=1))
-    return b"\x08" + encode_varint(seconds) + b"\x10" + encode_varint(rest.microseconds * 1000)
+    moment = datetime.fromisoformat(text)
+    return b"\x08%b\x10%b" % (encode_varint((moment - EPOCH) // _SECOND), encode_varint(moment.microsecond * 1000))
 
 
 def _int_or_string(value: int | str) -> bytes:
-    return b"\x08\x01" + _sized(b"\x1a", value.encode()) if isinstance(value, str) else b"\x10" + encode_varint(value)
+    return b"\x08\x01" + _sized(3, value.encode()) if isinstance(value, str) else b"\x10" + encode_varint(value)
 
 
 def _raw_json(value: Any) -> bytes:
-    return _sized(b"\x0a", orjson.dumps(value))
+    data = orjson.dumps(value)
+    return _FIRST_FIELD[len(data)] + data
+
+
+def _quantity(value: Any) -> bytes:
+    data = str(value).encode()
+    return _FIRST_FIELD[len(data)] + data
 
 
 _PLAIN: dict[str, Write] = {
     "string": str.encode,
     "bytes": base64.b64decode,
-    "bool": encode_varint,
-    "int32": encode_varint,
-    "int64": encode_varint,
     MACHINERY + "apis.meta.v1.Time": _time,
     MACHINERY + "apis.meta.v1.MicroTime": _time,
     MACHINERY + "apis.meta.v1.Duration": lambda text: b"\x08" + encode_varint(round(duration(text) * 1e9)),
     MACHINERY + "apis.meta.v1.FieldsV1": _raw_json,
     MACHINERY + "runtime.RawExtension": _raw_json,
     MACHINERY + "util.intstr.IntOrString": _int_or_string,
-    MACHINERY + "api.resource.Quantity": lambda value: _sized(b"\x0a", str(value).encode()),
+    MACHINERY + "api.resource.Quantity": _quantity,
 }

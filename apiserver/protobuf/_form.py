@@ -1,0 +1,74 @@
+"""Serializes cached objects, lists and watch events as protobuf: the counterpart of ``apiserver.forms``."""
+
+import asyncio
+import logging
+from collections.abc import Sequence
+
+from minik8s.apimachinery import errors
+from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.endpoint import Endpoint
+from minik8s.apiserver.forms import bookmark_metadata
+from minik8s.apiserver.negotiation import Form
+from minik8s.apiserver.pieces import Pieces
+from minik8s.apiserver.protobuf.decode import message_name
+from minik8s.apiserver.protobuf.encode import encode_body, encode_event, encode_item, envelope, list_head
+
+log = logging.getLogger(__name__)
+#: The objects of a list that are encoded before other requests get a turn.
+_SLICE = 100
+
+
+class ProtobufForm:
+    """Serializes an endpoint's objects, whole or as ``PartialObjectMetadata``. Each revision of an object is encoded
+    once, for all gets, lists and watches of that form.
+    """
+
+    is_json = False
+
+    def __init__(self, endpoint: Endpoint, form: Form) -> None:
+        self._endpoint = endpoint
+        if form.as_kind:
+            self._api_version = f"meta.k8s.io/{form.version}"
+            self._kind = "PartialObjectMetadata"
+        else:
+            self._api_version = endpoint.resource.api_version
+            self._kind = endpoint.resource.kind
+        self.key = ("protobuf", self._api_version)
+        self._message = message_name(self._api_version, self._kind)
+        self._envelope = envelope(self._api_version, self._kind)
+        self._encodings = endpoint.cache.encodings[self.key]
+
+    @property
+    def following(self) -> "ProtobufForm":
+        return self
+
+    def object(self, body: bytes, *, keep: bool = True) -> bytes:
+        """Return one object's protobuf body. Without ``keep``, a new encoding is not cached."""
+        if keep:
+            return self._envelope + self._encodings.get(body, self._encode)
+        return self._envelope + (self._encodings.peek(body) or self._encode(body))
+
+    async def list(self, bodies: Sequence[bytes], metadata: Object) -> Pieces:
+        items: list[bytes] = []
+        for first in range(0, len(bodies), _SLICE):
+            if first:
+                await asyncio.sleep(0)
+            items += [self._encodings.get(body, self._encode) for body in bodies[first : first + _SLICE]]
+        start = envelope(self._api_version, self._kind + "List") + list_head(metadata, sum(map(len, items)))
+        return Pieces(start, b"", items, b"")
+
+    def event(self, event_type: str, body: bytes) -> bytes:
+        try:
+            return encode_event(event_type, self.object(body, keep=event_type != "DELETED"))
+        except (AttributeError, TypeError, ValueError):
+            # Only a value written past the API can have a wrong type. It must not stop the watch cache, which calls.
+            log.exception("a stored %s cannot be encoded as protobuf", self._endpoint.resource.kind)
+            error = errors.internal("a stored object cannot be encoded as protobuf; see the API server's log")
+            return encode_event("ERROR", encode_body(error.status()))
+
+    def bookmark(self, revision: int, initial_events_end: bool) -> bytes:
+        obj = {"metadata": bookmark_metadata(revision, initial_events_end)}
+        return encode_event("BOOKMARK", self._envelope + encode_item(self._message, obj))
+
+    def _encode(self, body: bytes) -> bytes:
+        return encode_item(self._message, self._endpoint.to_served(self._endpoint.codec.decode_body(body)))
