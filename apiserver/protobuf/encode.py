@@ -162,7 +162,7 @@ def _map(number: int, kind: str) -> Write:
         parts: list[bytes] = []
         for name, item in items.items():
             key = name.encode()
-            value = encode(item)
+            value = b"" if item is None else encode(item)  # the zero time is null
             entry = b"".join((_FIRST_FIELD[len(key)], key, _SECOND_FIELD[len(value)], value))
             parts += (heads[len(entry)], entry)
         return b"".join(parts)
