@@ -64,7 +64,7 @@ def test_negotiation_picks_the_first_served_form() -> None:
         "Table", "v1"
     )
     assert negotiate(f"application/json;q=0.5,{table}", collection=False) == Form("Table", "v1")
-    assert negotiate("application/vnd.kubernetes.protobuf, */*;q=0.1", collection=False) == PLAIN
+    assert negotiate("application/vnd.kubernetes.protobuf, */*;q=0.1", collection=False) == Form(protobuf=True)
     partial = "application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io"
     with pytest.raises(StatusError, match=r"^you requested PartialObjectMetadata, but the requested object is a list"):
         negotiate(f"{partial},application/json", collection=True)

@@ -216,3 +216,15 @@ async def test_the_audit_webhook_gets_the_same_events_in_batches(
     written = await event(server, verb="list", userAgent="auditor/1")
     await eventually_async(lambda: written["auditID"] in {e["auditID"] for b in collector.asked for e in b["items"]})
     assert all(batch["kind"] == "EventList" and 0 < len(batch["items"]) <= 5 for batch in collector.asked)
+
+
+async def test_responses_sent_as_protobuf_are_audited_as_json(server: ApiServer, api: Api) -> None:
+    maps = "/api/v1/namespaces/kube-public/configmaps"
+    accept = {"accept": "application/vnd.kubernetes.protobuf,application/json"}
+    body = {"metadata": {"name": "binary"}, "data": {"a": "b"}}
+    listing = f"{maps}?fieldSelector=metadata.name%3Dbinary"
+    for method, uri, sent in [("POST", maps, body), ("GET", f"{maps}/binary", None), ("GET", listing, None)]:
+        response = await api.http.request(method, uri, json=sent, headers=accept)
+        assert response.content.startswith(b"k8s\0")
+        logged = (await event(server, auditID=response.headers["audit-id"]))["responseObject"]
+        assert [obj["data"] for obj in logged.get("items", [logged])] == [{"a": "b"}]

@@ -108,3 +108,33 @@ def test_every_protobuf_field_maps_to_its_json_name() -> None:
 def test_eviction_of_the_old_api_version_is_decoded():
     eviction = decode_body(body("policy/v1beta1", "Eviction", field(1, field(1, "web"))))
     assert eviction == {"apiVersion": "policy/v1beta1", "kind": "Eviction", "metadata": {"name": "web"}}
+
+
+@pytest.mark.parametrize(
+    ("raw", "message"),
+    [
+        (field(1, 7), "wrong wireType = 0 for field metadata"),
+        (field(1, field(7, "text")), "wrong wireType = 2 for field generation"),
+        (field(1, field(1, b"\xff")), "can't decode byte 0xff"),
+        (field(1, field(11, field(1, b"\xff"))), "can't decode byte 0xff"),
+        (field(2, field(1, 2**31)), "integer overflow"),
+        (field(1, field(1, "name"))[:-1], "unexpected EOF"),
+        (field(99, "unknown")[:-1], "unexpected EOF"),
+    ],
+)
+def test_wrong_value_is_an_error_and_not_skipped(raw, message):
+    with pytest.raises(MalformedBody, match=message):
+        decode_body(body("apps/v1", "Deployment", raw))
+
+
+def test_packed_and_unpacked_integers_are_the_same_list():
+    groups = field(4, 1) + field(4, encode_varint(2) + encode_varint(300))
+    pod = decode_body(body("v1", "Pod", field(2, field(14, groups))))
+    assert pod["spec"]["securityContext"]["supplementalGroups"] == [1, 2, 300]
+
+
+def test_delete_options_may_name_any_group_but_objects_may_not():
+    assert decode_body(body("example.com/v1", "DeleteOptions", field(1, 0)))["gracePeriodSeconds"] == 0
+    for api_version, kind in [("apps.example.com/v1", "Deployment"), ("example.com/v1", "Status"), ("v1", "Time")]:
+        with pytest.raises(MalformedBody, match="no kind"):
+            decode_body(body(api_version, kind, b""))

@@ -1,19 +1,14 @@
-"""Protobuf responses, for clients that accept nothing else."""
-
-import asyncio
-import struct
-from typing import Any
+"""The protobuf encoder, and responses for clients that accept nothing else."""
 
 import pytest
 
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.protowire import wire
 from minik8s.apiserver.protobuf import MEDIA_TYPE, MalformedBody, decode_body
 from minik8s.apiserver.protobuf.encode import encode_body
 from tests.apiserver.conftest import Api
 from tests.apiserver.manifests import config_map
+from tests.apiserver.protobuf.client import watching
 from tests.apiserver.protobuf.test_decode import body, field, pair
-from tests.waiting import stretched
 
 ONLY = {"accept": MEDIA_TYPE}
 
@@ -60,25 +55,12 @@ async def test_protobuf_only_client_can_read_write_and_watch(api: Api, namespace
     assert [item["data"] for item in listed["items"]] == [{"a": "b"}]
     missing = await api.http.get(f"{path}/none", headers=ONLY)
     assert (missing.status_code, decode_body(missing.content)["reason"]) == (404, "NotFound")
-    event = await asyncio.wait_for(_first_event(api, path), stretched(10))
-    assert (event["type"], event["object"]) == ("ADDED", await api.get(f"{path}/one"))
+    async with watching(api, path, ONLY) as events:
+        assert await anext(events) == ("ADDED", await api.get(f"{path}/one"))
     alone = await api.http.get(
         f"{path}/one", headers={"accept": f"{MEDIA_TYPE};as=PartialObjectMetadata;g=meta.k8s.io;v=v1"}
     )
     assert decode_body(alone.content)["kind"] == "PartialObjectMetadata"
-
-
-async def _first_event(api: Api, path: str) -> Any:
-    async with api.http.stream("GET", path, params={"watch": "true"}, headers=ONLY) as answer:
-        assert answer.headers["content-type"] == f"{MEDIA_TYPE};stream=watch"
-        data = b""
-        async for chunk in answer.aiter_bytes():
-            data += chunk
-            if len(data) >= 4 and len(data) >= 4 + struct.unpack(">I", data[:4])[0]:
-                break
-    found = {number: value for number, _, value in wire(data[4:])}
-    ((_, _, raw),) = wire(found[2])
-    return {"type": found[1].decode(), "object": decode_body(raw)}
 
 
 async def test_protobuf_only_request_for_an_unsupported_kind_is_rejected_before_any_write(api: Api) -> None:
