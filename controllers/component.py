@@ -104,6 +104,6 @@ def build(
         elif unset:
             log.info("skipping %s: it requires %s", entry.name, ", ".join(unset))
         else:
-            own = context.under(accounts.client(entry.account)) if accounts and entry.account else context
+            own = context.with_client(accounts.client(entry.account)) if accounts and entry.account else context
             loops.append(entry.load()(own))
     return loops

@@ -77,20 +77,21 @@ def claim(
     labels: Callable[[T], Mapping[str, str]],
     deleting: Callable[[T], bool],
 ) -> Claims[T]:
-    """Sort objects into kept, adopted and released. A terminating owner neither adopts nor releases; terminating
-    objects are not adopted.
+    """Sort objects into kept, adopted and released.
+
+    A terminating owner neither adopts nor releases, and terminating objects are not adopted.
     """
     if selector is NOTHING:
         # The owner would release every object it creates and create another, forever.
         raise EmptySelectorError("the selector matches nothing; skipping")
     claims: Claims[T] = Claims()
-    for one in owned:
-        if selector.matches(labels(one)):
-            claims.keep.append(one)
+    for item in owned:
+        if selector.matches(labels(item)):
+            claims.keep.append(item)
         elif not owner_deleting:
-            claims.release.append(one)
+            claims.release.append(item)
     if not owner_deleting:
-        claims.adopt = [one for one in orphans if selector.matches(labels(one)) and not deleting(one)]
+        claims.adopt = [item for item in orphans if selector.matches(labels(item)) and not deleting(item)]
     return claims
 
 
@@ -118,31 +119,32 @@ class ControllerRefManager:
     async def claim_objects(
         self, selector: Selector, owned: Iterable[Object], orphans: Iterable[Object]
     ) -> list[Object]:
-        """Adopt the matching orphans, release owned objects that no longer match, and return what is owned afterwards."""
+        """Adopt matching orphans, release owned objects that no longer match, and return what is owned afterwards."""
         terminating = meta.is_deleting(self.owner)
-        found = claim(
+        claims = claim(
             selector, owned, orphans, owner_deleting=terminating, labels=meta.labels, deleting=meta.is_deleting
         )
-        return await self.apply(found, object_of=lambda one: one, wrap=lambda one: one)
+        return await self.apply(claims, object_of=lambda item: item, wrap=lambda item: item)
 
     async def apply(
-        self, found: Claims[T], *, object_of: Callable[[T], Object], wrap: Callable[[Object], T]
+        self, claims: Claims[T], *, object_of: Callable[[T], Object], wrap: Callable[[Object], T]
     ) -> list[T]:
-        """Write the releases and adoptions in ``found``, and return what is owned afterwards.
+        """Write the releases and adoptions in ``claims``, and return what is owned afterwards.
 
         ``object_of`` and ``wrap`` convert between the caller's items and API objects.
         """
-        for one in found.release:
-            await self.release(object_of(one))
-        if found.adopt:
+        for item in claims.release:
+            await self.release(object_of(item))
+        if claims.adopt:
             await self.check_can_adopt()
-            adopted = [await self.adopt(object_of(one)) for one in found.adopt]
-            found.keep += [wrap(obj) for obj in adopted if obj is not None]
-        return found.keep
+            adopted = [await self.adopt(object_of(item)) for item in claims.adopt]
+            claims.keep += [wrap(obj) for obj in adopted if obj is not None]
+        return claims.keep
 
     async def check_can_adopt(self) -> None:
-        """Raise OwnerChanged if the API server shows the owner as deleted, terminating or replaced. The garbage
-        collector would delete any object adopted by such an owner.
+        """Raise OwnerChanged if the API server shows the owner as deleted, terminating or replaced.
+
+        The garbage collector would delete any object adopted by such an owner.
         """
         owner = self.owner
         try:
@@ -155,7 +157,7 @@ class ControllerRefManager:
             raise OwnerChanged(f"{owner['kind']} {meta.key(owner)} is being deleted or was replaced")
 
     async def adopt(self, obj: Object) -> Object | None:
-        """Add the owner's controller reference to an object. Return the updated object, or None if it no longer exists."""
+        """Add the owner's controller reference to an object. Return the updated object, or None if it is gone."""
         metadata: Object = {"ownerReferences": [meta.controller_reference(self.owner)], "uid": meta.uid(obj)}
         if self.finalizers:
             metadata["finalizers"] = list(self.finalizers)

@@ -35,17 +35,21 @@ class Dependents:
         expectations: ControllerExpectations | None = None,
         selector: Callable[[Object], Selector] = selector_of,
     ) -> None:
-        self._owners, self._kind, self._wake = owners, kind, wake
-        self._expectations, self._selector = expectations, selector
+        self._owners = owners
+        self._kind = kind
+        self._enqueue = wake
+        self._expectations = expectations
+        self._selector = selector
         owners.add_index("namespace", lambda owner: [meta.namespace(owner)])
         labelindex.index_selectors(owners, lambda owner: labelindex.required_labels(selector(owner)))
 
     def watch(self, dependents: Informer) -> None:
-        dependents.on(self._added, self._updated, self._deleted)
+        dependents.on(self._on_add, self._on_update, self._on_delete)
 
     def owner_of(self, dependent: Object) -> str | None:
-        """Return the ``namespace/name`` key of the object's controlling owner. Return None if it has none, if the owner
-        is of a kind that this instance does not handle, or if the cache holds no owner with that name and uid.
+        """Return the ``namespace/name`` key of the object's controlling owner.
+
+        Return None if it has none, if the owner is of another kind, or if the cache has none with that name and uid.
         """
         reference = meta.controller_of(dependent)
         if reference is None or reference["kind"] != self._kind:
@@ -53,36 +57,37 @@ class Dependents:
         owner = self._owners.get(f"{meta.namespace(dependent)}/{reference['name']}")
         return key_of(owner) if owner is not None and meta.uid(owner) == reference["uid"] else None
 
-    def _added(self, dependent: Object) -> None:
+    def _on_add(self, dependent: Object) -> None:
         if meta.is_deleting(dependent):  # already terminating, as seen after a restart
-            self._deleted(dependent)
+            self._on_delete(dependent)
             return
         owner = self.owner_of(dependent)
         if owner is not None:
             if self._expectations is not None:
                 self._expectations.creation_observed(owner)
-            self._wake(owner)
+            self._enqueue(owner)
         else:
             self.offer(dependent)
 
-    def _updated(self, old: Object, new: Object) -> None:
-        before, owner = self.owner_of(old), self.owner_of(new)
-        if before is not None and before != owner:
-            self._wake(before)
+    def _on_update(self, old: Object, new: Object) -> None:
+        old_owner = self.owner_of(old)
+        owner = self.owner_of(new)
+        if old_owner is not None and old_owner != owner:
+            self._enqueue(old_owner)
         if meta.is_deleting(new):
-            self._deleted(new)
+            self._on_delete(new)
         elif owner is not None:
-            self._wake(owner)
+            self._enqueue(owner)
         elif meta.labels(old) != meta.labels(new) or meta.controller_of(old) is not None:
             self.offer(new)
 
-    def _deleted(self, dependent: Object) -> None:
+    def _on_delete(self, dependent: Object) -> None:
         """Enqueue the owner of a deleted or terminating object. Orphans are ignored."""
         owner = self.owner_of(dependent)
         if owner is not None:
             if self._expectations is not None:
                 self._expectations.deletion_observed(owner, meta.uid(dependent))
-            self._wake(owner)
+            self._enqueue(owner)
 
     def offer(self, dependent: Object) -> None:
         """If the object is an orphan, enqueue every owner whose selector matches it."""
@@ -90,4 +95,4 @@ class Dependents:
             return
         for owner in labelindex.may_select(self._owners, dependent):
             if self._selector(owner).matches(meta.labels(dependent)):
-                self._wake(key_of(owner))
+                self._enqueue(key_of(owner))

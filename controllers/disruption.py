@@ -121,9 +121,9 @@ class DisruptionController(BaseController):
         self.targets = ScaleClient(self.client, context.resources)
         self.api = self.client.resource("policy/v1", "poddisruptionbudgets")
         self.events = context.recorder("controllermanager")
-        self.pace = SyncThrottle(self.queue)
+        self.throttle = SyncThrottle(self.queue)
         labelindex.index_selectors(self.budgets, lambda budget: labelindex.required_labels(selector_of(budget)))
-        self.budgets.on(delete=lambda budget: self.pace.forget(key_of(budget)))
+        self.budgets.on(delete=lambda budget: self.throttle.forget(key_of(budget)))
         self.budgets.on(lambda b: self.queue.add(key_of(b)), lambda old, new: self.queue.add(key_of(new)))
         for informer in self.scales.values():
             informer.on(update=self._owner_updated)
@@ -142,7 +142,7 @@ class DisruptionController(BaseController):
     def _enqueue_budgets(self, pod: Object) -> None:
         for budget in labelindex.may_select(self.budgets, pod):
             if selector_of(budget).matches(meta.labels(pod)):
-                self.pace.add(key_of(budget), (budget.get("status") or {}).get("expectedPods") or 0)
+                self.throttle.add(key_of(budget), (budget.get("status") or {}).get("expectedPods") or 0)
 
     def _pod_updated(self, old: Object, new: Object) -> None:
         if meta.labels(old) != meta.labels(new):
@@ -177,7 +177,7 @@ class DisruptionController(BaseController):
         budget = self.budgets.get(key)
         if budget is None:
             return
-        self.pace.synced(key)
+        self.throttle.synced(key)
         own = labelindex.selected(self.pods, meta.namespace(budget), selector_of(budget))
         if not own:
             self.events.event(budget, "Normal", "NoPods", "No matching pods found")

@@ -160,16 +160,16 @@ class EndpointsController(BaseController):
         super().__init__(context)
         self.services = self.watch("v1", "services")
         self.endpoints = self.watch("v1", "endpoints")
-        self.pace = SyncThrottle(self.queue)
-        self.members = self.watch_service_pods(lambda key: self.pace.add(key, self.members.count(key)))
+        self.throttle = SyncThrottle(self.queue)
+        self.members = self.watch_service_pods(lambda key: self.throttle.add(key, self.members.count(key)))
         self.api = self.client.resource("v1", "endpoints")
         self.endpoints.on(delete=lambda endpoints: self.queue.add(meta.key(endpoints)))
 
     async def reconcile(self, key: str) -> None:
-        self.pace.synced(key)
+        self.throttle.synced(key)
         service = self.services.get(key)
         if service is None:
-            self.pace.forget(key)
+            self.throttle.forget(key)
             await self._delete(key)
             return
         if service["spec"].get("type") == "ExternalName" or not service["spec"].get("selector"):

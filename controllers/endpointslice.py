@@ -30,11 +30,12 @@ SERVICE_NAME = "kubernetes.io/service-name"
 MANAGED_BY = "endpointslice.kubernetes.io/managed-by"
 MANAGER = "endpointslice-controller.k8s.io"
 ZONE = "topology.kubernetes.io/zone"
-_TOPOLOGY_MODE, _AWARE_HINTS = "service.kubernetes.io/topology-mode", "service.kubernetes.io/topology-aware-hints"
+_TOPOLOGY_MODE = "service.kubernetes.io/topology-mode"
+_AWARE_HINTS = "service.kubernetes.io/topology-aware-hints"
 #: Requeue delay while the cache does not show our writes.
-_BEHIND_SECONDS = 0.02
-_IDENTITY = ("name", "uid", "resourceVersion", "finalizers")
-_RESERVED = frozenset({SERVICE_NAME, MANAGED_BY, HEADLESS})
+_STALE_CACHE_DELAY = 0.02
+_IDENTITY_FIELDS = ("name", "uid", "resourceVersion", "finalizers")
+_RESERVED_LABELS = frozenset({SERVICE_NAME, MANAGED_BY, HEADLESS})
 
 
 @dataclass
@@ -46,9 +47,10 @@ class Changes:
 
 def endpoint(pod: Object, ip: str, service: Object, zones: dict[str, str]) -> Object:
     """Build the EndpointSlice endpoint for a pod's address ``ip``. ``zones`` maps node names to their topology zone."""
-    serving, terminating = pods.is_ready(pod), meta.is_deleting(pod)
+    serving = pods.is_ready(pod)
+    terminating = meta.is_deleting(pod)
     publish = bool(service["spec"].get("publishNotReadyAddresses"))
-    found: Object = {
+    entry: Object = {
         "addresses": [ip],
         "conditions": {
             "ready": publish or (serving and not terminating),
@@ -58,28 +60,30 @@ def endpoint(pod: Object, ip: str, service: Object, zones: dict[str, str]) -> Ob
         "targetRef": target_reference(pod),
     }
     if hostname := shown_hostname(pod, service):
-        found["hostname"] = hostname
+        entry["hostname"] = hostname
     if node := pods.node_name(pod):
-        found["nodeName"] = node
+        entry["nodeName"] = node
         if node in zones:
-            found["zone"] = zones[node]
-    if found["conditions"]["ready"] and (hints := _hints(service, found)):
-        found["hints"] = hints
-    return found
+            entry["zone"] = zones[node]
+    if entry["conditions"]["ready"] and (hints := _hints(service, entry)):
+        entry["hints"] = hints
+    return entry
 
 
-def _hints(service: Object, ready: Object) -> Object:
-    """Return the topology hints that the Service's ``trafficDistribution`` implies for the endpoint ``ready``. Return
-    no hints if the older topology annotation is set to Auto, since it takes precedence.
+def _hints(service: Object, entry: Object) -> Object:
+    """Return the topology hints that the Service's ``trafficDistribution`` implies for a ready endpoint.
+
+    There are none if the older topology annotation is set to Auto, since it takes precedence.
     """
     annotations = meta.annotations(service)
     if annotations.get(_AWARE_HINTS, annotations.get(_TOPOLOGY_MODE)) in ("Auto", "auto"):
         return {}
-    preference, hints = service["spec"].get("trafficDistribution"), {}
-    if preference in ("PreferClose", "PreferSameZone", "PreferSameNode") and ready.get("zone"):
-        hints["forZones"] = [{"name": ready["zone"]}]
-    if preference == "PreferSameNode" and ready.get("nodeName"):
-        hints["forNodes"] = [{"name": ready["nodeName"]}]
+    preference = service["spec"].get("trafficDistribution")
+    hints = {}
+    if preference in ("PreferClose", "PreferSameZone", "PreferSameNode") and entry.get("zone"):
+        hints["forZones"] = [{"name": entry["zone"]}]
+    if preference == "PreferSameNode" and entry.get("nodeName"):
+        hints["forNodes"] = [{"name": entry["nodeName"]}]
     return hints
 
 
@@ -105,13 +109,13 @@ def desired(
 
 
 def ports_of(key: PortKey) -> list[Object]:
-    found = []
+    ports = []
     for name, protocol, number, app_protocol in key:
         port: Object = {"name": name, "port": number, "protocol": protocol}
         if app_protocol:
             port["appProtocol"] = app_protocol
-        found.append(port)
-    return found
+        ports.append(port)
+    return ports
 
 
 def group_of(existing: Object) -> tuple[str, PortKey]:
@@ -123,7 +127,7 @@ def group_of(existing: Object) -> tuple[str, PortKey]:
 
 
 def labels_for(service: Object) -> dict[str, str]:
-    labels = {k: v for k, v in meta.labels(service).items() if k not in _RESERVED}
+    labels = {k: v for k, v in meta.labels(service).items() if k not in _RESERVED_LABELS}
     labels[SERVICE_NAME] = meta.name(service)
     labels[MANAGED_BY] = MANAGER
     if is_headless(service):
@@ -137,13 +141,13 @@ def reconcile(
     changes = Changes()
     labels = labels_for(service)
     by_group: dict[tuple[str, PortKey], list[Object]] = {}
-    for piece in existing:
-        group = group_of(piece)
+    for endpoint_slice in existing:
+        group = group_of(endpoint_slice)
         # A slice of an earlier Service of this name is about to be garbage collected.
-        if group in groups and meta.is_controlled_by(piece, service):
-            by_group.setdefault(group, []).append(piece)
+        if group in groups and meta.is_controlled_by(endpoint_slice, service):
+            by_group.setdefault(group, []).append(endpoint_slice)
         else:
-            changes.delete.append(piece)
+            changes.delete.append(endpoint_slice)
     for group, endpoints in groups.items():
         _reconcile_group(service, group, by_group.get(group, []), endpoints, labels, changes)
     reuse_deleted(changes, service)
@@ -151,18 +155,30 @@ def reconcile(
 
 
 def reuse_deleted(changes: Changes, owner: Object) -> None:
-    """Rewrite ``changes`` so that a slice planned for deletion is updated instead of a new one being created, and
-    watchers see no gap. Only slices of the same address type are paired, because that field is immutable.
+    """Turn each pair of a deletion and a creation in ``changes`` into one update, so that watchers see no gap.
+
+    Only slices of the same address type are paired, because that field is immutable.
     """
-    for fresh in list(changes.create):
-        fitting = (
-            s for s in changes.delete if s["addressType"] == fresh["addressType"] and meta.is_controlled_by(s, owner)
+    for new_slice in list(changes.create):
+        reusable = (
+            s
+            for s in changes.delete
+            if s["addressType"] == new_slice["addressType"] and meta.is_controlled_by(s, owner)
         )
-        if (spare := next(fitting, None)) is not None:
+        if (spare := next(reusable, None)) is not None:
             changes.delete.remove(spare)
-            changes.create.remove(fresh)
-            kept = {key: spare["metadata"][key] for key in _IDENTITY if key in spare["metadata"]}
-            changes.update.append({**fresh, "metadata": {**fresh["metadata"], **kept}})
+            changes.create.remove(new_slice)
+            identity = {key: spare["metadata"][key] for key in _IDENTITY_FIELDS if key in spare["metadata"]}
+            changes.update.append({**new_slice, "metadata": {**new_slice["metadata"], **identity}})
+
+
+@dataclass
+class _Draft:
+    """An existing slice, and the endpoints that it is going to hold."""
+
+    existing: Object
+    endpoints: list[Object] = field(default_factory=list)
+    changed: bool = False
 
 
 def _reconcile_group(
@@ -173,38 +189,40 @@ def _reconcile_group(
     labels: dict[str, str],
     changes: Changes,
 ) -> None:
-    """Plan the slices of one group. An endpoint stays in its slice; new ones go into slices that change anyway, then where there
-    is room, then into new slices."""
-    left = dict(endpoints)
-    kept: list[tuple[Object, list[Object], bool]] = []
-    for piece in existing:
-        endpoints_now = []
-        changed = False
-        for old in piece.get("endpoints") or ():
-            fresh = left.pop((old.get("targetRef") or {}).get("uid", ""), None)
-            if fresh is not None:
-                endpoints_now.append(fresh)
-            changed = changed or fresh != old
-        kept.append((piece, endpoints_now, changed))
-    waiting = list(left.values())
-    for piece, now, changed in sorted(kept, key=lambda k: (not k[2], -len(k[1]))):
-        before = len(now)
-        if waiting and (changed or before + len(waiting) <= MAX_ENDPOINTS):
-            take = MAX_ENDPOINTS - before
-            now += waiting[:take]
-            del waiting[:take]
-        if not now and (endpoints or piece is not existing[0]):
-            changes.delete.append(piece)
-        elif changed or len(now) != before or meta.labels(piece) != labels:
-            metadata = {**piece["metadata"], "labels": labels}
-            changes.update.append({**piece, "metadata": metadata, "endpoints": now})
-    if not existing and not waiting:
-        changes.create.append(_slice(service, group, [], labels))
-    for start in range(0, len(waiting), MAX_ENDPOINTS):
-        changes.create.append(_slice(service, group, waiting[start : start + MAX_ENDPOINTS], labels))
+    """Plan the slices of one group.
+
+    An endpoint stays in its slice. New ones go into slices that change anyway, then where there is room, then into
+    new slices.
+    """
+    unassigned = dict(endpoints)
+    drafts: list[_Draft] = []
+    for endpoint_slice in existing:
+        draft = _Draft(endpoint_slice)
+        for old in endpoint_slice.get("endpoints") or ():
+            new = unassigned.pop((old.get("targetRef") or {}).get("uid", ""), None)
+            if new is not None:
+                draft.endpoints.append(new)
+            draft.changed = draft.changed or new != old
+        drafts.append(draft)
+    to_add = list(unassigned.values())
+    for draft in sorted(drafts, key=lambda draft: (not draft.changed, -len(draft.endpoints))):
+        room = MAX_ENDPOINTS - len(draft.endpoints)
+        if to_add and (draft.changed or len(to_add) <= room):
+            draft.endpoints += to_add[:room]
+            del to_add[:room]
+            draft.changed = True
+        if not draft.endpoints and (endpoints or draft.existing is not existing[0]):
+            changes.delete.append(draft.existing)
+        elif draft.changed or meta.labels(draft.existing) != labels:
+            metadata = {**draft.existing["metadata"], "labels": labels}
+            changes.update.append({**draft.existing, "metadata": metadata, "endpoints": draft.endpoints})
+    if not existing and not to_add:
+        changes.create.append(_new_slice(service, group, [], labels))
+    for start in range(0, len(to_add), MAX_ENDPOINTS):
+        changes.create.append(_new_slice(service, group, to_add[start : start + MAX_ENDPOINTS], labels))
 
 
-def _slice(service: Object, group: tuple[str, PortKey], endpoints: list[Object], labels: dict[str, str]) -> Object:
+def _new_slice(service: Object, group: tuple[str, PortKey], endpoints: list[Object], labels: dict[str, str]) -> Object:
     address_type, ports = group
     return {
         "apiVersion": "discovery.k8s.io/v1",
@@ -225,38 +243,39 @@ class EndpointSliceTracker:
     """Reads and writes one controller's EndpointSlices, and tracks the writes until the cache shows them."""
 
     def __init__(self, loop: BaseController, manager: str) -> None:
-        self._queue, self._manager = loop.queue, manager
+        self._queue = loop.queue
+        self._manager = manager
         self._api = loop.client.resource("discovery.k8s.io/v1", "endpointslices")
         self._informer = loop.watch("discovery.k8s.io/v1", "endpointslices")
-        self._informer.add_index(manager, self._services)
-        self._informer.on(lambda new: self._updated(new, new), self._updated, self._deleted)
+        self._informer.add_index(manager, self._service_keys)
+        self._informer.on(lambda new: self._on_update(new, new), self._on_update, self._on_delete)
         # By Service: the resourceVersion of each slice written, until the cache shows it (or something newer).
-        self._written: dict[str, dict[str, int]] = {}
+        self._pending_versions: dict[str, dict[str, int]] = {}
 
-    def _services(self, piece: Object) -> list[str]:
+    def _service_keys(self, endpoint_slice: Object) -> list[str]:
         """Index a slice by its Service's key, if this controller manages it."""
-        labels = meta.labels(piece)
+        labels = meta.labels(endpoint_slice)
         if labels.get(MANAGED_BY) != self._manager or SERVICE_NAME not in labels:
             return []
-        return [f"{meta.namespace(piece)}/{labels[SERVICE_NAME]}"]
+        return [f"{meta.namespace(endpoint_slice)}/{labels[SERVICE_NAME]}"]
 
-    def _updated(self, old: Object, new: Object) -> None:
+    def _on_update(self, old: Object, new: Object) -> None:
         """Enqueue the slice's Service, unless the update is our own write."""
-        for key in dict.fromkeys((*self._services(old), *self._services(new))):
-            if self._written.get(key, {}).get(key_of(new)) != int(new["metadata"]["resourceVersion"]):
+        for key in dict.fromkeys((*self._service_keys(old), *self._service_keys(new))):
+            if self._pending_versions.get(key, {}).get(key_of(new)) != int(new["metadata"]["resourceVersion"]):
                 self._queue.add(key)
 
-    def _deleted(self, piece: Object) -> None:
-        for key in self._services(piece):
-            self._written.get(key, {}).pop(key_of(piece), None)
+    def _on_delete(self, endpoint_slice: Object) -> None:
+        for key in self._service_keys(endpoint_slice):
+            self._pending_versions.get(key, {}).pop(key_of(endpoint_slice), None)
             self._queue.add(key)
 
     def of(self, key: str) -> list[Object] | None:
         """Return a Service's slices. If the cache is behind our writes, requeue the key and return None."""
-        for slice_key, version in self._written.get(key, {}).items():
-            seen = self._informer.get(slice_key)
-            if seen is None or int(seen["metadata"]["resourceVersion"]) < version:
-                self._queue.add_after(key, _BEHIND_SECONDS)
+        for slice_key, version in self._pending_versions.get(key, {}).items():
+            cached = self._informer.get(slice_key)
+            if cached is None or int(cached["metadata"]["resourceVersion"]) < version:
+                self._queue.add_after(key, _STALE_CACHE_DELAY)
                 return None
         return [s for s in self._informer.by_index(self._manager, key) if not meta.is_deleting(s)]
 
@@ -264,28 +283,28 @@ class EndpointSliceTracker:
         return bool(self._informer.by_index(self._manager, key))
 
     def forget(self, key: str) -> None:
-        self._written.pop(key, None)
+        self._pending_versions.pop(key, None)
 
     async def apply(self, key: str, changes: Changes) -> None:
-        written = self._written.setdefault(key, {})
+        pending_versions = self._pending_versions.setdefault(key, {})
         try:
-            for piece in changes.create:
-                self._remember(written, await self._api.create(piece))
-            for piece in changes.update:
-                self._remember(written, await self._api.update(piece))
-            for piece in changes.delete:
-                written.pop(key_of(piece), None)
-                await self._api.delete(meta.name(piece), meta.namespace(piece))
+            for endpoint_slice in changes.create:
+                self._record_version(pending_versions, await self._api.create(endpoint_slice))
+            for endpoint_slice in changes.update:
+                self._record_version(pending_versions, await self._api.update(endpoint_slice))
+            for endpoint_slice in changes.delete:
+                pending_versions.pop(key_of(endpoint_slice), None)
+                await self._api.delete(meta.name(endpoint_slice), meta.namespace(endpoint_slice))
         except ApiError as error:
             if error.namespace_terminating:
                 return
             if not error.not_found:
                 raise
             # Deleted concurrently; wait for the watch event.
-            self._queue.add_after(key, _BEHIND_SECONDS)
+            self._queue.add_after(key, _STALE_CACHE_DELAY)
 
-    def _remember(self, written: dict[str, int], piece: Object) -> None:
-        written[key_of(piece)] = int(piece["metadata"]["resourceVersion"])
+    def _record_version(self, pending_versions: dict[str, int], endpoint_slice: Object) -> None:
+        pending_versions[key_of(endpoint_slice)] = int(endpoint_slice["metadata"]["resourceVersion"])
 
 
 class EndpointSliceController(BaseController):
@@ -297,8 +316,8 @@ class EndpointSliceController(BaseController):
         self.slices = EndpointSliceTracker(self, MANAGER)
         self.nodes = self.watch("v1", "nodes")
         self.pods = self.watch_pods()
-        self.pace = SyncThrottle(self.queue)
-        self.members = self.watch_service_pods(lambda key: self.pace.add(key, self.members.count(key)))
+        self.throttle = SyncThrottle(self.queue)
+        self.members = self.watch_service_pods(lambda key: self.throttle.add(key, self.members.count(key)))
         self.nodes.on(update=self._node_updated)
 
     def _node_updated(self, old: Object, new: Object) -> None:
@@ -308,11 +327,11 @@ class EndpointSliceController(BaseController):
                     self.queue.add(key)
 
     async def reconcile(self, key: str) -> None:
-        self.pace.synced(key)
+        self.throttle.synced(key)
         service = self.services.get(key)
         if service is None:
             # The Service owns its slices, so the garbage collector deletes them.
-            self.pace.forget(key)
+            self.throttle.forget(key)
             self.slices.forget(key)
             return
         if service["spec"].get("type") == "ExternalName" or not service["spec"].get("selector"):

@@ -16,7 +16,9 @@ class _Expected:
     __slots__ = ("creations", "deletions", "since")
 
     def __init__(self, creations: int, deletions: set[str], since: float) -> None:
-        self.creations, self.deletions, self.since = creations, deletions, since
+        self.creations = creations
+        self.deletions = deletions
+        self.since = since
 
 
 class ControllerExpectations:

@@ -15,8 +15,9 @@ from minik8s.kubeclient.discovery import ApiResource
 
 @dataclass
 class Context:
-    """The dependencies that the controller manager passes to controllers. ``clock`` returns wall-clock seconds, like
-    object timestamps.
+    """The dependencies that the controller manager passes to controllers.
+
+    ``clock`` returns wall-clock seconds, like object timestamps.
     """
 
     client: Client
@@ -27,14 +28,12 @@ class Context:
     recorders: dict[str, EventRecorder] = field(default_factory=dict)
     _shared: dict[str, Any] = field(default_factory=dict)
 
-    def under(self, client: Client) -> "Context":
+    def with_client(self, client: Client) -> "Context":
         """Return a copy of the context that writes with another client. Informers keep the manager's identity."""
         return replace(self, client=client)
 
     def recorder(self, component: str) -> EventRecorder:
-        """Return the shared event recorder that reports ``component`` as the source of its events. Controllers pass the
-        same component name as their upstream counterpart.
-        """
+        """Return the shared event recorder whose events name ``component``, as upstream's controller does."""
         if component not in self.recorders:
             self.recorders[component] = EventRecorder(self.client, component)
         return self.recorders[component]
@@ -43,16 +42,17 @@ class Context:
         """Return the shared index of pods by controller. It is updated before any controller's handlers run."""
         if "pods" not in self._shared:
             self._shared["pods"] = PodIndex(self.informers.informer("v1", "pods"))
-        found: PodIndex = self._shared["pods"]
-        return found
+        index: PodIndex = self._shared["pods"]
+        return index
 
     def service_pods(self) -> ServicePods:
         """Return the shared index of pods by Service, used by the Endpoints and EndpointSlice controllers."""
         if "service pods" not in self._shared:
-            services, pods = self.informers.informer("v1", "services"), self.informers.informer("v1", "pods")
+            services = self.informers.informer("v1", "services")
+            pods = self.informers.informer("v1", "pods")
             self._shared["service pods"] = ServicePods(services, pods)
-        found: ServicePods = self._shared["service pods"]
-        return found
+        index: ServicePods = self._shared["service pods"]
+        return index
 
 
 class BaseController:
@@ -84,14 +84,15 @@ class BaseController:
         return informer
 
     def watch_service_pods(self, changed: Callable[[str], None]) -> ServicePods:
-        """Watch Services and pods, and return their index. ``changed`` is called with each Service key whose endpoints
-        may have changed.
+        """Watch Services and pods, and return their index.
+
+        ``changed`` is called with the key of each Service whose endpoints may have changed.
         """
         self.watch("v1", "services")
         self.watch("v1", "pods")
-        members = self.context.service_pods()
-        members.on_change(changed)
-        return members
+        index = self.context.service_pods()
+        index.on_change(changed)
+        return index
 
     def watch_pods(self) -> PodIndex:
         """Watch pods, and return the index of pods by controller."""
@@ -100,7 +101,7 @@ class BaseController:
         return pods
 
     async def reconcile(self, key: str) -> None:
-        """Move the object named by ``key`` one step towards its desired state (level-triggered). Raise to be retried."""
+        """Move the object named by ``key`` one step towards its desired state. Raise to be retried."""
         raise NotImplementedError
 
     async def run(self) -> None:

@@ -1,8 +1,7 @@
-"""The ReplicaSet and ReplicationController controllers: keep the desired number of pods. Upstream:
-``pkg/controller/replicaset``.
+"""The ReplicaSet and ReplicationController controllers, which keep the desired number of pods.
 
 :func:`surplus` and :func:`status` decide, the controller writes. Pods are created or deleted only after all earlier
-writes have been observed (:mod:`controllers.expectations`).
+writes have been observed (:mod:`controllers.expectations`). Upstream: ``pkg/controller/replicaset``.
 """
 
 from collections.abc import Sequence
@@ -40,25 +39,25 @@ def status(owner: Object, active: Sequence[Pod], failure: tuple[str, str] | None
     """Compute the ReplicaSet's status. ``failure`` is the reason and message of a failed pod creation or deletion."""
     template_labels = ((owner["spec"].get("template") or {}).get("metadata") or {}).get("labels") or {}
     min_ready = owner["spec"].get("minReadySeconds") or 0
-    wanted = template_labels.items()
+    label_pairs = template_labels.items()
     counts = {
-        "fullyLabeledReplicas": sum(wanted <= pod.labels.items() for pod in active),
+        "fullyLabeledReplicas": sum(label_pairs <= pod.labels.items() for pod in active),
         "readyReplicas": sum(pod.ready for pod in active),
         "availableReplicas": sum(pod.available(min_ready, now) for pod in active),
     }
-    found: Object = {"replicas": len(active), **{k: v for k, v in counts.items() if v}}
+    new_status: Object = {"replicas": len(active), **{k: v for k, v in counts.items() if v}}
     if generation := owner["metadata"].get("generation"):
-        found["observedGeneration"] = generation
+        new_status["observedGeneration"] = generation
     conditions = [dict(c) for c in (owner.get("status") or {}).get("conditions") or ()]
-    had = any(c["type"] == "ReplicaFailure" for c in conditions)
-    if failure and not had:
+    had_failure = any(c["type"] == "ReplicaFailure" for c in conditions)
+    if failure and not had_failure:
         reason, message = failure
-        stamp = meta.format_time(now)
+        timestamp = meta.format_time(now)
         conditions.append(
             {
                 "type": "ReplicaFailure",
                 "status": "True",
-                "lastTransitionTime": stamp,
+                "lastTransitionTime": timestamp,
                 "reason": reason,
                 "message": message,
             }
@@ -66,8 +65,8 @@ def status(owner: Object, active: Sequence[Pod], failure: tuple[str, str] | None
     elif not failure:
         conditions = [c for c in conditions if c["type"] != "ReplicaFailure"]
     if conditions:
-        found["conditions"] = conditions
-    return found
+        new_status["conditions"] = conditions
+    return new_status
 
 
 def next_available(owner: Object, active: Sequence[Pod], now: float) -> float | None:
@@ -75,8 +74,8 @@ def next_available(owner: Object, active: Sequence[Pod], now: float) -> float | 
     min_ready = owner["spec"].get("minReadySeconds") or 0
     if not min_ready:
         return None
-    waits = [pod.ready_since + min_ready - now for pod in active if pod.ready and not pod.available(min_ready, now)]
-    return max(min(waits), 0.01) if waits else None
+    delays = [pod.ready_since + min_ready - now for pod in active if pod.ready and not pod.available(min_ready, now)]
+    return max(min(delays), 0.01) if delays else None
 
 
 class ReplicaSetController(BaseController):
@@ -93,7 +92,7 @@ class ReplicaSetController(BaseController):
         if self.kind == "ReplicaSet":
             self.sets.add_index("controller", controller_ref.controller_index)
         self.expectations = ControllerExpectations()
-        self.pace = SyncThrottle(self.queue)
+        self.throttle = SyncThrottle(self.queue)
         self.control = PodControl(self.client, context.recorder(self.component))
         self.api = self.client.resource(self.api_version, self.plural)
         self.pods_api = self.client.resource("v1", "pods")
@@ -119,7 +118,7 @@ class ReplicaSetController(BaseController):
         if owner is None or not self.expectations.satisfied(key):
             # The expected events will requeue the key; until then a sync could only update the status.
             size = max(size, 1000)
-        self.pace.add(key, size)
+        self.throttle.add(key, size)
 
     # --- sync
 
@@ -130,38 +129,38 @@ class ReplicaSetController(BaseController):
         owner = self.sets.get(key)
         if owner is None:
             self.expectations.forget(key)
-            self.pace.forget(key)
+            self.throttle.forget(key)
             return
-        self.pace.synced(key)
+        self.throttle.synced(key)
         # Before the pods are listed: one that arrives during an adoption would be neither expected nor in the list.
         satisfied = self.expectations.satisfied(key)
         active = await self._claim(owner)
         failure: tuple[str, str] | None = None
         error: Exception | None = None
         if satisfied and not meta.is_deleting(owner):
-            extra = surplus(owner, len(active))
-            if extra < 0:
-                error = await self._create(key, owner, -extra)
+            excess = surplus(owner, len(active))
+            if excess < 0:
+                error = await self._create(key, owner, -excess)
                 failure = ("FailedCreate", str(error)) if error else None
-            elif extra > 0:
-                error = await self._delete(key, owner, active, extra)
+            elif excess > 0:
+                error = await self._delete(key, owner, active, excess)
                 failure = ("FailedDelete", str(error)) if error else None
-        fresh = status(owner, active, failure, self.clock())
+        new_status = status(owner, active, failure, self.clock())
         if self.kind == "ReplicaSet":
             selector = self.selector(owner)
             owned = self.pods.owned_by(owner)
-            fresh["terminatingReplicas"] = sum(pod.terminating and selector.matches(pod.labels) for pod in owned)
-        await self._write_status(owner, fresh)
-        wait = next_available(owner, active, self.clock())
-        if wait is not None:
-            self.queue.add_after(key, wait)
+            new_status["terminatingReplicas"] = sum(pod.terminating and selector.matches(pod.labels) for pod in owned)
+        await self._write_status(owner, new_status)
+        delay = next_available(owner, active, self.clock())
+        if delay is not None:
+            self.queue.add_after(key, delay)
         if error is not None:
             raise error
 
     async def _claim(self, owner: Object) -> list[Pod]:
         """Adopt and release pods, and return the active pods that the set owns afterwards."""
         selector = self.selector(owner)
-        found: Claims[Pod] = controller_ref.claim(
+        claims: Claims[Pod] = controller_ref.claim(
             selector,
             (pod for pod in self.pods.owned_by(owner) if pod.active),
             (pod for pod in self.pods.orphans(meta.namespace(owner), selector) if pod.active),
@@ -170,7 +169,7 @@ class ReplicaSetController(BaseController):
             deleting=lambda pod: not pod.active,
         )
         manager = ControllerRefManager(owner, self.api, self.pods_api)
-        return await manager.apply(found, object_of=lambda pod: pod.object, wrap=Pod)
+        return await manager.apply(claims, object_of=lambda pod: pod.object, wrap=Pod)
 
     async def _create(self, key: str, owner: Object, count: int) -> Exception | None:
         self.expectations.expect_creations(key, count)
@@ -184,15 +183,16 @@ class ReplicaSetController(BaseController):
     async def _delete(self, key: str, owner: Object, active: Sequence[Pod], count: int) -> Exception | None:
         candidates = [pod.object for pod in active]
         if count < len(candidates):
-            candidates = deletion_order(candidates, self._related(owner), self.clock())[:count]
+            candidates = deletion_order(candidates, self._related_pods(owner), self.clock())[:count]
         self.expectations.expect_deletions(key, (meta.uid(pod) for pod in candidates))
         return await self.control.delete_many(
             owner, candidates, lambda pod: self.expectations.deletion_observed(key, meta.uid(pod))
         )
 
-    def _related(self, owner: Object) -> list[Object]:
-        """Return the pods of this ReplicaSet and of all others in the same Deployment. Scale-down uses them to delete
-        first from the nodes that run the most of them.
+    def _related_pods(self, owner: Object) -> list[Object]:
+        """Return the pods of this ReplicaSet and of all others in the same Deployment.
+
+        Scale-down deletes first from the nodes that run the most of them.
         """
         siblings = [owner]
         if meta.controller_of(owner) is not None and self.kind == "ReplicaSet":
@@ -200,10 +200,10 @@ class ReplicaSetController(BaseController):
             siblings = self.sets.by_index("controller", deployment)
         return [pod.object for sibling in siblings for pod in self.pods.owned_by(sibling)]
 
-    async def _write_status(self, owner: Object, fresh: Object) -> None:
+    async def _write_status(self, owner: Object, new_status: Object) -> None:
         old = {k: v for k, v in (owner.get("status") or {}).items() if v or k in ("replicas", "terminatingReplicas")}
-        if old != fresh:
-            await self.api.update_status({**owner, "status": fresh})
+        if old != new_status:
+            await self.api.update_status({**owner, "status": new_status})
 
 
 class ReplicationManager(ReplicaSetController):
@@ -215,5 +215,5 @@ class ReplicationManager(ReplicaSetController):
 
     def selector(self, owner: Object) -> Selector:
         """Return the ReplicationController's equality selector; an empty one matches nothing."""
-        chosen = owner["spec"].get("selector")
-        return selectors.from_label_selector({"matchLabels": chosen} if chosen else None)
+        match_labels = owner["spec"].get("selector")
+        return selectors.from_label_selector({"matchLabels": match_labels} if match_labels else None)

@@ -31,7 +31,7 @@ class DaemonSetController(BaseController):
         self.sets = self.watch("apps/v1", "daemonsets")
         self.revisions = ControllerHistory(self.client, self.watch("apps/v1", "controllerrevisions"))
         self.expectations = ControllerExpectations()
-        self.pace = SyncThrottle(self.queue)
+        self.throttle = SyncThrottle(self.queue)
         self.backoff = FailedPodBackoff()
         self.events = context.recorder("daemonset-controller")
         self.control = PodControl(self.client, self.events)
@@ -51,7 +51,7 @@ class DaemonSetController(BaseController):
 
     def _set_deleted(self, owner: Object) -> None:
         self.expectations.forget(key_of(owner))
-        self.pace.forget(key_of(owner))
+        self.throttle.forget(key_of(owner))
         self.revisions.forget(meta.uid(owner))
 
     def _enqueue_all(self) -> None:
@@ -59,7 +59,7 @@ class DaemonSetController(BaseController):
             self._enqueue_throttled(key_of(owner))
 
     def _enqueue_throttled(self, key: str) -> None:
-        self.pace.add(key, self.nodes.count())  # a sync looks at every Node
+        self.throttle.add(key, self.nodes.count())  # a sync looks at every Node
 
     def _node_updated(self, old: Object, new: Object) -> None:
         """Enqueue affected DaemonSets when a Node's labels or taints change; ignore heartbeats."""
@@ -76,7 +76,7 @@ class DaemonSetController(BaseController):
         owner = self.sets.get(key)
         if owner is None or skip_if_managed_elsewhere(owner, self.events) or meta.is_deleting(owner):
             return
-        self.pace.synced(key)
+        self.throttle.synced(key)
         if not selector_of(owner).requirements:
             message = "This daemon set is selecting all pods. A non-empty selector is required."
             self.events.event(owner, "Warning", "SelectingAll", message)

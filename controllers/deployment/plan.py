@@ -47,7 +47,7 @@ def reconcile(deployment: Object, replica_sets: list[Object], *, old_pods_runnin
         return rollout.finish(check_progress=False)
     status.check_paused(deployment, rollout.status, now)
     if deployment["spec"].get("paused") or rollout.was_scaled():
-        rollout.choose(create=False)
+        rollout.select_new_set(create=False)
         rollout.scale()
         if deployment["spec"].get("paused"):
             rollout.clean_up()
@@ -60,70 +60,69 @@ def reconcile(deployment: Object, replica_sets: list[Object], *, old_pods_runnin
 
 
 class _Rollout:
-    """Builds the plan for one rollout step. ``sets`` holds the ReplicaSets (by name, oldest first) as they will be
-    after it.
-    """
+    """Builds the plan for one rollout step. ``sets`` holds the ReplicaSets after it, by name and oldest first."""
 
     def __init__(self, deployment: Object, replica_sets: list[Object], now: float) -> None:
         self.now = now
-        self.seen = deployment
+        self.deployment = deployment
         self.status: Object = dict(deployment.get("status") or {})
         self.status["conditions"] = list(self.status.get("conditions") or ())
         self.plan = Plan(deployment)
         self.revision: int | None = None
-        self.sets = {meta.name(rs): rs for rs in sorted(replica_sets, key=_age)}
-        self.sizes = {name: replicas_of(rs) for name, rs in self.sets.items()}
+        self.sets = {meta.name(rs): rs for rs in sorted(replica_sets, key=_creation_order)}
+        self.initial_sizes = {name: replicas_of(rs) for name, rs in self.sets.items()}
         self.new: Object | None = None
 
     # --- the ReplicaSets
 
-    def everyone(self) -> list[Object]:
+    def all_sets(self) -> list[Object]:
         return list(self.sets.values())
 
     def old(self) -> list[Object]:
-        return [rs for rs in self.everyone() if self.new is None or meta.name(rs) != meta.name(self.new)]
+        return [rs for rs in self.all_sets() if self.new is None or meta.name(rs) != meta.name(self.new)]
 
     def current(self) -> Object | None:
         """Return the oldest ReplicaSet whose template equals the Deployment's, if any."""
-        wanted = self.seen["spec"]["template"]
-        return next((rs for rs in self.everyone() if template.equal(rs["spec"]["template"], wanted)), None)
+        desired = self.deployment["spec"]["template"]
+        return next((rs for rs in self.all_sets() if template.equal(rs["spec"]["template"], desired)), None)
 
-    def choose(self, *, create: bool) -> None:
-        """Set ``self.new`` to the ReplicaSet with the Deployment's current template, and update its revision. If there
-        is none and ``create`` is set, plan its creation.
+    def select_new_set(self, *, create: bool) -> None:
+        """Set ``self.new`` to the ReplicaSet with the Deployment's current template, and update its revision.
+
+        If there is none and ``create`` is set, plan its creation.
         """
         self.new = self.current()
-        number = max((revision.of(rs) for rs in self.old()), default=0) + 1
+        next_revision = max((revision.of(rs) for rs in self.old()), default=0) + 1
         if self.new is not None:
-            annotations = revision.inherited(self.seen, self.new, number)
-            min_ready = self.seen["spec"].get("minReadySeconds") or 0
+            annotations = revision.inherited(self.deployment, self.new, next_revision)
+            min_ready = self.deployment["spec"].get("minReadySeconds") or 0
             if annotations != meta.annotations(self.new):
-                self._change(self.new, annotations=annotations)
+                self._update_set(self.new, annotations=annotations)
             if (self.new["spec"].get("minReadySeconds") or 0) != min_ready:
-                self._change(self.new, minReadySeconds=min_ready)
+                self._update_set(self.new, minReadySeconds=min_ready)
             self.revision = revision.of(self.new)
-            if status.has_deadline(self.seen) and status.progressing(self.status) is None:
-                self._progress(status.FOUND, f'Found new replica set "{meta.name(self.new)}"')
+            if status.has_deadline(self.deployment) and status.progressing(self.status) is None:
+                self._set_progressing(status.FOUND, f'Found new replica set "{meta.name(self.new)}"')
         elif create:
-            fresh = template.replica_set(self.seen)
-            self.new = fresh
-            size = strategy.new_size(self.seen, fresh, [*self.everyone(), fresh])
-            surge = strategy.max_surge(self.seen)
-            fresh["metadata"]["annotations"] = {
-                **revision.inherited(self.seen, fresh, number),
-                **revision.size_annotations(replicas_of(self.seen), surge),
+            new_set = template.replica_set(self.deployment)
+            self.new = new_set
+            size = strategy.new_size(self.deployment, new_set, [*self.all_sets(), new_set])
+            surge = strategy.max_surge(self.deployment)
+            new_set["metadata"]["annotations"] = {
+                **revision.inherited(self.deployment, new_set, next_revision),
+                **revision.size_annotations(replicas_of(self.deployment), surge),
             }
-            fresh["spec"]["replicas"] = size
-            self.sets[meta.name(fresh)] = fresh
-            self.plan.create = fresh
-            self.revision = number
-            if status.has_deadline(self.seen):
-                self._progress(status.CREATED, f'Created new replica set "{meta.name(fresh)}"')
+            new_set["spec"]["replicas"] = size
+            self.sets[meta.name(new_set)] = new_set
+            self.plan.create = new_set
+            self.revision = next_revision
+            if status.has_deadline(self.deployment):
+                self._set_progressing(status.CREATED, f'Created new replica set "{meta.name(new_set)}"')
 
-    def _progress(self, reason: str, message: str) -> None:
+    def _set_progressing(self, reason: str, message: str) -> None:
         status.put(self.status, status.condition("Progressing", "True", reason, message, self.now))
 
-    def _change(self, rs: Object, *, annotations: dict[str, str] | None = None, **spec: Any) -> None:
+    def _update_set(self, rs: Object, *, annotations: dict[str, str] | None = None, **spec: Any) -> None:
         name = meta.name(rs)
         changed = {**rs, "spec": {**rs["spec"], **spec}}
         if annotations is not None:
@@ -135,107 +134,107 @@ class _Rollout:
 
     def _resize(self, rs: Object, size: int) -> bool:
         """Scale a ReplicaSet and update its desired-replicas annotations. Return whether its replica count changes."""
-        before = replicas_of(rs)
-        surge = strategy.max_surge(self.seen)
-        annotations = {**meta.annotations(rs), **revision.size_annotations(replicas_of(self.seen), surge)}
-        if size == before and annotations == meta.annotations(rs):
+        old_size = replicas_of(rs)
+        surge = strategy.max_surge(self.deployment)
+        annotations = {**meta.annotations(rs), **revision.size_annotations(replicas_of(self.deployment), surge)}
+        if size == old_size and annotations == meta.annotations(rs):
             return False
-        self._change(rs, annotations=annotations, replicas=size)
-        return size != before
+        self._update_set(rs, annotations=annotations, replicas=size)
+        return size != old_size
 
     # --- scaling
 
     def was_scaled(self) -> bool:
         """Return whether ``spec.replicas`` has changed since the ReplicaSets were last scaled."""
-        wanted = replicas_of(self.seen)
+        desired = replicas_of(self.deployment)
         return any(
-            replicas_of(rs) > 0 and revision.desired_replicas(rs) not in (None, wanted) for rs in self.everyone()
+            replicas_of(rs) > 0 and revision.desired_replicas(rs) not in (None, desired) for rs in self.all_sets()
         )
 
     def scale(self) -> None:
-        """Scale the only active (or the latest) ReplicaSet to ``spec.replicas``; in mid-rollout, scale all active ones
-        proportionally.
-        """
-        active = [rs for rs in self.everyone() if replicas_of(rs) > 0]
+        """Scale the only active (or the latest) ReplicaSet; in mid-rollout, scale all active ones proportionally."""
+        active = [rs for rs in self.all_sets() if replicas_of(rs) > 0]
         if len(active) <= 1:
-            only = active[0] if active else self.new or (self.everyone()[-1] if self.sets else None)
-            if only is not None and replicas_of(only) != replicas_of(self.seen):
-                self._resize(only, replicas_of(self.seen))
+            latest = self.all_sets()[-1] if self.sets else None
+            target = active[0] if active else self.new or latest
+            if target is not None and replicas_of(target) != replicas_of(self.deployment):
+                self._resize(target, replicas_of(self.deployment))
             return
         if self._is_saturated():
             for rs in self.old():
                 if replicas_of(rs) > 0:
                     self._resize(rs, 0)
-        elif strategy.is_rolling(self.seen):
-            sizes = strategy.proportional_sizes(self.seen, active)
+        elif strategy.is_rolling(self.deployment):
+            sizes = strategy.proportional_sizes(self.deployment, active)
             for rs in active:
                 self._resize(rs, sizes[meta.name(rs)])
 
     def _is_saturated(self) -> bool:
         if self.new is None:
             return False
-        wanted = replicas_of(self.seen)
+        desired = replicas_of(self.deployment)
         available = strategy.counted([self.new], "availableReplicas")
-        return replicas_of(self.new) == wanted == revision.desired_replicas(self.new) and available == wanted
+        return replicas_of(self.new) == desired == revision.desired_replicas(self.new) and available == desired
 
     # --- rolling
 
     def roll(self) -> None:
-        self.choose(create=True)
-        if self._grow_new() or self._shrink_old():
+        self.select_new_set(create=True)
+        if self._scale_up_new() or self._scale_down_old():
             return
-        if status.is_complete(self.seen, self.seen.get("status") or {}):
+        if status.is_complete(self.deployment, self.deployment.get("status") or {}):
             self.clean_up()
 
-    def _grow_new(self) -> bool:
+    def _scale_up_new(self) -> bool:
         assert self.new is not None
-        wanted, size = replicas_of(self.seen), replicas_of(self.new)
-        if self.plan.create is not None or size == wanted:
+        desired = replicas_of(self.deployment)
+        size = replicas_of(self.new)
+        if self.plan.create is not None or size == desired:
             return self.plan.create is not None and size > 0
-        if size > wanted:
-            return self._resize(self.new, wanted)
-        return self._resize(self.new, strategy.new_size(self.seen, self.new, self.everyone()))
+        if size > desired:
+            return self._resize(self.new, desired)
+        return self._resize(self.new, strategy.new_size(self.deployment, self.new, self.all_sets()))
 
-    def _shrink_old(self) -> bool:
+    def _scale_down_old(self) -> bool:
         """Scale down old ReplicaSets as far as ``maxUnavailable`` allows, removing unavailable pods first."""
         old = [rs for rs in self.old() if replicas_of(rs) > 0]
         if not old:
             return False
         assert self.new is not None
-        floor = replicas_of(self.seen) - strategy.max_unavailable(self.seen)
+        min_available = replicas_of(self.deployment) - strategy.max_unavailable(self.deployment)
         new_unavailable = replicas_of(self.new) - strategy.counted([self.new], "availableReplicas")
-        room = strategy.total(self.everyone()) - floor - new_unavailable
-        if room <= 0:
+        max_scale_down = strategy.total(self.all_sets()) - min_available - new_unavailable
+        if max_scale_down <= 0:
             return False
-        unhealthy = self._shrink_unhealthy(old, room)
-        healthy = self._shrink_healthy(floor)
+        unhealthy = self._scale_down_unhealthy(old, max_scale_down)
+        healthy = self._scale_down_healthy(min_available)
         return unhealthy + healthy > 0
 
-    def _shrink_unhealthy(self, old: list[Object], room: int) -> int:
-        cleaned = 0
+    def _scale_down_unhealthy(self, old: list[Object], max_scale_down: int) -> int:
+        removed = 0
         for rs in old:
             available = strategy.counted([rs], "availableReplicas")
-            count = min(room - cleaned, replicas_of(rs) - available)
+            count = min(max_scale_down - removed, replicas_of(rs) - available)
             if count > 0:
                 self._resize(rs, replicas_of(rs) - count)
-                cleaned += count
-        return cleaned
+                removed += count
+        return removed
 
-    def _shrink_healthy(self, floor: int) -> int:
+    def _scale_down_healthy(self, min_available: int) -> int:
         # Uses the last reported availability, which removing unhealthy pods does not change.
-        room = strategy.counted(self.everyone(), "availableReplicas") - floor
-        shrunk = 0
+        max_scale_down = strategy.counted(self.all_sets(), "availableReplicas") - min_available
+        removed = 0
         for rs in self.old():
-            count = min(replicas_of(rs), room - shrunk)
+            count = min(replicas_of(rs), max_scale_down - removed)
             if count > 0:
                 self._resize(rs, replicas_of(rs) - count)
-                shrunk += count
-        return shrunk
+                removed += count
+        return removed
 
     # --- recreating
 
     def recreate(self, old_pods_running: bool) -> None:
-        self.choose(create=False)
+        self.select_new_set(create=False)
         active = [rs for rs in self.old() if replicas_of(rs) > 0]
         if active:
             for rs in active:
@@ -244,25 +243,25 @@ class _Rollout:
         if old_pods_running or strategy.counted(self.old(), "replicas"):
             return
         if self.new is None:
-            self.choose(create=True)
+            self.select_new_set(create=True)
         assert self.new is not None
         if self.plan.create is None:
-            self._resize(self.new, replicas_of(self.seen))
-        if status.is_complete(self.seen, self.seen.get("status") or {}):
+            self._resize(self.new, replicas_of(self.deployment))
+        if status.is_complete(self.deployment, self.deployment.get("status") or {}):
             self.clean_up()
 
     # --- cleanup and status
 
     def clean_up(self) -> None:
         """Plan the deletion of the oldest empty ReplicaSets beyond ``revisionHistoryLimit``."""
-        limit = self.seen["spec"].get("revisionHistoryLimit")
+        limit = self.deployment["spec"].get("revisionHistoryLimit")
         if limit is None or limit == 2**31 - 1:
             return
         old = [rs for rs in self.old() if not meta.is_deleting(rs)]
         excess = len(old) - limit
         if excess <= 0:
             return
-        for rs in sorted(old, key=lambda rs: (revision.of(rs), _age(rs)))[:excess]:
+        for rs in sorted(old, key=lambda rs: (revision.of(rs), _creation_order(rs)))[:excess]:
             observed = (rs.get("status") or {}).get("observedGeneration") or 0
             idle = replicas_of(rs) == 0 and strategy.counted([rs], "replicas") == 0
             if idle and rs["metadata"].get("generation", 0) <= observed:
@@ -270,31 +269,32 @@ class _Rollout:
                 self.plan.update.pop(meta.name(rs), None)
 
     def finish(self, *, check_progress: bool) -> Plan:
-        before = self.seen.get("status") or {}
-        fresh = status.counts(self.seen, self.status, self.new, self.everyone(), self.now)
+        old_status = self.deployment.get("status") or {}
+        new_status = status.counts(self.deployment, self.status, self.new, self.all_sets(), self.now)
         if check_progress:
-            status.sync_progressing_condition(self.seen, before, fresh, self.new, self.now)
-            status.copy_failure(fresh, self.new, self.everyone())
-        self.plan.recheck_after = status.recheck_after(self.seen, fresh, self.now)
-        deployment = self.seen
-        significant = {k: v for k, v in before.items() if v or k in ("collisionCount", "terminatingReplicas")}
-        if fresh != significant:
-            deployment = {**deployment, "status": fresh}
-        if self.revision and revision.of(self.seen) != self.revision:
-            annotations = {**meta.annotations(self.seen), revision.REVISION: str(self.revision)}
+            status.sync_progressing_condition(self.deployment, old_status, new_status, self.new, self.now)
+            status.copy_failure(new_status, self.new, self.all_sets())
+        self.plan.recheck_after = status.recheck_after(self.deployment, new_status, self.now)
+        deployment = self.deployment
+        significant = {k: v for k, v in old_status.items() if v or k in ("collisionCount", "terminatingReplicas")}
+        if new_status != significant:
+            deployment = {**deployment, "status": new_status}
+        if self.revision and revision.of(self.deployment) != self.revision:
+            annotations = {**meta.annotations(self.deployment), revision.REVISION: str(self.revision)}
             deployment = {**deployment, "metadata": {**deployment["metadata"], "annotations": annotations}}
         self.plan.deployment = deployment
-        self._record_event()
+        self._record_scaling_events()
         return self.plan
 
-    def _record_event(self) -> None:
+    def _record_scaling_events(self) -> None:
         for name, rs in self.sets.items():
-            before, after = self.sizes.get(name, 0), replicas_of(rs)
+            before = self.initial_sizes.get(name, 0)
+            after = replicas_of(rs)
             if before != after:
                 direction = "up" if after > before else "down"
                 message = f"Scaled {direction} replica set {name} from {before} to {after}"
                 self.plan.events[name] = ("Normal", "ScalingReplicaSet", message)
 
 
-def _age(rs: Object) -> tuple[str, str]:
+def _creation_order(rs: Object) -> tuple[str, str]:
     return rs["metadata"].get("creationTimestamp") or "~", meta.name(rs)

@@ -1,6 +1,4 @@
-"""Decides what to do with one object, as a function of the ownership graph. Upstream's rules, without its extra API
-reads.
-"""
+"""Decides what to do with one object, from the ownership graph: upstream's rules, without its extra API reads."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -9,8 +7,12 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.garbagecollector.graph import Entry, Graph
 
-KEEP, DELETE, VERIFY = "keep", "delete", "verify"
-ORPHAN_DEPENDENTS, RELEASE, DROP_OWNERS = "orphan dependents", "release", "drop owners"
+KEEP = "keep"
+DELETE = "delete"
+VERIFY = "verify"
+ORPHAN_DEPENDENTS = "orphan dependents"
+RELEASE = "release"
+DROP_OWNERS = "drop owners"
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,17 +54,19 @@ def decide(entry: Entry, graph: Graph, is_absent: Callable[[Object], bool | None
     dangling: list[Object] = []
     for reference in entry.owners:
         owner = graph.owner(entry, reference)
-        if owner is None:
-            (dangling if is_absent(reference) else solid).append(reference)
+        if owner is None and is_absent(reference):
+            dangling.append(reference)
+        elif owner is not None and owner.waits_for_dependents:
+            waiting.append(reference)
         else:
-            (waiting if owner.waits_for_dependents else solid).append(reference)
+            solid.append(reference)
     if solid:
-        lost = dangling + waiting
-        return Decision(DROP_OWNERS, owners=lost) if lost else Decision(KEEP)
+        removable = dangling + waiting
+        return Decision(DROP_OWNERS, owners=removable) if removable else Decision(KEEP)
     if waiting and graph.dependents(entry.uid):
         # A cycle of owners in foreground deletion would wait forever.
-        circle = any(d.waits_for_dependents for d in graph.dependents(entry.uid))
-        return Decision(DELETE, policy="Foreground", unblock=circle)
+        has_cycle = any(d.waits_for_dependents for d in graph.dependents(entry.uid))
+        return Decision(DELETE, policy="Foreground", unblock=has_cycle)
     return Decision(DELETE, policy=_policy(entry))
 
 

@@ -28,7 +28,7 @@ class JobController(BaseController):
         self.namespaces = self.watch("v1", "namespaces")
         self.namespaces.on(update=self._namespace_updated)
         self.expectations = ControllerExpectations()
-        self.pace = SyncThrottle(self.queue)
+        self.throttle = SyncThrottle(self.queue)
         # The last written resourceVersion per Job. Planning from an older status would count and create pods twice.
         self._written: dict[str, int] = {}
         self._failures: dict[str, BackoffRecord] = {}  # by the Job's uid
@@ -55,7 +55,7 @@ class JobController(BaseController):
     def _job_deleted(self, job: Object) -> None:
         key = key_of(job)
         self.expectations.forget(key)
-        self.pace.forget(key)
+        self.throttle.forget(key)
         self._written.pop(key, None)
         self._failures.pop(meta.uid(job), None)
         # Its pods must not keep a finalizer that nobody would remove.
@@ -70,7 +70,7 @@ class JobController(BaseController):
 
     def _enqueue_throttled(self, key: str) -> None:
         job = self.jobs.get(key)
-        self.pace.add(key, self.pods.count_owned_by(job) if job else 0)
+        self.throttle.add(key, self.pods.count_owned_by(job) if job else 0)
 
     def _pod_changed(self, pod: Object) -> None:
         """Enqueue a tracked pod that has no Job, since no Job sync would remove its finalizer."""
@@ -92,7 +92,7 @@ class JobController(BaseController):
         behind = int(job["metadata"]["resourceVersion"]) < self._written.get(key, 0)
         if behind or not self.expectations.satisfied(key):
             return  # the pending watch events requeue the key
-        self.pace.synced(key)
+        self.throttle.synced(key)
         owned = [pod.object for pod in self.pods.owned_by(job)]
         if end_of(job) is not None:
             self._failures.pop(meta.uid(job), None)
