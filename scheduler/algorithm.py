@@ -25,7 +25,7 @@ _MIN_FEASIBLE = 100
 _MAX_CACHED_RESULTS = 200_000
 _MAX_SHAPES = 128
 
-#: (node generation, rejection, sum of plain scores, raw scores to be normalized)
+#: (node generation, rejection, sum of final scores, raw scores to be normalized)
 NodeResult = tuple[int, Rejection | None, float, tuple[float, ...]]
 
 
@@ -42,42 +42,40 @@ class _Shape:
     It covers only the plugins whose result depends on nothing but the pod and that node (``Plugin.local``).
     """
 
-    __slots__ = ("_filters", "_plain", "_raw", "image_epoch", "normalizing", "results")
+    __slots__ = ("_filters", "_final_scorers", "_raw_scorers", "image_epoch", "normalizing", "results")
 
     def __init__(self, pod: PodInfo, plugins: Sequence[Plugin], cluster: Cache) -> None:
         self.image_epoch = cluster.image_epoch
         self.results: dict[str, NodeResult] = {}
         self.normalizing: list[Plugin] = []
         self._filters: list[NodeFilter] = []
-        self._plain: list[tuple[int, NodeScore]] = []
-        self._raw: list[NodeScore] = []
+        self._final_scorers: list[tuple[int, NodeScore]] = []
+        self._raw_scorers: list[NodeScore] = []
         for plugin in plugins:
             if (node_filter := plugin.filter(pod, cluster)) is not None:
                 self._filters.append(node_filter)
             if (score := plugin.score(pod, cluster, ())) is not None:
                 if plugin.normalize is None:
-                    self._plain.append((plugin.weight, score))
+                    self._final_scorers.append((plugin.weight, score))
                 else:
                     self.normalizing.append(plugin)
-                    self._raw.append(score)
+                    self._raw_scorers.append(score)
 
     def evaluate(self, node: NodeInfo) -> NodeResult:
         rejection = self.reject(node)
         if rejection is not None:
             return node.generation, rejection, 0, ()
-        plain = 0.0
-        for weight, score in self._plain:
-            plain += weight * score(node)
-        return node.generation, None, plain, tuple([score(node) for score in self._raw])
+        total = 0.0
+        for weight, score in self._final_scorers:
+            total += weight * score(node)
+        return node.generation, None, total, tuple([score(node) for score in self._raw_scorers])
 
     def reject(self, node: NodeInfo) -> Rejection | None:
         return first_rejection(self._filters, node)
 
 
 def num_feasible_nodes_to_find(total: int, percentage: int = 0) -> int:
-    """Return how many feasible nodes to find before stopping: all in a small cluster, a shrinking percentage in larger
-    ones.
-    """
+    """Return how many feasible nodes end the search: all in a small cluster, a shrinking percentage in larger ones."""
     if total < _MIN_FEASIBLE:
         return total
     if not percentage:
@@ -86,9 +84,7 @@ def num_feasible_nodes_to_find(total: int, percentage: int = 0) -> int:
 
 
 class Algorithm:
-    """Filters and scores nodes with one profile's plugins. ``percentage`` is percentageOfNodesToScore; 0 means
-    adaptive.
-    """
+    """Filters and scores nodes with one profile's plugins. ``percentage`` is percentageOfNodesToScore; 0: adaptive."""
 
     def __init__(
         self,
@@ -99,12 +95,15 @@ class Algorithm:
         rng: random.Random,
         percentage: int = 0,
     ) -> None:
-        self.cluster, self.plugins, self.nominator = cluster, plugins, nominator
+        self.cluster = cluster
+        self.plugins = plugins
+        self.nominator = nominator
         self._local = [plugin for plugin in plugins if plugin.local]
         self._global = [plugin for plugin in plugins if not plugin.local]
-        self._rng, self._percentage = rng, percentage
+        self._rng = rng
+        self._percentage = percentage
         self._shapes: OrderedDict[bytes, _Shape] = OrderedDict()
-        self._start = 0
+        self._next_start_index = 0
 
     def decide(self, pod: PodInfo) -> ScheduleResult:
         """Select the best node for the pod. Raises :class:`FitError` if none fits."""
@@ -112,29 +111,31 @@ class Algorithm:
         if not nodes:
             raise FitError(0, {})
         candidates, narrowed_by = self._narrow(pod, nodes)
-        shape = self._shape(pod, keep=len(candidates) == len(nodes))
+        shape = self._shape(pod, cache=len(candidates) == len(nodes))
         filters = [f for plugin in self._global if (f := plugin.filter(pod, self.cluster)) is not None]
 
         nominated = self._on_nominated_node(pod, shape, filters)
         if nominated is not None:
             return ScheduleResult(nominated, 1, 1)
         with tracehooks.span("Filter", "", __name__) as span:
-            feasible, rejections = self._search(pod, candidates, shape, filters, whole=len(candidates) == len(nodes))
+            feasible, rejections = self._search(
+                pod, candidates, shape, filters, all_nodes=len(candidates) == len(nodes)
+            )
             if span is not None:
                 from minik8s.scheduler.tracing import describe_filtering
 
                 describe_filtering(span, self.plugins, feasible, rejections)
         if not feasible:
-            absent = f"node(s) didn't satisfy plugin(s) [{' '.join(sorted(narrowed_by))}]"
+            left_out_reason = f"node(s) didn't satisfy plugin(s) [{' '.join(sorted(narrowed_by))}]"
             raise FitError(
                 len(nodes),
                 rejections,
-                left_out=(absent, len(nodes) - len(rejections)) if narrowed_by else ("", 0),
+                left_out=(left_out_reason, len(nodes) - len(rejections)) if narrowed_by else ("", 0),
                 narrowed_by=narrowed_by,
             )
         evaluated = len(feasible) + len(rejections)
         with tracehooks.span("Score", "", __name__) as span:
-            best = feasible[0] if len(feasible) == 1 else self._best(pod, feasible, shape)
+            best = feasible[0] if len(feasible) == 1 else self._select_node(pod, feasible, shape)
             if span is not None:
                 from minik8s.scheduler.tracing import describe_scoring
 
@@ -145,34 +146,34 @@ class Algorithm:
         """Return the nodes that pass all filters for the pod, to be offered to extenders."""
         nodes = self.cluster.nodes
         candidates, _ = self._narrow(pod, nodes)
-        whole = len(candidates) == len(nodes)
+        all_nodes = len(candidates) == len(nodes)
         filters = [f for plugin in self._global if (f := plugin.filter(pod, self.cluster)) is not None]
-        return self._search(pod, candidates, self._shape(pod, keep=whole), filters, whole=whole)[0]
+        return self._search(pod, candidates, self._shape(pod, cache=all_nodes), filters, all_nodes=all_nodes)[0]
 
     # --- filtering ----------------------------------------------------------------------------------------------
 
     def _narrow(self, pod: PodInfo, nodes: Sequence[NodeInfo]) -> tuple[Sequence[NodeInfo], frozenset[str]]:
         names: set[str] | None = None
-        by: set[str] = set()
+        narrowed_by: set[str] = set()
         for plugin in self.plugins:
-            found = plugin.narrow(pod)
-            if isinstance(found, Rejection):
-                raise FitError(len(nodes), {}, conflict=found)
-            if found is not None:
-                names = found if names is None else names & found
-                by.add(plugin.name)
+            narrowed = plugin.narrow(pod)
+            if isinstance(narrowed, Rejection):
+                raise FitError(len(nodes), {}, conflict=narrowed)
+            if narrowed is not None:
+                names = narrowed if names is None else names & narrowed
+                narrowed_by.add(plugin.name)
         if names is None:
             return nodes, frozenset()
-        return [node for name in sorted(names) if (node := self.cluster.get(name)) is not None], frozenset(by)
+        return [node for name in sorted(names) if (node := self.cluster.get(name)) is not None], frozenset(narrowed_by)
 
-    def _shape(self, pod: PodInfo, *, keep: bool) -> _Shape:
+    def _shape(self, pod: PodInfo, *, cache: bool) -> _Shape:
         key = pod.shape
         shape = self._shapes.get(key)
         if shape is not None and shape.image_epoch == self.cluster.image_epoch:
             self._shapes.move_to_end(key)
             return shape
         shape = _Shape(pod, self._local, self.cluster)
-        if keep:
+        if cache:
             self._shapes[key] = shape
             limit = min(_MAX_SHAPES, max(_MAX_CACHED_RESULTS // len(self.cluster.nodes), 4))
             while len(self._shapes) > limit:
@@ -182,7 +183,7 @@ class Algorithm:
     def _on_nominated_node(self, pod: PodInfo, shape: _Shape, filters: Sequence[NodeFilter]) -> NodeInfo | None:
         name = self.nominator.node_of(pod.uid)
         node = self.cluster.get(name) if name else None
-        if node is None or self._reject(pod, node, shape, filters) is not None:
+        if node is None or self._filter_node(pod, node, shape, filters) is not None:
             return None
         return node
 
@@ -193,59 +194,60 @@ class Algorithm:
         shape: _Shape,
         filters: Sequence[NodeFilter],
         *,
-        whole: bool,
+        all_nodes: bool,
     ) -> tuple[list[NodeInfo], dict[str, Rejection]]:
-        """Filter the ``candidates`` until enough are feasible. Return the feasible nodes, and the rejections by node
-        name.
+        """Filter the ``candidates`` until enough are feasible. Return those, and the rejections by node name.
 
-        ``whole`` says that the candidates are all nodes of the cluster; the search then resumes where the last one
-        stopped.
+        ``all_nodes`` says that they are the whole cluster; the search then resumes where the last one stopped.
         """
         total = len(candidates)
-        wanted = num_feasible_nodes_to_find(total, self._percentage)
-        start = self._start % total if whole and total else 0
+        enough = num_feasible_nodes_to_find(total, self._percentage)
+        start = self._next_start_index % total if all_nodes and total else 0
         feasible: list[NodeInfo] = []
         rejections: dict[str, Rejection] = {}
-        results, evaluate, nominated = shape.results, shape.evaluate, self.nominator.nodes
+        results = shape.results
+        evaluate = shape.evaluate
+        nominated = self.nominator.nodes
         for node in [*candidates[start:], *candidates[:start]]:
             name = node.name
             result = results.get(name)
             if result is None or result[0] != node.generation:
-                result = results[name] = evaluate(node)
+                result = evaluate(node)
+                results[name] = result
             rejection = result[1]
             if rejection is None and filters:
                 rejection = first_rejection(filters, node)
             if rejection is None and nominated and name in nominated:
-                rejection = self._reject_beside_nominated(pod, node)
+                rejection = self._filter_with_nominated_pods(pod, node)
             if rejection is not None:
                 rejections[name] = rejection
                 continue
             feasible.append(node)
-            if len(feasible) >= wanted:
+            if len(feasible) >= enough:
                 break
-        if whole and total:
-            self._start = (start + len(feasible) + len(rejections)) % total
+        if all_nodes and total:
+            self._next_start_index = (start + len(feasible) + len(rejections)) % total
         return feasible, rejections
 
-    def _reject(self, pod: PodInfo, node: NodeInfo, shape: _Shape, filters: Sequence[NodeFilter]) -> Rejection | None:
-        return shape.reject(node) or first_rejection(filters, node) or self._reject_beside_nominated(pod, node)
+    def _filter_node(
+        self, pod: PodInfo, node: NodeInfo, shape: _Shape, filters: Sequence[NodeFilter]
+    ) -> Rejection | None:
+        return shape.reject(node) or first_rejection(filters, node) or self._filter_with_nominated_pods(pod, node)
 
-    def _reject_beside_nominated(
+    def _filter_with_nominated_pods(
         self, pod: PodInfo, node: NodeInfo, base: ClusterView | None = None
     ) -> Rejection | None:
-        """Check whether the pod still fits once the pods nominated to this node are counted as running there. Only
-        nominated pods of equal or higher priority count. Return the rejection, or None if it fits.
-        """
-        others = [p for p in self.nominator.on(node.name) if p.uid != pod.uid and p.priority >= pod.priority]
-        if not others:
+        """Filter the node as if the pods nominated to it, of equal or higher priority, were running there."""
+        nominated = [p for p in self.nominator.on(node.name) if p.uid != pod.uid and p.priority >= pod.priority]
+        if not nominated:
             return None
-        crowded = node.copy()
-        for other in others:
-            if other.uid not in crowded.pods:
-                crowded.add(other)
-        return self._reject_in(pod, crowded, base or self.cluster)
+        node_copy = node.copy()
+        for other in nominated:
+            if other.uid not in node_copy.pods:
+                node_copy.add(other)
+        return self._filter_dry_run(pod, node_copy, base or self.cluster)
 
-    def _reject_in(self, pod: PodInfo, node: NodeInfo, base: ClusterView) -> Rejection | None:
+    def _filter_dry_run(self, pod: PodInfo, node: NodeInfo, base: ClusterView) -> Rejection | None:
         view = DryRunView(base, node)
         for plugin in self.plugins:
             node_filter = plugin.filter(pod, view)
@@ -254,34 +256,35 @@ class Algorithm:
         return None
 
     def reject_changed(self, pod: PodInfo, node: NodeInfo) -> Rejection | None:
-        """Run all filters for the pod on ``node``, a copy with pods added or removed, as in a preemption dry run. Pods
-        nominated to the node are counted too. Return the rejection, or None if the pod fits.
+        """Run all filters on ``node``, a copy with pods added or removed, as in a preemption dry run.
+
+        Pods nominated to the node are counted too. Return the rejection, or None if the pod fits.
         """
-        rejection = self._reject_in(pod, node, self.cluster)
-        return rejection if rejection is not None else self._reject_beside_nominated(pod, node)
+        rejection = self._filter_dry_run(pod, node, self.cluster)
+        return rejection if rejection is not None else self._filter_with_nominated_pods(pod, node)
 
     # --- scoring ------------------------------------------------------------------------------------------------
 
-    def _totals(self, pod: PodInfo, feasible: Sequence[NodeInfo], shape: _Shape) -> list[float]:
-        known = shape.results
-        results = [known.get(node.name) or shape.evaluate(node) for node in feasible]
+    def _total_scores(self, pod: PodInfo, feasible: Sequence[NodeInfo], shape: _Shape) -> list[float]:
+        cached = shape.results
+        results = [cached.get(node.name) or shape.evaluate(node) for node in feasible]
         totals = [result[2] for result in results]
         for index, plugin in enumerate(shape.normalizing):
-            totals = _added(totals, plugin, [result[3][index] for result in results])
+            totals = _add_normalized_scores(totals, plugin, [result[3][index] for result in results])
         for plugin in self._global:
             score = plugin.score(pod, self.cluster, feasible)
             if score is not None:
-                totals = _added(totals, plugin, list(map(score, feasible)))
+                totals = _add_normalized_scores(totals, plugin, list(map(score, feasible)))
         return totals
 
-    def _best(self, pod: PodInfo, feasible: Sequence[NodeInfo], shape: _Shape) -> NodeInfo:
-        totals = self._totals(pod, feasible, shape)
+    def _select_node(self, pod: PodInfo, feasible: Sequence[NodeInfo], shape: _Shape) -> NodeInfo:
+        totals = self._total_scores(pod, feasible, shape)
         best = max(totals)
         winners = [node for node, total in zip(feasible, totals, strict=True) if total == best]
         return winners[0] if len(winners) == 1 else self._rng.choice(winners)
 
 
-def _added(totals: list[float], plugin: Plugin, raw: list[float]) -> list[float]:
+def _add_normalized_scores(totals: list[float], plugin: Plugin, raw: list[float]) -> list[float]:
     if raw.count(raw[0]) == len(raw) or plugin.normalize is None:
         return totals
     weight = plugin.weight

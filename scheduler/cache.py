@@ -25,16 +25,17 @@ class Cache:
     """
 
     def __init__(self) -> None:
-        self._infos: dict[str, NodeInfo] = {}
+        self._node_infos: dict[str, NodeInfo] = {}
         self._assumed: set[str] = set()
-        self._places: dict[str, str] = {}  # pod uid -> node name
+        self._pod_nodes: dict[str, str] = {}  # pod uid -> node name
         self._image_nodes: dict[str, int] = {}
         self._order: list[NodeInfo] | None = []
         self._changes: OrderedDict[str, NodeInfo] = OrderedDict()
         self._topologies: dict[tuple[str, Hashable], Topology] = {}
         self.placed = PlacedPods()
         self.epoch = 0
-        self.affinity_nodes = self.anti_affinity_nodes = 0
+        self.affinity_nodes = 0
+        self.anti_affinity_nodes = 0
         self.namespace_labels: dict[str, dict[str, str]] = {}
         #: Changes when the set of nodes or of images does.
         self.image_epoch = 0
@@ -45,15 +46,15 @@ class Cache:
     def nodes(self) -> Sequence[NodeInfo]:
         """All nodes, interleaved by zone, so that a search that stops early has seen every zone."""
         if self._order is None:
-            self._order = _interleave_zones(info for info in self._infos.values() if info.node is not None)
+            self._order = _interleave_zones(info for info in self._node_infos.values() if info.node is not None)
         return self._order
 
     def get(self, name: str) -> NodeInfo | None:
-        info = self._infos.get(name)
+        info = self._node_infos.get(name)
         return info if info is not None and info.node is not None else None
 
     @property
-    def tallied(self) -> "Cache":
+    def live_cache(self) -> "Cache":
         return self
 
     def image_nodes(self, image: str) -> int:
@@ -61,9 +62,7 @@ class Cache:
 
     @property
     def generation(self) -> int:
-        """The generation of the most recently changed node. Generations come from a counter that increases with every
-        node change; pass this to `changed_since` to get later changes.
-        """
+        """The generation of the most recently changed node. Pass it to `changed_since` to get later changes."""
         return next(reversed(self._changes.values())).generation if self._changes else 0
 
     def changed_since(self, generation: int) -> list[NodeInfo]:
@@ -77,68 +76,70 @@ class Cache:
 
     def topology(self, key: str, name: Hashable = None, includes: Callable[[NodeInfo], bool] | None = None) -> Topology:
         """Return the domains of a node label; see ``ChangingCluster.topology``."""
-        found = self._topologies.get((key, name))
-        if found is None:
+        topology = self._topologies.get((key, name))
+        if topology is None:
             values = {n.name: n.labels[key] for n in self.nodes if key in n.labels and (not includes or includes(n))}
             if len(self._topologies) >= _MAX_TOPOLOGIES:
                 self._topologies.clear()
-            found = self._topologies[key, name] = Topology(values, dict.fromkeys(values.values(), 0))
-        return found
+            topology = Topology(values, dict.fromkeys(values.values(), 0))
+            self._topologies[key, name] = topology
+        return topology
 
-    def _changed(self, info: NodeInfo) -> None:
+    def _mark_changed(self, info: NodeInfo) -> None:
         self._changes[info.name] = info
         self._changes.move_to_end(info.name)
-        if len(self._changes) > 2 * len(self._infos) + 64:
+        if len(self._changes) > 2 * len(self._node_infos) + 64:
             # Mostly deleted nodes: drop them, and bump the epoch so that pod counters start over.
-            self._changes = OrderedDict(sorted(self._infos.items(), key=lambda item: item[1].generation))
+            self._changes = OrderedDict(sorted(self._node_infos.items(), key=lambda item: item[1].generation))
             self.epoch += 1
 
     def is_assumed(self, uid: str) -> bool:
         return uid in self._assumed
 
     def sizes(self) -> dict[str, int]:
-        return {"nodes": len(self.nodes), "pods": len(self._places), "assumed_pods": len(self._assumed)}
+        return {"nodes": len(self.nodes), "pods": len(self._pod_nodes), "assumed_pods": len(self._assumed)}
 
     # --- nodes --------------------------------------------------------------------------------------------------
 
     def set_node(self, node: Object) -> tuple[NodeInfo, ClusterEvent]:
-        """Add or update a Node. Return its NodeInfo, and the ClusterEvent flags for what changed (none for a
-        heartbeat).
-        """
+        """Add or update a Node. Return its NodeInfo, and the flags for what changed (none for a heartbeat)."""
         name = node["metadata"]["name"]
-        info = self._infos.get(name)
-        if info is None:
-            info = self._infos[name] = NodeInfo(name)
-        fresh = NodeInfo(name)
-        fresh.set_node(node)
-        change = info.changes(fresh)
-        if not change and info.images == fresh.images:
+        info = self._ensure_node_info(name)
+        updated = NodeInfo(name)
+        updated.set_node(node)
+        change = info.changes(updated)
+        if not change and info.images == updated.images:
             info.node = node
             return info, change
-        if info.images != fresh.images or change & ClusterEvent.NODE_ADD:
+        if info.images != updated.images or change & ClusterEvent.NODE_ADD:
             self._count_images(info.images, -1)
-            self._count_images(fresh.images, 1)
+            self._count_images(updated.images, 1)
             self.image_epoch += 1
-        if change & ClusterEvent.NODE_ADD or info.zone != fresh.zone:
+        if change & ClusterEvent.NODE_ADD or info.zone != updated.zone:
             self._order = None
         if change:
             self._topologies.clear()
         info.set_node(node)
-        self._changed(info)
+        self._mark_changed(info)
         return info, change
 
+    def _ensure_node_info(self, name: str) -> NodeInfo:
+        if name not in self._node_infos:
+            self._node_infos[name] = NodeInfo(name)
+        return self._node_infos[name]
+
     def remove_node(self, name: str) -> None:
-        info = self._infos.get(name)
+        info = self._node_infos.get(name)
         if info is None:
             return
         self._count_images(info.images, -1)
         info.set_node(None)
-        self._changed(info)
+        self._mark_changed(info)
         self.image_epoch += 1
         self._order = None
         self._topologies.clear()
         if not info.pods:
-            del self._infos[name]
+            del self._node_infos[name]
 
     def _count_images(self, images: Mapping[str, int], sign: int) -> None:
         for image in images:
@@ -151,14 +152,12 @@ class Cache:
     # --- pods ---------------------------------------------------------------------------------------------------
 
     def assume(self, pod: PodInfo, node_name: str) -> None:
-        assert pod.uid not in self._places, f"{pod.key} is assumed twice"
-        self._place(pod.on(node_name))
+        assert pod.uid not in self._pod_nodes, f"{pod.key} is assumed twice"
+        self._add_to_node(pod.on(node_name))
         self._assumed.add(pod.uid)
 
     def forget(self, uid: str) -> None:
-        """Remove an assumed pod from the cache after its binding failed. Do nothing if the API server has meanwhile
-        reported the pod as bound.
-        """
+        """Remove an assumed pod after its binding failed, unless the API server has meanwhile reported it as bound."""
         if uid in self._assumed:
             self._assumed.discard(uid)
             self._remove_from_node(uid)
@@ -166,44 +165,43 @@ class Cache:
     def set_pod(self, pod: PodInfo) -> None:
         """Add or update a bound pod as the API server reports it, confirming or correcting an assumption."""
         self._assumed.discard(pod.uid)
-        known = self.pod(pod.uid)
-        if known is not None:
-            if known.same_to_others(pod):
-                known.pod, known.spec = pod.pod, pod.spec
+        cached = self.pod(pod.uid)
+        if cached is not None:
+            if cached.same_to_others(pod):
+                cached.pod = pod.pod
+                cached.spec = pod.spec
                 return
             self._remove_from_node(pod.uid)
-        self._place(pod)
+        self._add_to_node(pod)
 
     def remove_pod(self, uid: str) -> None:
         """Remove a deleted or terminated pod from the cache, whether it was assumed or confirmed."""
         self._assumed.discard(uid)
-        if uid in self._places:
+        if uid in self._pod_nodes:
             self._remove_from_node(uid)
 
     def pod(self, uid: str) -> PodInfo | None:
-        name = self._places.get(uid)
-        return self._infos[name].pods[uid] if name is not None else None
+        name = self._pod_nodes.get(uid)
+        return self._node_infos[name].pods[uid] if name is not None else None
 
-    def _place(self, pod: PodInfo) -> None:
-        info = self._infos.get(pod.node_name)
-        if info is None:
-            info = self._infos[pod.node_name] = NodeInfo(pod.node_name)
+    def _add_to_node(self, pod: PodInfo) -> None:
+        info = self._ensure_node_info(pod.node_name)
         self._count_affinity(info, -1)
         info.add(pod)
         self.placed.add(pod)
-        self._changed(info)
+        self._mark_changed(info)
         self._count_affinity(info, 1)
-        self._places[pod.uid] = pod.node_name
+        self._pod_nodes[pod.uid] = pod.node_name
 
     def _remove_from_node(self, uid: str) -> None:
-        info = self._infos[self._places.pop(uid)]
+        info = self._node_infos[self._pod_nodes.pop(uid)]
         self._count_affinity(info, -1)
         self.placed.remove(info.pods[uid])
         info.remove(uid)
-        self._changed(info)
+        self._mark_changed(info)
         self._count_affinity(info, 1)
         if info.node is None and not info.pods:
-            del self._infos[info.name]
+            del self._node_infos[info.name]
 
     def _count_affinity(self, info: NodeInfo, sign: int) -> None:
         self.affinity_nodes += sign if info.affinity_pods else 0
@@ -214,7 +212,8 @@ class DryRunView:
     """A view of the cluster with one node replaced by a modified copy, for dry runs."""
 
     def __init__(self, cluster: ClusterView, changed: NodeInfo) -> None:
-        self._cluster, self._changed = cluster, changed
+        self._cluster = cluster
+        self._changed = changed
         self.nodes: Sequence[NodeInfo] = [changed if node.name == changed.name else node for node in cluster.nodes]
         # These counts are only tested for zero, and the copy may hold the only such pod.
         self.affinity_nodes = cluster.affinity_nodes + 1
@@ -222,7 +221,7 @@ class DryRunView:
         self.namespace_labels: Mapping[str, Mapping[str, str]] = cluster.namespace_labels
 
     @property
-    def tallied(self) -> None:
+    def live_cache(self) -> None:
         """Always None, because pod counts are not cached for dry runs."""
         return None
 
@@ -240,6 +239,6 @@ def _interleave_zones(nodes: Iterable[NodeInfo]) -> list[NodeInfo]:
     if len(zones) <= 1:
         return next(iter(zones.values()), [])
     ordered: list[NodeInfo] = []
-    for turn in range(max(map(len, zones.values()))):
-        ordered.extend(zone[turn] for zone in zones.values() if turn < len(zone))
+    for position in range(max(map(len, zones.values()))):
+        ordered.extend(zone[position] for zone in zones.values() if position < len(zone))
     return ordered

@@ -24,7 +24,9 @@ class Rejection:
     __slots__ = ("plugin", "reasons", "resolvable")
 
     def __init__(self, plugin: str, *reasons: str, resolvable: bool) -> None:
-        self.plugin, self.reasons, self.resolvable = plugin, reasons, resolvable
+        self.plugin = plugin
+        self.reasons = reasons
+        self.resolvable = resolvable
 
     def __repr__(self) -> str:
         return f"Rejection({self.plugin}: {', '.join(self.reasons)})"
@@ -52,9 +54,10 @@ class ClusterView(Protocol):
     def get(self, name: str) -> NodeInfo | None: ...
 
     @property
-    def tallied(self) -> ChangingCluster | None:
-        """The scheduler cache from which `PodCounter` updates its pod counts incrementally. None in a dry run, where
-        pods must be counted directly.
+    def live_cache(self) -> ChangingCluster | None:
+        """The scheduler cache from which `PodCounter` updates its pod counts incrementally.
+
+        None in a dry run, where pods must be counted directly.
         """
 
     def image_nodes(self, image: str) -> int:
@@ -75,8 +78,9 @@ class Plugin:
     events: ClusterEvent = ClusterEvent(0)
 
     def narrow(self, pod: PodInfo) -> "set[str] | Rejection | None":
-        """Restrict the nodes to filter, like upstream's PreFilterResult: return node names, a rejection of all nodes,
-        or None for no restriction.
+        """Restrict the nodes to filter, like upstream's PreFilterResult.
+
+        Return node names, a rejection of all nodes, or None for no restriction.
         """
         return None
 
@@ -95,8 +99,9 @@ class Plugin:
     normalize: Callable[[Sequence[float]], list[int]] | None = None
 
     def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
-        """Return whether this event could make the rejected pod schedulable (a QueueingHint). ``old`` and ``new`` are
-        the changed object's states.
+        """Return whether this event could make the rejected pod schedulable (a QueueingHint).
+
+        ``old`` and ``new`` are the changed object's states.
         """
         return True
 
@@ -108,9 +113,7 @@ def proportional(scores: Sequence[float]) -> list[int]:
 
 
 def proportional_reversed(scores: Sequence[float]) -> list[int]:
-    """Normalize scores to 0 to 100 in reverse, so that lower is better: a raw score of 0 gets 100, and the highest gets
-    0.
-    """
+    """Normalize scores in reverse, so that lower is better: a raw score of 0 gets 100, and the highest gets 0."""
     best = max(scores, default=0)
     return [MAX_SCORE - int(MAX_SCORE * score // best) for score in scores] if best else [MAX_SCORE] * len(scores)
 

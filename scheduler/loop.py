@@ -1,8 +1,7 @@
-"""The scheduling loop: synchronous scheduling cycles, with asynchronous binding. Upstream:
-``pkg/scheduler/schedule_one.go``.
+"""The scheduling loop: synchronous scheduling cycles, with asynchronous binding.
 
 After each cycle the cache assumes the pod on its node, so that the next cycle counts it while the binding is still
-in flight.
+in flight. Upstream: ``pkg/scheduler/schedule_one.go``.
 """
 
 import asyncio
@@ -64,11 +63,20 @@ class SchedulingLoop:
         release: Callable[[PodInfo, FitError], Coroutine[Any, Any, None] | None] = lambda pod, failure: None,
         consult: Callable[[PodInfo], AbstractAsyncContextManager[None] | None] = lambda pod: None,
     ) -> None:
-        self._cache, self._queue, self._algorithms, self._nominator = cache, queue, algorithms, nominator
-        self._writer, self._recorder, self._budgets, self._rng = writer, recorder, budgets, rng
-        self._ready, self._reserve, self._release, self._consult = asyncio.Event(), reserve, release, consult
-        self._slots = asyncio.Semaphore(_MAX_BINDINGS)
-        self._outside = PriorityLock()
+        self._cache = cache
+        self._queue = queue
+        self._algorithms = algorithms
+        self._nominator = nominator
+        self._writer = writer
+        self._recorder = recorder
+        self._budgets = budgets
+        self._rng = rng
+        self._ready = asyncio.Event()
+        self._reserve = reserve
+        self._release = release
+        self._consult = consult
+        self._binding_slots = asyncio.Semaphore(_MAX_BINDINGS)
+        self._extender_lock = PriorityLock()
         self._writes: set[asyncio.Task[None]] = set()
 
     def wake(self) -> None:
@@ -81,18 +89,18 @@ class SchedulingLoop:
             slice_end = current_world().monotonic() + _SLICE_SECONDS
             while True:
                 self._queue.flush()
-                await self._slots.acquire()
+                await self._binding_slots.acquire()
                 pod = self._queue.pop()
                 if pod is None:
-                    self._slots.release()
+                    self._binding_slots.release()
                     await self._wait()
                     slice_end = current_world().monotonic() + _SLICE_SECONDS
                     continue
-                if (opinions := self._consult(pod.info)) is None:
+                if (extender_calls := self._consult(pod.info)) is None:
                     self._schedule(pod)
                 else:
-                    self._slots.release()
-                    self._start(self._schedule_with(opinions, pod))
+                    self._binding_slots.release()
+                    self._start_write(self._schedule_with_extenders(extender_calls, pod))
                 if current_world().monotonic() >= slice_end:
                     await asyncio.sleep(0)
                     slice_end = current_world().monotonic() + _SLICE_SECONDS
@@ -111,21 +119,23 @@ class SchedulingLoop:
         except TimeoutError:
             pass
 
-    def _start(self, write: Coroutine[Any, Any, None]) -> None:
+    def _start_write(self, write: Coroutine[Any, Any, None]) -> None:
         with tracehooks.continued():
             task = asyncio.ensure_future(write)
         self._writes.add(task)
         task.add_done_callback(self._writes.discard)
 
-    async def _schedule_with(self, opinions: AbstractAsyncContextManager[None], pod: QueuedPodInfo) -> None:
+    async def _schedule_with_extenders(
+        self, extender_calls: AbstractAsyncContextManager[None], pod: QueuedPodInfo
+    ) -> None:
         """Schedule a pod that needs extenders, one such pod at a time, without blocking other pods."""
-        async with self._outside.turn(pod.info.priority):
-            await self._slots.acquire()
-            async with opinions:
+        async with self._extender_lock.turn(pod.info.priority):
+            await self._binding_slots.acquire()
+            async with extender_calls:
                 if self._queue.get(pod.info.uid) is pod:
                     self._schedule(pod)
                 else:
-                    self._slots.release()  # deleted or bound meanwhile
+                    self._binding_slots.release()  # deleted or bound meanwhile
 
     # --- one pod ------------------------------------------------------------------------------------------------
 
@@ -136,23 +146,24 @@ class SchedulingLoop:
     def _run_cycle(self, pod: QueuedPodInfo) -> None:
         """Run one scheduling cycle for the pod: choose a node and start binding, or handle the failure.
 
-        The caller must have acquired ``_slots``, the semaphore that limits concurrent bindings. It is released on
+        The caller must have acquired ``_binding_slots``, which limits concurrent bindings. It is released on
         failure or after the binding.
         """
-        info, started = pod.info, time.perf_counter()
+        info = pod.info
+        started = time.perf_counter()
         try:
             decision = self._algorithms(info).decide(info)
         except FitError as failure:
-            self._slots.release()
-            self._reject(pod, failure)
+            self._binding_slots.release()
+            self._handle_unschedulable(pod, failure)
             metrics.attempted("unschedulable", time.perf_counter() - started)
             return
         except Exception as error:
             # A bug, or a pod that validation should have rejected: other pods must still be scheduled.
-            self._slots.release()
+            self._binding_slots.release()
             log.exception("scheduling %s failed", info.key)
             self._queue.retry(pod)
-            self._report(info, "SchedulerError", f"{type(error).__name__}: {error}")
+            self._report_failure(info, "SchedulerError", f"{type(error).__name__}: {error}")
             metrics.attempted("error", time.perf_counter() - started)
             return
         metrics.algorithm_ran(time.perf_counter() - started)
@@ -161,10 +172,10 @@ class SchedulingLoop:
         self._cache.assume(info, name)
         reserved = self._reserve(info, decision.node)
         if reserved is None:
-            self._start(self._bind(pod, name, started))
+            self._start_write(self._bind(pod, name, started))
         else:
-            self._slots.release()  # provisioning may take minutes, and must not block other bindings
-            self._start(self._bind_reserved(reserved, pod, name, started))
+            self._binding_slots.release()  # provisioning may take minutes, and must not block other bindings
+            self._start_write(self._bind_reserved(reserved, pod, name, started))
         log.debug(
             "assigned %s to %s: %d of %d nodes are feasible", info.key, name, decision.feasible, decision.evaluated
         )
@@ -175,7 +186,7 @@ class SchedulingLoop:
         except NotBound as error:
             self._binding_failed(pod, node_name, error)
             return
-        await self._slots.acquire()
+        await self._binding_slots.acquire()
         await self._bind(pod, node_name, started)
 
     async def _bind(self, pod: QueuedPodInfo, node_name: str, started: float) -> None:
@@ -193,24 +204,27 @@ class SchedulingLoop:
             metrics.attempted("scheduled", time.perf_counter() - started)
             metrics.scheduled(pod.attempts, current_world().monotonic() - pod.added)
         finally:
-            self._slots.release()
+            self._binding_slots.release()
 
     def _binding_failed(self, pod: QueuedPodInfo, node_name: str, error: Exception) -> None:
-        info, text = pod.info, str(error) or type(error).__name__
+        info = pod.info
+        text = str(error) or type(error).__name__
         log.warning("%s could not be bound to %s: %s", info.key, node_name, text)
         self._cache.forget(info.uid)
-        # Its assumed place may have kept others out.
+        # While it was assumed, it may have made other pods unschedulable.
         self._queue.move(ClusterEvent.POD_DELETE, info, None)
         if isinstance(error, ApiError) and error.not_found:
             self._queue.done(pod)
             return
         self._queue.retry(pod)
-        self._report(info, "SchedulerError", f"binding rejected: {text}")
+        self._report_failure(info, "SchedulerError", f"binding rejected: {text}")
 
     # --- unschedulable pods
 
-    def _reject(self, pod: QueuedPodInfo, failure: FitError) -> None:
-        info, nominated, candidate = pod.info, None, None
+    def _handle_unschedulable(self, pod: QueuedPodInfo, failure: FitError) -> None:
+        info = pod.info
+        nominated = None
+        candidate = None
         if failure.total:
             metrics.preemption_attempted()
             try:
@@ -227,9 +241,9 @@ class SchedulingLoop:
         if candidate is not None:
             self._preempt(info, candidate)
         if (release := self._release(info, failure)) is not None:
-            self._start(release)
-        verdicts = failure.annotations(node.name for node in self._cache.nodes)
-        self._report(info, "Unschedulable", str(failure), nominated, verdicts)
+            self._start_write(release)
+        annotations = failure.annotations(node.name for node in self._cache.nodes)
+        self._report_failure(info, "Unschedulable", str(failure), nominated, annotations)
 
     def _preempt(self, preemptor: PodInfo, candidate: Candidate) -> None:
         log.info("%s preempts %s on %s", preemptor.key, candidate.victims, candidate.node_name)
@@ -238,8 +252,8 @@ class SchedulingLoop:
         for other in self._nominator.on(candidate.node_name):
             if other.priority < preemptor.priority:
                 self._nominator.withdraw(other.uid)
-                self._start(write_best_effort(self._writer.clear_nomination, other))
-        self._start(self._evict(preemptor, candidate))
+                self._start_write(write_best_effort(self._writer.clear_nomination, other))
+        self._start_write(self._evict(preemptor, candidate))
 
     async def _evict(self, preemptor: PodInfo, candidate: Candidate) -> None:
         async def evict(victim: PodInfo) -> None:
@@ -247,16 +261,16 @@ class SchedulingLoop:
                 message = f"Preempted by pod {preemptor.uid} on node {candidate.node_name}"
                 self._recorder.event(victim.pod, "Normal", "Preempted", message)
 
-        waiting = [victim for victim in candidate.victims if not victim.deleting]
-        results = await asyncio.gather(*map(evict, waiting), return_exceptions=True)
-        failed = [result for result in results if isinstance(result, BaseException)]
-        for error in failed:
+        victims = [victim for victim in candidate.victims if not victim.deleting]
+        results = await asyncio.gather(*map(evict, victims), return_exceptions=True)
+        errors = [result for result in results if isinstance(result, BaseException)]
+        for error in errors:
             log.warning("preemption for %s: %s", preemptor.key, str(error) or type(error).__name__)
-        if failed:
+        if errors:
             self._nominator.withdraw(preemptor.uid)
             self._queue.activate({preemptor.uid})
 
-    def _report(
+    def _report_failure(
         self,
         pod: PodInfo,
         reason: str,
@@ -265,4 +279,4 @@ class SchedulingLoop:
         annotations: dict[str, str] | None = None,
     ) -> None:
         self._recorder.event(pod.pod, "Warning", "FailedScheduling", message, annotations=annotations)
-        self._start(write_best_effort(self._writer.report_unscheduled, pod, reason, message, nominated))
+        self._start_write(write_best_effort(self._writer.report_unscheduled, pod, reason, message, nominated))

@@ -23,20 +23,25 @@ BACKOFF_SECONDS = 1.0, 10.0
 #: Seconds after which an unschedulable pod is retried even without an event.
 UNSCHEDULABLE_LIMIT = 300.0
 
-ACTIVE, BACKOFF, UNSCHEDULABLE, GATED, IN_FLIGHT = "active", "backoff", "unschedulable", "gated", "in flight"
+ACTIVE = "active"
+BACKOFF = "backoff"
+UNSCHEDULABLE = "unschedulable"
+GATED = "gated"
+IN_FLIGHT = "in flight"
 
 
 class QueuedPodInfo:
-    """A pending pod with its attempt count and timestamps. ``place`` names the sub-queue that holds it."""
+    """A pending pod with its attempt count and timestamps. ``subqueue`` names the sub-queue that holds it."""
 
-    __slots__ = ("added", "attempts", "info", "place", "rejected_by", "ticket", "timestamp")
+    __slots__ = ("added", "attempts", "info", "rejected_by", "subqueue", "ticket", "timestamp")
 
     def __init__(self, info: PodInfo, now: float) -> None:
         self.info = info
         self.attempts = 0
         self.rejected_by: frozenset[str] = frozenset()
-        self.added = self.timestamp = now
-        self.place = ACTIVE
+        self.added = now
+        self.timestamp = now
+        self.subqueue = ACTIVE
         self.ticket = 0
 
 
@@ -54,17 +59,20 @@ class SchedulingQueue:
         *,
         backoff: tuple[float, float] = BACKOFF_SECONDS,
         on_change: Callable[[], None] = lambda: None,
-        on_move: Callable[[str, str], None] = lambda place, event: None,
+        on_move: Callable[[str, str], None] = lambda subqueue, event: None,
     ) -> None:
-        self._plugins, self._delays = {plugin.name: plugin for plugin in plugins}, Backoff(*backoff)
-        self._clock, self._on_change, self._on_move = clock, on_change, on_move
+        self._plugins = {plugin.name: plugin for plugin in plugins}
+        self._delays = Backoff(*backoff)
+        self._clock = clock
+        self._on_change = on_change
+        self._on_move = on_move
         self._pods: dict[str, QueuedPodInfo] = {}
         # Heap entries are (order ..., ticket, pod); one whose ticket is not the pod's any more is void.
         self._active: list[tuple[int, float, int, QueuedPodInfo]] = []
         self._backoff: list[tuple[float, int, QueuedPodInfo]] = []
         # Oldest first, since pods enter in the order of time.
         self._unschedulable: dict[str, QueuedPodInfo] = {}
-        self._awaited = ClusterEvent(0)  # includes every event that could help an unschedulable pod
+        self._awaited_events = ClusterEvent(0)  # includes every event that could help an unschedulable pod
         self._tickets = itertools.count(1)
         self.causes = tracehooks.Causes()
         """The spans that queued each pod, by UID."""
@@ -78,8 +86,8 @@ class SchedulingQueue:
     def sizes(self) -> dict[str, int]:
         sizes = dict.fromkeys((ACTIVE, BACKOFF, UNSCHEDULABLE, GATED), 0)
         for pod in self._pods.values():
-            if pod.place != IN_FLIGHT:
-                sizes[pod.place] += 1
+            if pod.subqueue != IN_FLIGHT:
+                sizes[pod.subqueue] += 1
         return sizes
 
     # --- add, update, delete
@@ -88,11 +96,12 @@ class SchedulingQueue:
         if info.uid in self._pods:
             self.update(info)
             return
-        pod = self._pods[info.uid] = QueuedPodInfo(info, self._clock())
+        pod = QueuedPodInfo(info, self._clock())
+        self._pods[info.uid] = pod
         if info.gates:
-            self._enter(pod, GATED)
+            self._move_to(pod, GATED)
         else:
-            self._enter(pod, ACTIVE, "PodAdd")
+            self._move_to(pod, ACTIVE, "PodAdd")
 
     def update(self, info: PodInfo) -> None:
         """Update a pending pod, and requeue it if the change may make it schedulable."""
@@ -100,14 +109,15 @@ class SchedulingQueue:
         if pod is None:
             self.add(info)
             return
-        old, pod.info = pod.info, info
+        old = pod.info
+        pod.info = info
         self.causes.interrupt(info.uid)
-        if pod.place == GATED:
+        if pod.subqueue == GATED:
             if not info.gates:
-                self._enter(pod, ACTIVE, "PodUpdate")
-        elif pod.place == ACTIVE and info.priority != old.priority:
-            self._enter(pod, ACTIVE, "PodUpdate")
-        elif pod.place == UNSCHEDULABLE and (old.spec != info.spec or old.labels != info.labels):
+                self._move_to(pod, ACTIVE, "PodUpdate")
+        elif pod.subqueue == ACTIVE and info.priority != old.priority:
+            self._move_to(pod, ACTIVE, "PodUpdate")
+        elif pod.subqueue == UNSCHEDULABLE and (old.spec != info.spec or old.labels != info.labels):
             self._reconsider(pod, ClusterEvent.OWN_CHANGE, old, info)
 
     def delete(self, uid: str) -> None:
@@ -120,13 +130,15 @@ class SchedulingQueue:
     # --- scheduling attempts
 
     def pop(self) -> QueuedPodInfo | None:
-        """Return the next active pod and mark it in flight, or None. Report the outcome with ``done``, ``reject`` or
-        ``retry``.
+        """Return the next active pod and mark it in flight, or None.
+
+        Report the outcome with ``done``, ``reject`` or ``retry``.
         """
         while self._active:
             *_, ticket, pod = heapq.heappop(self._active)
             if pod.ticket == ticket:
-                pod.place, pod.ticket = IN_FLIGHT, 0
+                pod.subqueue = IN_FLIGHT
+                pod.ticket = 0
                 pod.attempts += 1
                 return pod
         return None
@@ -142,9 +154,9 @@ class SchedulingQueue:
             return  # deleted meanwhile
         pod.rejected_by = plugins
         for events in [self._plugins[name].events for name in plugins] or list(ClusterEvent):
-            self._awaited |= events
+            self._awaited_events |= events
         pod.timestamp = self._clock()
-        self._enter(pod, UNSCHEDULABLE)
+        self._move_to(pod, UNSCHEDULABLE)
 
     def retry(self, pod: QueuedPodInfo) -> None:
         """Requeue a pod with back-off after an error, such as a failed binding."""
@@ -152,15 +164,15 @@ class SchedulingQueue:
             return
         pod.rejected_by = frozenset()
         pod.timestamp = self._clock()
-        self._enter(pod, BACKOFF, "ScheduleAttemptFailure")
+        self._move_to(pod, BACKOFF, "ScheduleAttemptFailure")
 
     # --- cluster events
 
     def move(self, event: ClusterEvent, old: Any = None, new: Any = None) -> None:
         """Reconsider the unschedulable pods after an event about a node or another pod."""
         if not self._unschedulable:
-            self._awaited = ClusterEvent(0)
-        elif event & self._awaited:
+            self._awaited_events = ClusterEvent(0)
+        elif event & self._awaited_events:
             for pod in list(self._unschedulable.values()):
                 self._reconsider(pod, event, old, new)
 
@@ -174,30 +186,27 @@ class SchedulingQueue:
     def _reconsider(self, pod: QueuedPodInfo, event: ClusterEvent, old: Any, new: Any) -> None:
         # A pod that no plugin rejected (there were no nodes at all) is interested in everything.
         names = pod.rejected_by
-        if names and not any(self._interested(self._plugins[name], event, pod.info, old, new) for name in names):
+        if names and not any(self._may_help(self._plugins[name], event, pod.info, old, new) for name in names):
             return
         self._requeue(pod, event.label)
 
     @staticmethod
-    def _interested(plugin: Plugin, event: ClusterEvent, info: PodInfo, old: Any, new: Any) -> bool:
-        seen = event & plugin.events
-        return bool(seen) and plugin.hint(seen, info, old, new)
+    def _may_help(plugin: Plugin, event: ClusterEvent, info: PodInfo, old: Any, new: Any) -> bool:
+        relevant = event & plugin.events
+        return bool(relevant) and plugin.hint(relevant, info, old, new)
 
     def _requeue(self, pod: QueuedPodInfo, event: str) -> None:
         if self._backoff_expiry(pod) > self._clock():
-            self._enter(pod, BACKOFF, event)
+            self._move_to(pod, BACKOFF, event)
         else:
-            self._enter(pod, ACTIVE, event)
+            self._move_to(pod, ACTIVE, event)
 
     # --- deadlines
 
     def next_deadline(self) -> float | None:
-        """Return the time on the queue's clock when ``flush`` must next be called, because a back-off or an
-        unschedulable pod's wait ends. Return None if no pod is waiting for either.
-        """
-        while self._backoff and self._backoff[0][2].ticket != self._backoff[0][1]:
-            heapq.heappop(self._backoff)
-        deadlines = [self._backoff[0][0]] if self._backoff else []
+        """Return when, on the queue's clock, the next back-off or unschedulable wait ends; None if no pod waits."""
+        expiry = self._next_backoff_expiry()
+        deadlines = [] if expiry is None else [expiry]
         for pod in self._unschedulable.values():
             deadlines.append(pod.timestamp + UNSCHEDULABLE_LIMIT)
             break
@@ -205,28 +214,37 @@ class SchedulingQueue:
 
     def flush(self) -> None:
         now = self._clock()
-        while self._backoff and (self._backoff[0][0] <= now or self._backoff[0][2].ticket != self._backoff[0][1]):
-            _, ticket, pod = heapq.heappop(self._backoff)
-            if pod.ticket == ticket:
-                self._enter(pod, ACTIVE, "BackoffComplete")
+        while (expiry := self._next_backoff_expiry()) is not None and expiry <= now:
+            _, _, pod = heapq.heappop(self._backoff)
+            self._move_to(pod, ACTIVE, "BackoffComplete")
         overdue = itertools.takewhile(lambda p: p.timestamp + UNSCHEDULABLE_LIMIT <= now, self._unschedulable.values())
         for pod in list(overdue):
             self._requeue(pod, "UnschedulableTimeout")
 
+    def _next_backoff_expiry(self) -> float | None:
+        """Drop the void entries from the top of the back-off heap, and return the expiry of the first valid one."""
+        while self._backoff:
+            expiry, ticket, pod = self._backoff[0]
+            if pod.ticket == ticket:
+                return expiry
+            heapq.heappop(self._backoff)
+        return None
+
     def _backoff_expiry(self, pod: QueuedPodInfo) -> float:
         return pod.timestamp + self._delays.delay(max(pod.attempts - 1, 0))
 
-    def _enter(self, pod: QueuedPodInfo, place: str, event: str = "ScheduleAttemptFailure") -> None:
+    def _move_to(self, pod: QueuedPodInfo, subqueue: str, event: str = "ScheduleAttemptFailure") -> None:
         uid = pod.info.uid
         self._unschedulable.pop(uid, None)
-        pod.place, pod.ticket = place, next(self._tickets)
-        self._on_move(place, event)
+        pod.subqueue = subqueue
+        pod.ticket = next(self._tickets)
+        self._on_move(subqueue, event)
         self.causes.defer(uid)
-        if place == ACTIVE:
+        if subqueue == ACTIVE:
             heapq.heappush(self._active, (-pod.info.priority, pod.timestamp, pod.ticket, pod))
             self._on_change()
-        elif place == BACKOFF:
+        elif subqueue == BACKOFF:
             heapq.heappush(self._backoff, (self._backoff_expiry(pod), pod.ticket, pod))
             self._on_change()
-        elif place == UNSCHEDULABLE:
+        elif subqueue == UNSCHEDULABLE:
             self._unschedulable[uid] = pod

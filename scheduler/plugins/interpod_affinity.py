@@ -90,10 +90,10 @@ class InterPodAffinity(Plugin):
 
     def _matching(self, term: PodAffinityTerm, cluster: ClusterView) -> Mapping[str, int]:
         """Return the number of pods that a term matches, for each node that has any."""
-        tallied = cluster.tallied
-        if tallied is not None and term.selector is not None and term.namespace_selector is None:
+        live_cache = cluster.live_cache
+        if live_cache is not None and term.selector is not None and term.namespace_selector is None:
             tally = self._counters.of(term.namespaces, term.selector, terminating=True)
-            tally.catch_up(tallied)
+            tally.catch_up(live_cache)
             return tally.counts
         labels = cluster.namespace_labels
         return Counter(node.name for node in cluster.nodes for pod in node.pods.values() if term.matches(pod, labels))
@@ -108,8 +108,8 @@ class InterPodAffinity(Plugin):
         own = [*pod.preferred_affinity, *((-w, term) for w, term in pod.preferred_anti_affinity)] if preferred else []
         for weight, term in own:
             _add(topology, term, self._matching(term, cluster), weight, cluster)
-        assert cluster.tallied is not None, "dry runs only filter"
-        for (term, stated), holders in cluster.tallied.placed.attracting.items():
+        assert cluster.live_cache is not None, "dry runs only filter"
+        for (term, stated), holders in cluster.live_cache.placed.attracting.items():
             if term.matches(pod, cluster.namespace_labels):
                 counts = {name: len(pods) for name, pods in holders.items()}
                 _add(topology, term, counts, self._hard_weight if stated is None else stated, cluster)
@@ -149,8 +149,8 @@ def _existing_anti_affinity_pairs(pod: PodInfo, cluster: ClusterView) -> set[Pai
     found: set[Pair] = set()
     if not cluster.anti_affinity_nodes:
         return found
-    if cluster.tallied is not None:
-        for term, holders in cluster.tallied.placed.repelling.items():
+    if cluster.live_cache is not None:
+        for term, holders in cluster.live_cache.placed.repelling.items():
             if term.matches(pod, cluster.namespace_labels):
                 found.update(_domains(term, holders, cluster).values())
         return found

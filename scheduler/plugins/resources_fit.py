@@ -11,7 +11,7 @@ from minik8s.scheduler.resources import Requests
 
 _NAME = "NodeResourcesFit"
 # The common refusals, made once: a full cluster refuses a pod on every node.
-_COMMON: dict[tuple[tuple[str, ...], bool], Rejection] = {
+_COMMON_REJECTIONS: dict[tuple[tuple[str, ...], bool], Rejection] = {
     (reasons, resolvable): Rejection(_NAME, *reasons, resolvable=resolvable)
     for reasons in (("Too many pods",), ("Insufficient cpu",), ("Insufficient memory",))
     for resolvable in (True, False)
@@ -19,26 +19,26 @@ _COMMON: dict[tuple[tuple[str, ...], bool], Rejection] = {
 
 
 def insufficient_resources(requests: Requests, node: NodeInfo) -> list[tuple[str, bool]]:
-    """Return one ``(reason, resolvable)`` pair for each resource of which the node has too little left for
-    ``requests``.
+    """Return ``(reason, resolvable)`` for each resource of which the node has too little left for ``requests``.
 
     ``reason`` is a message such as ``Insufficient cpu``. ``resolvable`` says whether the request would fit if the
     node had no other pods.
     """
-    can, found = node.allocatable, []
-    if len(node.pods) + 1 > can.pods:
-        found.append(("Too many pods", True))
-    if requests.cpu and requests.cpu > can.cpu - node.cpu:
-        found.append(("Insufficient cpu", requests.cpu <= can.cpu))
-    if requests.memory and requests.memory > can.memory - node.memory:
-        found.append(("Insufficient memory", requests.memory <= can.memory))
-    if requests.ephemeral and requests.ephemeral > can.ephemeral - node.ephemeral:
-        found.append(("Insufficient ephemeral-storage", requests.ephemeral <= can.ephemeral))
-    for name, wanted in requests.extended.items():
-        given = can.extended.get(name, 0)
-        if wanted > given - node.extended.get(name, 0):
-            found.append((f"Insufficient {name}", wanted <= given))
-    return found
+    allocatable = node.allocatable
+    shortages = []
+    if len(node.pods) + 1 > allocatable.pods:
+        shortages.append(("Too many pods", True))
+    if requests.cpu and requests.cpu > allocatable.cpu - node.cpu:
+        shortages.append(("Insufficient cpu", requests.cpu <= allocatable.cpu))
+    if requests.memory and requests.memory > allocatable.memory - node.memory:
+        shortages.append(("Insufficient memory", requests.memory <= allocatable.memory))
+    if requests.ephemeral and requests.ephemeral > allocatable.ephemeral - node.ephemeral:
+        shortages.append(("Insufficient ephemeral-storage", requests.ephemeral <= allocatable.ephemeral))
+    for name, requested in requests.extended.items():
+        capacity = allocatable.extended.get(name, 0)
+        if requested > capacity - node.extended.get(name, 0):
+            shortages.append((f"Insufficient {name}", requested <= capacity))
+    return shortages
 
 
 class NodeResourcesFit(Plugin):
@@ -49,26 +49,29 @@ class NodeResourcesFit(Plugin):
         requests = pod.requests
 
         def check(node: NodeInfo) -> Rejection | None:
-            found = insufficient_resources(requests, node)
-            if not found:
+            shortages = insufficient_resources(requests, node)
+            if not shortages:
                 return None
-            reasons = tuple(reason for reason, _ in found)
-            resolvable = all(possible for _, possible in found)
-            return _COMMON.get((reasons, resolvable)) or Rejection(_NAME, *reasons, resolvable=resolvable)
+            reasons = tuple(reason for reason, _ in shortages)
+            resolvable = all(is_resolvable for _, is_resolvable in shortages)
+            return _COMMON_REJECTIONS.get((reasons, resolvable)) or Rejection(_NAME, *reasons, resolvable=resolvable)
 
         return check
 
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
-        cpu, memory = pod.requests.nonzero_cpu, pod.requests.nonzero_memory
+        cpu = pod.requests.nonzero_cpu
+        memory = pod.requests.nonzero_memory
 
         def least_allocated(node: NodeInfo) -> float:
-            can, total, count = node.allocatable, 0, 0
-            if can.cpu:
+            allocatable = node.allocatable
+            total = 0
+            count = 0
+            if allocatable.cpu:
                 count += 1
-                total += max(can.cpu - node.nonzero_cpu - cpu, 0) * MAX_SCORE // can.cpu
-            if can.memory:
+                total += max(allocatable.cpu - node.nonzero_cpu - cpu, 0) * MAX_SCORE // allocatable.cpu
+            if allocatable.memory:
                 count += 1
-                total += max(can.memory - node.nonzero_memory - memory, 0) * MAX_SCORE // can.memory
+                total += max(allocatable.memory - node.nonzero_memory - memory, 0) * MAX_SCORE // allocatable.memory
             return total // count if count else 0
 
         return least_allocated
@@ -78,14 +81,18 @@ class NodeResourcesFit(Plugin):
             return True
         requests = pod.requests
         if event & ClusterEvent.FREED:
-            # Room was made, if it was of a kind that the pod wants (a place among the node's pods is always one).
+            # Room was made, if it was of a kind that the pod wants (a pod slot always is).
             if event & ClusterEvent.POD_DELETE:
                 return True
-            was, now = old.requests, new.requests
+            old_requests = old.requests
+            new_requests = new.requests
             return (
-                (requests.cpu > 0 and now.cpu < was.cpu)
-                or (requests.memory > 0 and now.memory < was.memory)
-                or (requests.ephemeral > 0 and now.ephemeral < was.ephemeral)
-                or any(now.extended.get(name, 0) < was.extended.get(name, 0) for name in requests.extended)
+                (requests.cpu > 0 and new_requests.cpu < old_requests.cpu)
+                or (requests.memory > 0 and new_requests.memory < old_requests.memory)
+                or (requests.ephemeral > 0 and new_requests.ephemeral < old_requests.ephemeral)
+                or any(
+                    new_requests.extended.get(name, 0) < old_requests.extended.get(name, 0)
+                    for name in requests.extended
+                )
             )
         return not insufficient_resources(requests, new)

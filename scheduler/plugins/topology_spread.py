@@ -157,8 +157,8 @@ class PodTopologySpread(Plugin):
 
     def _tally(self, pod: PodInfo, constraint: Constraint, cluster: ClusterView) -> PodCounter:
         tally = self._counters.of(frozenset((pod.namespace,)), constraint.selector, terminating=False)
-        if cluster.tallied is not None:
-            tally.catch_up(cluster.tallied)
+        if cluster.live_cache is not None:
+            tally.catch_up(cluster.live_cache)
         return tally
 
     def _by_value(
@@ -166,13 +166,13 @@ class PodTopologySpread(Plugin):
     ) -> dict[str, int]:
         """Count matching pods by topology value, over the included nodes that have all labels in ``keys``."""
         key, tally = constraint.topology_key, self._tally(pod, constraint, cluster)
-        tallied = cluster.tallied
+        live_cache = cluster.live_cache
 
         def includes(node: NodeInfo) -> bool:
             return keys <= node.labels.keys() and inclusion.counts(constraint, node)
 
-        if tallied is not None:
-            return tally.by_domain(tallied.topology(key, (frozenset(keys), inclusion.name(constraint)), includes))
+        if live_cache is not None:
+            return tally.by_domain(live_cache.topology(key, (frozenset(keys), inclusion.name(constraint)), includes))
         by_value: dict[str, int] = {}
         for node in cluster.nodes:
             value = node.labels.get(key)

@@ -66,19 +66,19 @@ def test_an_unschedulable_pod_waits_for_an_event_that_its_plugin_cares_about() -
     queue.move(ClusterEvent.NODE_LABELS, None, node_info())
     queue.move(ClusterEvent.POD_ADD, None, info("other"))
     queue.move(ClusterEvent.NODE_ADD, None, node_info(cpu="1"))
-    assert pod.place == UNSCHEDULABLE
+    assert pod.subqueue == UNSCHEDULABLE
     queue.move(ClusterEvent.NODE_ADD, None, node_info(cpu="2"))
-    assert pod.place == ACTIVE
+    assert pod.subqueue == ACTIVE
 
 
 def test_backoff_starts_at_one_second_and_grows() -> None:
     queue = Queue()
     pod = queue.fail("a", "NodeResourcesFit")
     queue.move(ClusterEvent.POD_DELETE, info("other"), None)
-    assert pod.place == BACKOFF
+    assert pod.subqueue == BACKOFF
     assert queue.next_deadline() == queue.clock.now + 1
     queue.flush()
-    assert pod.place == BACKOFF
+    assert pod.subqueue == BACKOFF
     queue.clock.now += 1
     queue.flush()
     assert queue.pop() is pod
@@ -106,10 +106,10 @@ def test_unschedulable_pod_is_retried_after_five_minutes_without_events() -> Non
     assert queue.next_deadline() == queue.clock.now + 300
     queue.clock.now += 299
     queue.flush()
-    assert pod.place == UNSCHEDULABLE
+    assert pod.subqueue == UNSCHEDULABLE
     queue.clock.now += 1
     queue.flush()
-    assert pod.place == ACTIVE
+    assert pod.subqueue == ACTIVE
 
 
 def test_gated_pod_is_activated_only_by_removing_its_gates() -> None:
@@ -129,9 +129,9 @@ def test_pod_update_requeues_it_unless_only_its_status_changed() -> None:
     pod = queue.fail("a", "TaintToleration")
     queue.clock.now += 10
     queue.update(info("a", status={"conditions": [{"type": "PodScheduled", "status": "False"}]}))
-    assert pod.place == UNSCHEDULABLE
+    assert pod.subqueue == UNSCHEDULABLE
     queue.update(info("a", tolerations=[{"operator": "Exists"}]))
-    assert pod.place == ACTIVE
+    assert pod.subqueue == ACTIVE
 
 
 def test_a_pod_that_no_plugin_rejected_is_moved_by_any_event() -> None:
@@ -139,7 +139,7 @@ def test_a_pod_that_no_plugin_rejected_is_moved_by_any_event() -> None:
     pod = queue.fail("a")
     queue.clock.now += 10
     queue.move(ClusterEvent.NODE_ADD, None, node_info())
-    assert pod.place == ACTIVE
+    assert pod.subqueue == ACTIVE
 
 
 def test_a_pod_deleted_while_in_flight_does_not_come_back() -> None:
@@ -159,7 +159,7 @@ def test_activate_requeues_a_pod_regardless_of_hints() -> None:
     pod = queue.fail("a", "NodeName")
     queue.clock.now += 10
     queue.activate({"uid-a", "uid-unknown"})
-    assert pod.place == ACTIVE
+    assert pod.subqueue == ACTIVE
 
 
 def test_a_pod_that_has_failed_a_thousand_times_is_tried_again_after_the_longest_back_off() -> None:
