@@ -1,5 +1,6 @@
-"""The endpoints of a Service port, and their selection by traffic policy and topology. Upstream:
-``pkg/proxy/topology.go``.
+"""The endpoints of a Service port, and their selection by traffic policy and topology.
+
+Upstream: ``pkg/proxy/topology.go``.
 """
 
 import socket
@@ -39,20 +40,20 @@ def slice_endpoints(endpoint_slice: Object, node_name: str, family: int = 4) -> 
 
     Hollow pods are left out, so a Service that has no others refuses connections.
     """
-    found: dict[PortKey, list[Endpoint]] = {}
+    by_port: dict[PortKey, list[Endpoint]] = {}
     if endpoint_slice.get("addressType") != f"IPv{family}":
-        return found
+        return by_port
     for port in endpoint_slice.get("ports") or ():
         if not port.get("port") or not isinstance(port["port"], int):
             continue
         key = (port.get("name") or "", (port.get("protocol") or "TCP").lower())
-        found.setdefault(key, []).extend(
+        by_port.setdefault(key, []).extend(
             _endpoint(entry, str(ip), port["port"], node_name)
             for entry in endpoint_slice.get("endpoints") or ()
             if (ip := address(next(iter(entry.get("addresses") or ()), None), family))
             and not is_hollow_endpoint(entry, str(ip))
         )
-    return found
+    return by_port
 
 
 def _endpoint(entry: Object, ip: str, port: int, node_name: str) -> Endpoint:
@@ -60,8 +61,8 @@ def _endpoint(entry: Object, ip: str, port: int, node_name: str) -> Endpoint:
     # An unset ``ready`` counts as true; an unset ``serving`` follows ``ready``.
     ready = conditions.get("ready") is not False
     serving = conditions["serving"] if isinstance(conditions.get("serving"), bool) else ready
-    hints = (entry.get("hints") or {}).get("forZones") or ()
-    nodes = [hint["name"] for hint in (entry.get("hints") or {}).get("forNodes") or ()]
+    zone_hints = (entry.get("hints") or {}).get("forZones") or ()
+    hinted_nodes = [hint["name"] for hint in (entry.get("hints") or {}).get("forNodes") or ()]
     return Endpoint(
         ip=ip,
         port=port,
@@ -69,9 +70,9 @@ def _endpoint(entry: Object, ip: str, port: int, node_name: str) -> Endpoint:
         ready=ready,
         serving=serving,
         terminating=bool(conditions.get("terminating")),
-        zones=frozenset(hint["name"] for hint in hints),
-        node_hinted=bool(nodes),
-        for_this_node=node_name in nodes,
+        zones=frozenset(hint["name"] for hint in zone_hints),
+        node_hinted=bool(hinted_nodes),
+        for_this_node=node_name in hinted_nodes,
     )
 
 
@@ -80,13 +81,13 @@ def merged(parts: Iterable[Sequence[Endpoint]]) -> list[Endpoint]:
     best: dict[str, Endpoint] = {}
     for part in parts:
         for endpoint in part:
-            known = best.get(endpoint.address)
-            if known is None or (endpoint.ready and not known.ready):
+            previous = best.get(endpoint.address)
+            if previous is None or (endpoint.ready and not previous.ready):
                 best[endpoint.address] = endpoint
-    return sorted(best.values(), key=lambda e: (_number(e.ip), e.port))
+    return sorted(best.values(), key=lambda e: (_packed_ip(e.ip), e.port))
 
 
-def _number(ip: str) -> bytes:
+def _packed_ip(ip: str) -> bytes:
     return socket.inet_pton(socket.AF_INET6 if ":" in ip else socket.AF_INET, ip)
 
 
@@ -109,18 +110,18 @@ class Categories:
 def categorize(endpoints: Sequence[Endpoint], port: ServicePort, zone: str = "") -> Categories:
     """Group endpoints by traffic policy. Ready endpoints are preferred; serving, terminating ones are the fallback."""
     ready = [e for e in endpoints if e.ready]
-    leaving = [e for e in endpoints if e.serving and e.terminating and not e.ready]
+    terminating = [e for e in endpoints if e.serving and e.terminating and not e.ready]
     cluster: list[Endpoint] = []
     local: list[Endpoint] = []
-    found = False
+    has_endpoints = False
     if port.uses_cluster_endpoints:
-        cluster = _for_node(ready) or _in_zone(ready, zone) or leaving
-        found = bool(cluster)
+        cluster = _for_node(ready) or _in_zone(ready, zone) or terminating
+        has_endpoints = bool(cluster)
     if port.uses_local_endpoints:
-        found = found or bool(ready or leaving)
-        local = [e for e in ready if e.local] or [e for e in leaving if e.local]
+        has_endpoints = has_endpoints or bool(ready or terminating)
+        local = [e for e in ready if e.local] or [e for e in terminating if e.local]
     addresses = {e.address for e in cluster}
-    return Categories(cluster, local, cluster + [e for e in local if e.address not in addresses], found)
+    return Categories(cluster, local, cluster + [e for e in local if e.address not in addresses], has_endpoints)
 
 
 def _for_node(ready: list[Endpoint]) -> list[Endpoint]:

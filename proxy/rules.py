@@ -1,5 +1,4 @@
-"""Generates the iptables rules of Service ports, without I/O. The rules match those of upstream's
-``pkg/proxy/iptables``.
+"""Generates the iptables rules of Service ports, without I/O. They match upstream's ``pkg/proxy/iptables``.
 
 For a packet to a Service IP, ``KUBE-SERVICES`` jumps to the port's chain (``KUBE-SVC-`` for ClusterIPs,
 ``KUBE-EXT-`` for external traffic). That picks a random endpoint chain (``KUBE-SEP-``), which DNATs. Packets marked
@@ -39,8 +38,8 @@ class Settings:
 
 def node_port_networks(settings: Settings) -> list[str]:
     """Return the CIDRs on which NodePorts accept traffic; ``primary`` is omitted until the node's IP is known."""
-    asked = (settings.node_ip if text == "primary" else text for text in settings.node_port_addresses)
-    return [text for text in asked if text]
+    networks = (settings.node_ip if text == "primary" else text for text in settings.node_port_addresses)
+    return [text for text in networks if text]
 
 
 @dataclass(slots=True)
@@ -61,14 +60,17 @@ class PortRules:
 
 def port_rules(port: ServicePort, endpoints: Sequence[Endpoint], settings: Settings) -> PortRules:
     # Skip loopback endpoints: they would expose services that are local to the node.
-    elsewhere = [endpoint for endpoint in endpoints if not endpoint.ip.startswith("127.") and endpoint.ip != "::1"]
-    return _PortWriter(port, categorize(elsewhere, port, settings.zone), settings).write()
+    routable = [endpoint for endpoint in endpoints if not endpoint.ip.startswith("127.") and endpoint.ip != "::1"]
+    return _PortWriter(port, categorize(routable, port, settings.zone), settings).write()
 
 
 class _PortWriter:
     def __init__(self, port: ServicePort, endpoints: Categories, settings: Settings) -> None:
-        self._port, self._endpoints, self._settings = port, endpoints, settings
-        name, protocol = port.name, port.protocol
+        self._port = port
+        self._endpoints = endpoints
+        self._settings = settings
+        name = port.name
+        protocol = port.protocol
         self._cluster_chain = chains.cluster_policy(name, protocol)
         self._local_chain = chains.local_policy(name, protocol)
         self._external_chain = chains.external(name, protocol)
@@ -86,66 +88,71 @@ class _PortWriter:
         self._capture_load_balancer()
         self._capture_node_port()
         if self._has_internal:
-            self._masquerade_outsiders()
+            self._masquerade_off_cluster_traffic()
         if self._endpoints.any and self._port.externally_accessible:
             self._write_external_chain()
         if self._firewalled:
             self._write_firewall_chain()
         if self._endpoints.cluster and self._port.uses_cluster_endpoints:
-            self._spread(self._cluster_chain, self._endpoints.cluster)
+            self._write_balancing_chain(self._cluster_chain, self._endpoints.cluster)
         if self._endpoints.local and self._port.uses_local_endpoints:
-            self._spread(self._local_chain, self._endpoints.local)
+            self._write_balancing_chain(self._local_chain, self._endpoints.local)
         for endpoint in self._endpoints.reachable:
             self._write_endpoint_chain(endpoint)
         return self._rules
 
     # --- matching Service traffic ---
 
-    def _to(self, ip: str, chain: str, comment: str, target: str) -> str:
+    def _destination_rule(self, ip: str, chain: str, comment: str, target: str) -> str:
         return (
             f'-A {chain} -m comment --comment "{self._port.name} {comment}" {self._protocol_match} '
             f"-d {ip} --dport {self._port.port} -j {target}"
         )
 
-    def _refusal(self, *, external: bool) -> tuple[str, str]:
-        """Return the comment and target for unserved traffic: REJECT without any endpoints, DROP with only remote ones."""
+    def _reject_or_drop(self, *, external: bool) -> tuple[str, str]:
+        """Return the comment and target for unserved traffic: REJECT without endpoints, DROP with only remote ones."""
         if not self._endpoints.any:
             return "has no endpoints", "REJECT"
         return "has no local endpoints", "DROP"
 
     def _capture_cluster_ip(self) -> None:
         if self._has_internal:
-            rule = self._to(self._port.cluster_ip, chains.SERVICES, "cluster IP", self._internal_chain)
+            rule = self._destination_rule(self._port.cluster_ip, chains.SERVICES, "cluster IP", self._internal_chain)
             self._rules.nat_services.append(rule)
         else:
-            comment, target = self._refusal(external=False)
-            rule = self._to(self._port.cluster_ip, chains.SERVICES, comment, target)
+            comment, target = self._reject_or_drop(external=False)
+            rule = self._destination_rule(self._port.cluster_ip, chains.SERVICES, comment, target)
             self._rules.filter_services.append(rule)
 
     def _refuse_external(self, ips: Iterable[str]) -> None:
         if not self._has_external:
-            comment, target = self._refusal(external=True)
+            comment, target = self._reject_or_drop(external=True)
             for ip in ips:
-                self._rules.filter_external.append(self._to(ip, chains.EXTERNAL_SERVICES, comment, target))
+                self._rules.filter_external.append(
+                    self._destination_rule(ip, chains.EXTERNAL_SERVICES, comment, target)
+                )
 
     def _capture_external_ips(self) -> None:
         for ip in self._port.external_ips:
             if self._endpoints.any:
-                self._rules.nat_services.append(self._to(ip, chains.SERVICES, "external IP", self._external_chain))
+                self._rules.nat_services.append(
+                    self._destination_rule(ip, chains.SERVICES, "external IP", self._external_chain)
+                )
         self._refuse_external(self._port.external_ips)
 
     def _capture_load_balancer(self) -> None:
         target = self._firewall_chain if self._firewalled else self._external_chain
         for ip in self._port.load_balancer_ips:
             if self._endpoints.any:
-                self._rules.nat_services.append(self._to(ip, chains.SERVICES, "loadbalancer IP", target))
+                self._rules.nat_services.append(self._destination_rule(ip, chains.SERVICES, "loadbalancer IP", target))
             if self._firewalled:
                 comment = f"traffic not accepted by {self._firewall_chain}"
-                self._rules.filter_firewall.append(self._to(ip, chains.PROXY_FIREWALL, comment, "DROP"))
+                self._rules.filter_firewall.append(self._destination_rule(ip, chains.PROXY_FIREWALL, comment, "DROP"))
         self._refuse_external(self._port.load_balancer_ips)
 
     def _capture_node_port(self) -> None:
-        port, match = self._port, self._protocol_match
+        port = self._port
+        match = self._protocol_match
         if port.node_port:
             if self._endpoints.any:
                 self._rules.nat_node_ports.append(
@@ -153,7 +160,7 @@ class _PortWriter:
                     f"-j {self._external_chain}"
                 )
             if not self._has_external:
-                comment, target = self._refusal(external=True)
+                comment, target = self._reject_or_drop(external=True)
                 self._rules.filter_external.append(
                     f'-A {chains.EXTERNAL_SERVICES} -m comment --comment "{port.name} {comment}" '
                     f"-m addrtype --dst-type LOCAL {match} --dport {port.node_port} -j {target}"
@@ -166,9 +173,10 @@ class _PortWriter:
 
     # --- choosing an endpoint ---
 
-    def _masquerade_outsiders(self) -> None:
+    def _masquerade_off_cluster_traffic(self) -> None:
         """Add the rule that masquerades traffic from outside the pod CIDR, so that replies return through this node."""
-        port, settings = self._port, self._settings
+        port = self._port
+        settings = self._settings
         if not settings.masquerade_all and not settings.cluster_cidr:
             return
         source = "" if settings.masquerade_all else f"! -s {settings.cluster_cidr} "
@@ -178,7 +186,8 @@ class _PortWriter:
         )
 
     def _write_external_chain(self) -> None:
-        name, chain = self._port.name, self._external_chain
+        name = self._port.name
+        chain = self._external_chain
         rules = self._rules.chain(chain)
         comment = f"-A {chain} -m comment --comment"
         destinations = f"for {name} external destinations"
@@ -187,7 +196,8 @@ class _PortWriter:
             rules.append(f'{comment} "masquerade traffic {destinations}" -j {chains.MARK_MASQ}')
         else:
             # Traffic from pods and from the node is not external, so it may use any endpoint.
-            cidr, local = self._settings.cluster_cidr, "-m addrtype --src-type LOCAL"
+            cidr = self._settings.cluster_cidr
+            local = "-m addrtype --src-type LOCAL"
             if cidr:
                 rules.append(f'{comment} "pod traffic {destinations}" -s {cidr} -j {self._cluster_chain}')
             rules.append(f'{comment} "masquerade LOCAL traffic {destinations}" {local} -j {chains.MARK_MASQ}')
@@ -197,7 +207,8 @@ class _PortWriter:
             rules.append(f"-A {chain} -j {policy}")
 
     def _write_firewall_chain(self) -> None:
-        port, chain = self._port, self._firewall_chain
+        port = self._port
+        chain = self._firewall_chain
         rules = self._rules.chain(chain)
         sources = list(port.source_ranges)
         node_ip = ipaddress.ip_address(self._settings.node_ip) if self._settings.node_ip else None
@@ -212,8 +223,9 @@ class _PortWriter:
             f'-A {chain} -m comment --comment "other traffic to {port.name} will be dropped by {chains.PROXY_FIREWALL}"'
         )
 
-    def _spread(self, chain: str, endpoints: Sequence[Endpoint]) -> None:
-        rules, name = self._rules.chain(chain), self._port.name
+    def _write_balancing_chain(self, chain: str, endpoints: Sequence[Endpoint]) -> None:
+        rules = self._rules.chain(chain)
+        name = self._port.name
         targets = [(e, chains.endpoint(name, self._port.protocol, e.address)) for e in endpoints]
         if self._port.affinity_seconds:
             for endpoint, target in targets:
@@ -222,10 +234,10 @@ class _PortWriter:
                     f"--rcheck --seconds {self._port.affinity_seconds} --reap -j {target}"
                 )
         for index, (endpoint, target) in enumerate(targets):
-            left = len(targets) - index
+            remaining = len(targets) - index
             # The last endpoint takes all remaining traffic.
-            dice = f"-m statistic --mode random --probability {1 / left:0.10f} " if left > 1 else ""
-            rules.append(f'-A {chain} -m comment --comment "{name} -> {endpoint.address}" {dice}-j {target}')
+            probability = f"-m statistic --mode random --probability {1 / remaining:0.10f} " if remaining > 1 else ""
+            rules.append(f'-A {chain} -m comment --comment "{name} -> {endpoint.address}" {probability}-j {target}')
 
     def _write_endpoint_chain(self, endpoint: Endpoint) -> None:
         name = self._port.name
@@ -257,31 +269,31 @@ def restore_input(
     ``changed``, or for all if it is None. ``stale_chains`` are deleted. iptables-restore flushes each chain that the
     input declares and leaves the others alone.
     """
-    everything = list(ports.values())
-    own = everything if changed is None else [ports[key] for key in changed if key in ports]
+    all_rules = list(ports.values())
+    changed_rules = all_rules if changed is None else [ports[key] for key in changed if key in ports]
     filter_table = [
         f":{name} - [0:0]"
         for name in (chains.NODE_PORTS, chains.SERVICES, chains.EXTERNAL_SERVICES, chains.FIREWALL, chains.FORWARD)
     ]
     filter_table.append(f":{chains.PROXY_FIREWALL} - [0:0]")
     for part in ("filter_node_ports", "filter_services", "filter_external", "filter_firewall"):
-        for rules in everything:
+        for rules in all_rules:
             filter_table += getattr(rules, part)
     filter_table += _base_filter_rules(settings)
 
     stale = list(stale_chains)
-    names = [name for rules in own for name in rules.nat_chains]
+    names = [name for rules in changed_rules for name in rules.nat_chains]
     nat_table = [
         f":{name} - [0:0]"
         for name in (chains.NODE_PORTS, chains.SERVICES, chains.MARK_MASQ, chains.POSTROUTING, *names, *stale)
     ]
-    for rules in everything:
+    for rules in all_rules:
         nat_table += rules.nat_node_ports
-    for rules in everything:
+    for rules in all_rules:
         nat_table += rules.nat_services
     nat_table += _node_port_jumps(settings)
     nat_table += _base_nat_rules(settings)
-    for rules in own:
+    for rules in changed_rules:
         for lines in rules.nat_chains.values():
             nat_table += lines
     nat_table += [f"-X {name}" for name in stale]
@@ -317,11 +329,12 @@ def _node_port_jumps(settings: Settings) -> list[str]:
 
 def _base_nat_rules(settings: Settings) -> list[str]:
     mark = MASQUERADE_MARK
-    fully = " --random-fully" if settings.random_fully else ""
+    random_fully = " --random-fully" if settings.random_fully else ""
     return [
         f"-A {chains.MARK_MASQ} -j MARK --or-mark {mark}",
         f"-A {chains.POSTROUTING} -m mark ! --mark {mark}/{mark} -j RETURN",
         # Unmarked again, so that a packet that passes twice (through a tunnel) is not masqueraded twice.
         f"-A {chains.POSTROUTING} -j MARK --xor-mark {mark}",
-        f'-A {chains.POSTROUTING} -m comment --comment "kubernetes service traffic requiring SNAT" -j MASQUERADE{fully}',
+        f'-A {chains.POSTROUTING} -m comment --comment "kubernetes service traffic requiring SNAT" '
+        f"-j MASQUERADE{random_fully}",
     ]

@@ -21,8 +21,9 @@ _NAME = re.compile(r"[-a-z0-9./:]+")
 
 @dataclass(frozen=True, slots=True)
 class ServicePort:
-    """One port of a Service. ``name`` is ``namespace/name:port`` (``namespace/name`` for an unnamed port), unique per
-    protocol.
+    """One port of a Service.
+
+    ``name`` is ``namespace/name:port`` (``namespace/name`` for an unnamed port), unique per protocol.
     """
 
     name: str
@@ -57,18 +58,17 @@ class ServicePort:
         return self.internal_local or (self.external_local and self.externally_accessible)
 
     @property
-    def sound(self) -> bool:
-        """Whether the port's values are safe to put in rules. The API server validates them too; this is defence in
-        depth.
-        """
+    def is_valid(self) -> bool:
+        """Whether the values are safe to put in rules. The API server validates them too; this is defence in depth."""
         numbers = (self.port, self.node_port, self.health_check_node_port, self.affinity_seconds)
-        named = _NAME.fullmatch(self.name) is not None and self.protocol in PROTOCOLS
-        return named and all(isinstance(number, int) for number in numbers)
+        has_valid_names = _NAME.fullmatch(self.name) is not None and self.protocol in PROTOCOLS
+        return has_valid_names and all(isinstance(number, int) for number in numbers)
 
 
 def service_ports(service: Object, family: int = 4) -> list[ServicePort]:
     """Return a Service's ports for one IP family (4 or 6); none if it is headless, ExternalName or another proxy's."""
-    meta, spec = service["metadata"], service.get("spec") or {}
+    meta = service["metadata"]
+    spec = service.get("spec") or {}
     labels = meta.get("labels") or {}
     cluster_ip = spec.get("clusterIP") or ""
     if (
@@ -78,38 +78,40 @@ def service_ports(service: Object, family: int = 4) -> list[ServicePort]:
         or HEADLESS_LABEL in labels
     ):
         return []
-    own = next((ip for text in (cluster_ip, *(spec.get("clusterIPs") or ())) if (ip := address(text, family))), None)
-    if own is None:
+    family_ip = next(
+        (ip for text in (cluster_ip, *(spec.get("clusterIPs") or ())) if (ip := address(text, family))), None
+    )
+    if family_ip is None:
         log.debug("service %r has no IPv%d address: %r", meta["name"], family, cluster_ip)
         return []
-    kind = spec.get("type") or "ClusterIP"
-    external_local = kind in ("NodePort", "LoadBalancer") and spec.get("externalTrafficPolicy") == "Local"
-    balancer = kind == "LoadBalancer"
+    service_type = spec.get("type") or "ClusterIP"
+    external_local = service_type in ("NodePort", "LoadBalancer") and spec.get("externalTrafficPolicy") == "Local"
+    is_load_balancer = service_type == "LoadBalancer"
     shared: Object = {
-        "cluster_ip": str(own),
+        "cluster_ip": str(family_ip),
         "external_ips": tuple(str(ip) for text in spec.get("externalIPs") or () if (ip := address(text, family))),
-        "load_balancer_ips": _load_balancer_ips(service, family) if balancer else (),
-        "source_ranges": _ranges(spec.get("loadBalancerSourceRanges") or (), family) if balancer else (),
+        "load_balancer_ips": _load_balancer_ips(service, family) if is_load_balancer else (),
+        "source_ranges": _source_ranges(spec.get("loadBalancerSourceRanges") or (), family) if is_load_balancer else (),
         "affinity_seconds": _affinity_seconds(spec),
         "internal_local": spec.get("internalTrafficPolicy") == "Local",
         "external_local": external_local,
-        "health_check_node_port": (spec.get("healthCheckNodePort") or 0) if balancer and external_local else 0,
+        "health_check_node_port": (spec.get("healthCheckNodePort") or 0) if is_load_balancer and external_local else 0,
     }
-    base = f"{meta['namespace']}/{meta['name']}"
-    found = [
+    service_name = f"{meta['namespace']}/{meta['name']}"
+    ports = [
         ServicePort(
-            name=f"{base}:{port['name']}" if port.get("name") else base,
+            name=f"{service_name}:{port['name']}" if port.get("name") else service_name,
             port_name=port.get("name") or "",
             protocol=(port.get("protocol") or "TCP").lower(),
             port=port["port"],
-            node_port=port.get("nodePort") or 0 if kind in ("NodePort", "LoadBalancer") else 0,
+            node_port=port.get("nodePort") or 0 if service_type in ("NodePort", "LoadBalancer") else 0,
             **shared,
         )
         for port in spec.get("ports") or ()
     ]
-    if not all(port.sound for port in found):
+    if not all(port.is_valid for port in ports):
         log.warning("service %r has ports that cannot be: ignored", meta["name"])
-    return [port for port in found if port.sound]
+    return [port for port in ports if port.is_valid]
 
 
 def _load_balancer_ips(service: Object, family: int) -> tuple[str, ...]:
@@ -117,8 +119,8 @@ def _load_balancer_ips(service: Object, family: int) -> tuple[str, ...]:
     return tuple(str(ip) for i in ingress if i.get("ipMode", "VIP") == "VIP" and (ip := address(i.get("ip"), family)))
 
 
-def _ranges(texts: Iterable[str], family: int) -> tuple[str, ...]:
-    found = []
+def _source_ranges(texts: Iterable[str], family: int) -> tuple[str, ...]:
+    ranges = []
     for text in texts:
         try:
             network = ipaddress.ip_network(text.strip(), strict=False)
@@ -126,8 +128,8 @@ def _ranges(texts: Iterable[str], family: int) -> tuple[str, ...]:
             log.warning("loadBalancerSourceRanges: %r is not a valid CIDR, ignored", text)
             continue
         if network.version == family:
-            found.append(str(network))
-    return tuple(found)
+            ranges.append(str(network))
+    return tuple(ranges)
 
 
 def _affinity_seconds(spec: Object) -> int:

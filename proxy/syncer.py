@@ -38,15 +38,16 @@ class BaseProxier(ABC, Generic[Rules]):
     def __init__(
         self, tracker: ChangeTracker, settings: Settings, *, open_conntrack: Callable[[], Conntrack] | None = None
     ) -> None:
-        self._tracker, self._settings = tracker, settings
+        self._tracker = tracker
+        self._settings = settings
         self._open_conntrack = open_conntrack or partial(Conntrack, settings.family)
         #: Removes the rules of another mode, which served until ours were written.
         self.retire: Callable[[], Awaitable[None]] | None = None
         self._rules: dict[PortId, Rules] = {}
         self._by_service: dict[str, list[PortId]] = {}
-        self._wanted = asyncio.Event()
+        self._sync_requested = asyncio.Event()
         self._full = True
-        self._last_full = 0.0
+        self._last_full_sync = 0.0
         self._pending_since: float | None = None
         self._causes = tracehooks.Causes()
         self.synced = False
@@ -67,7 +68,7 @@ class BaseProxier(ABC, Generic[Rules]):
         if self._pending_since is None:
             self._pending_since = current_world().monotonic()
         self._causes.add()
-        self._wanted.set()
+        self._sync_requested.set()
 
     def trigger_full(self) -> None:
         self._full = True
@@ -88,22 +89,24 @@ class BaseProxier(ABC, Generic[Rules]):
     async def run(self) -> None:
         """Sync rules on each trigger and watch for flushed tables, until cancelled."""
         async with asyncio.TaskGroup() as group:
-            group.create_task(run_bounded_frequency(self._await_trigger, self.sync, self._fail), name="services sync")
+            group.create_task(
+                run_bounded_frequency(self._await_trigger, self.sync, self._on_sync_failure), name="services sync"
+            )
             group.create_task(self._watch_canary(), name="services canary")
 
     async def _await_trigger(self) -> None:
         """Wait for a trigger, or until it is time to write everything again."""
-        due = self._last_full + FULL_SYNC_PERIOD - current_world().monotonic() if self.synced else None
+        due = self._last_full_sync + FULL_SYNC_PERIOD - current_world().monotonic() if self.synced else None
         try:
             async with asyncio.timeout(due):
-                await self._wanted.wait()
+                await self._sync_requested.wait()
         except TimeoutError:
             self._full = True
-        self._wanted.clear()
+        self._sync_requested.clear()
 
-    def _fail(self) -> None:
+    def _on_sync_failure(self) -> None:
         self._full = True
-        self._wanted.set()
+        self._sync_requested.set()
 
     async def _watch_canary(self) -> None:
         while True:
@@ -116,7 +119,8 @@ class BaseProxier(ABC, Generic[Rules]):
 
     async def sync(self) -> None:
         full = self._full
-        started, pending = current_world().monotonic(), self._pending_since
+        started = current_world().monotonic()
+        pending = self._pending_since
         changed = self._tracker.services() | set(self._by_service) if full else set()
         changed |= self._tracker.take_changes()
         self._pending_since = None
@@ -129,7 +133,8 @@ class BaseProxier(ABC, Generic[Rules]):
             self._pending_since = pending or started
             raise
         if full:
-            self._full, self._last_full = False, started
+            self._full = False
+            self._last_full_sync = started
         self.synced = True
         metrics.synced(current_world().monotonic() - started, full=full)
         log.debug("%s sync of %d services", "full" if full else "partial", len(changed))
@@ -182,24 +187,24 @@ class IptablesProxier(BaseProxier[PortRules]):
     """The proxier of the iptables mode. Pass ``tables`` to manage another network namespace."""
 
     def __init__(
-        self, tracker: ChangeTracker, settings: Settings, *, tables: Iptables | None = None, **more: Any
+        self, tracker: ChangeTracker, settings: Settings, *, tables: Iptables | None = None, **options: Any
     ) -> None:
-        super().__init__(tracker, settings, **more)
+        super().__init__(tracker, settings, **options)
         self._iptables = tables or Iptables(family=settings.family)
 
     def _port_rules(self, port: ServicePort, endpoints: Sequence[Endpoint]) -> PortRules:
         return port_rules(port, endpoints, self._settings)
 
     async def _write(self, services: set[str], *, full: bool) -> list[PortId]:
-        before = {name for ids in self._ids(services) for name in self._rules[ids].nat_chains}
+        old_chains = {name for port_id in self._ids(services) for name in self._rules[port_id].nat_chains}
         ids = self._regenerate(services)
-        after = {name for i in ids if i in self._rules for name in self._rules[i].nat_chains}
+        new_chains = {name for i in ids if i in self._rules for name in self._rules[i].nat_chains}
         if full:
             tables = await self._iptables.save()
-            old = sorted(tables.port_chains() - after)
-            text = with_jumps(restore_input(self._rules, self._settings, stale_chains=old), tables)
+            stale_chains = sorted(tables.port_chains() - new_chains)
+            text = with_jumps(restore_input(self._rules, self._settings, stale_chains=stale_chains), tables)
         else:
-            text = restore_input(self._rules, self._settings, changed=ids, stale_chains=sorted(before - after))
+            text = restore_input(self._rules, self._settings, changed=ids, stale_chains=sorted(old_chains - new_chains))
         await self._iptables.restore(text)
         metrics.rules_last.set(text.count("\n-A "))
         return ids

@@ -12,12 +12,11 @@ PortId = tuple[str, str]  # (namespace/name:port, protocol)
 
 
 class ChangeTracker:
-    """Caches Service ports and endpoints of one IP family from informer events; ``take_changes`` returns the Services
-    to resync.
-    """
+    """Caches Service ports and endpoints of one IP family. ``take_changes`` returns the Services to resync."""
 
     def __init__(self, node_name: str, family: int = 4) -> None:
-        self._node_name, self.family = node_name, family
+        self._node_name = node_name
+        self.family = family
         self._ports: dict[str, list[ServicePort]] = {}
         self._slices: dict[str, dict[str, dict[PortKey, list[Endpoint]]]] = {}
         self._changed: set[str] = set()
@@ -53,7 +52,7 @@ class ChangeTracker:
         if slices.get(endpoint_slice["metadata"]["name"]) == endpoints:
             return False
         slices[endpoint_slice["metadata"]["name"]] = endpoints
-        return self._mark(key)
+        return self._mark_changed(key)
 
     def slice_deleted(self, endpoint_slice: Object) -> bool:
         key = service_key(endpoint_slice)
@@ -62,12 +61,10 @@ class ChangeTracker:
             return False
         if not slices:
             del self._slices[key]
-        return self._mark(key)
+        return self._mark_changed(key)
 
-    def _mark(self, key: str) -> bool:
-        """Mark the Service ``key`` as needing a sync, and return True. Return False instead if the proxy has no ports
-        for it.
-        """
+    def _mark_changed(self, key: str) -> bool:
+        """Mark a Service as needing a sync, unless the proxy has no ports for it. Return whether it was marked."""
         if key not in self._ports:
             return False
         self._changed.add(key)
@@ -77,7 +74,8 @@ class ChangeTracker:
 
     def take_changes(self) -> set[str]:
         """Return and clear the keys (``namespace/name``) of the Services whose ports or endpoints changed."""
-        changed, self._changed = self._changed, set()
+        changed = self._changed
+        self._changed = set()
         return changed
 
     def services(self) -> set[str]:
@@ -87,8 +85,8 @@ class ChangeTracker:
         return self._ports.get(key, [])
 
     def endpoints(self, key: str, port: ServicePort) -> list[Endpoint]:
-        wanted = (port.port_name, port.protocol)
-        return merged(by_port.get(wanted, ()) for by_port in self._slices.get(key, {}).values())
+        port_key = (port.port_name, port.protocol)
+        return merged(by_port.get(port_key, ()) for by_port in self._slices.get(key, {}).values())
 
 
 def _key(obj: Object) -> str:
@@ -96,9 +94,7 @@ def _key(obj: Object) -> str:
 
 
 def service_key(endpoint_slice: Object) -> str | None:
-    """Return ``namespace/name`` of the Service that an EndpointSlice belongs to, or None if it has no service-name
-    label.
-    """
+    """Return ``namespace/name`` of an EndpointSlice's Service, or None if it has no service-name label."""
     meta = endpoint_slice["metadata"]
     name = (meta.get("labels") or {}).get(SERVICE_NAME_LABEL)
     return f"{meta['namespace']}/{name}" if name else None
