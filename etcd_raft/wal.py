@@ -1,5 +1,4 @@
-"""The write-ahead log, which makes Raft state durable before it is acknowledged. Upstream: etcd's ``wal``, with another
-format.
+"""The write-ahead log, which makes Raft state durable before it is acknowledged: etcd's ``wal``, in another format.
 
 A log is a directory of segments named ``<first frame>-<first index>.wal``. Each ``append`` writes and syncs one
 frame, so one sync covers all proposals of a round, and a valid frame proves that its predecessor was synced:
@@ -41,7 +40,11 @@ _NUMBER = struct.Struct("<Q")
 _SECTOR = 512
 # RESET: a leader's snapshot replaced the log. MARK: the backend has persisted everything up to here; later entries
 # stay valid.
-_METADATA, _HARD_STATE, _ENTRY, _RESET, _MARK = 1, 2, 3, 4, 5
+_METADATA = 1
+_HARD_STATE = 2
+_ENTRY = 3
+_RESET = 4
+_MARK = 5
 # How many later frame numbers to search for before treating an invalid frame as the last.
 _LOOK_AHEAD = 64
 # A thread hop costs 0.1 ms, or a few under load, so it pays off only for slower syncs.
@@ -79,12 +82,12 @@ class WAL:
         self._path = folder
         self._offset = 0
         self._zeroed = 0  # the offset up to which the segment's blocks have been written
-        self._number = 0  # sequence number of the next frame
+        self._next_frame = 0  # sequence number of the next frame
         self._segments: list[tuple[int, int, Path]] = []  # first frame, first index, path
         self._hard_state = HardState()
         self._snapshot = Snapshot()
         self._last_index = 0
-        self._usual_sync = 0.0
+        self._average_sync_seconds = 0.0
         self.sync_times = Histogram()
 
     # ---- opening
@@ -112,21 +115,22 @@ class WAL:
 
     @classmethod
     def open(cls, folder: Path, segment_bytes: int = SEGMENT_BYTES) -> tuple["WAL", Recovered]:
-        """Read an existing WAL, truncate a torn last frame and prepare for appending. Return it and the recovered
-        state.
-        """
+        """Read an existing WAL and truncate a torn last frame. Return it, ready to append, and the recovered state."""
         paths = sorted(folder.glob("*.wal"))
         if not paths:
             raise WALError(f"{folder} contains no WAL")
         wal = cls(folder, b"", segment_bytes)
         recovered = Recovered()
         by_index: dict[int, Entry] = {}
-        last_frame = end = 0
+        last_frame = 0
+        end = 0
         for path in paths:
             first_frame, first_index = _parse_name(path)
-            if wal._segments and first_frame != wal._number:
-                raise WALError(f"{path}: starts with frame {first_frame}, expected {wal._number}: a segment is missing")
-            wal._number = first_frame
+            if wal._segments and first_frame != wal._next_frame:
+                raise WALError(
+                    f"{path}: starts with frame {first_frame}, expected {wal._next_frame}: a segment is missing"
+                )
+            wal._next_frame = first_frame
             wal._segments.append((first_frame, first_index, path))
             last_frame, end = wal._read_segment(path, path == paths[-1], recovered, by_index)
         recovered.entries = _contiguous(by_index, recovered.snapshot.index, folder)
@@ -137,33 +141,35 @@ class WAL:
         wal._resume(paths[-1], last_frame, end)
         return wal, recovered
 
-    def _read_segment(self, path: Path, last: bool, into: Recovered, by_index: dict[int, Entry]) -> tuple[int, int]:
-        """Replay the frames of one segment file: its entries go into ``by_index``, the rest of the Raft state into
-        ``into``.
+    def _read_segment(
+        self, path: Path, is_last: bool, recovered: Recovered, by_index: dict[int, Entry]
+    ) -> tuple[int, int]:
+        """Replay a segment's frames: its entries go into ``by_index``, the rest of the state into ``recovered``.
 
-        ``last`` says whether this is the newest segment, the only one that may end in a torn frame. Return the start
-        and end offsets of the last valid frame.
+        Only the newest segment (``is_last``) may end in a torn frame. Return the start and end offsets of the last
+        valid frame.
         """
         data = memoryview(path.read_bytes())
-        begin = offset = 0
+        frame_start = 0
+        offset = 0
         while True:
-            frame = _frame_at(data, offset, self._number)
+            frame = _frame_at(data, offset, self._next_frame)
             if frame is None:
                 break
-            _take_records(frame, into, by_index, path, offset)
-            begin = offset
+            _replay_records(frame, recovered, by_index, path, offset)
+            frame_start = offset
             offset += _padded(_FRAME.size + len(frame))
-            self._number += 1
+            self._next_frame += 1
         rest = data[offset:]
-        if not last:
-            if self._number == _parse_name(path)[0] or not _is_zero(rest):
-                raise WALError(_corrupt(path, offset))
-            return begin, offset
+        if not is_last:
+            if self._next_frame == _parse_name(path)[0] or not _is_zero(rest):
+                raise WALError(_corruption_message(path, offset))
+            return frame_start, offset
         if _is_zero(rest):
-            return begin, offset
-        _require_torn(rest, self._number, path, offset)
-        into.repaired = f"{path}: wiped a torn write at offset {offset}, it was never acknowledged"
-        return begin, offset
+            return frame_start, offset
+        _require_torn(rest, self._next_frame, path, offset)
+        recovered.repaired = f"{path}: wiped a torn write at offset {offset}, it was never acknowledged"
+        return frame_start, offset
 
     def _resume(self, path: Path, last_frame: int, end: int) -> None:
         """Reopen a segment for appending at ``end``, rewriting its last frame.
@@ -171,7 +177,8 @@ class WAL:
         That frame's sync may have failed, leaving it only in the page cache, marked clean: fsync reports an error
         just once.
         """
-        self._path, self._offset = path, end
+        self._path = path
+        self._offset = end
         try:
             self._fd = os.open(path, os.O_RDWR | os.O_CLOEXEC)
             os.pwrite(self._fd, os.pread(self._fd, end - last_frame, last_frame), last_frame)
@@ -181,7 +188,7 @@ class WAL:
         except OSError as error:
             raise self._fail("open", error) from error
         if end == 0:  # the crash happened while creating the segment, so its header is missing
-            self._write(self._head())
+            self._write_and_sync(self._segment_header())
 
     # ---- writing
 
@@ -216,7 +223,7 @@ class WAL:
             parts += _record(_ENTRY, encode_entry(entry))
         if entries:
             self._last_index = entries[-1].index
-        self._put(b"".join(parts))
+        self._write_frame(b"".join(parts))
         return True
 
     def sync(self) -> None:
@@ -226,9 +233,9 @@ class WAL:
             sync(self._fd)
         except OSError as error:
             raise self._fail("write", error) from error
-        took = environment.current().monotonic() - started
-        self.sync_times.observe(took)
-        self._usual_sync += (took - self._usual_sync) / 8
+        duration = environment.current().monotonic() - started
+        self.sync_times.observe(duration)
+        self._average_sync_seconds += (duration - self._average_sync_seconds) / 8
 
     def settle(self) -> None:
         """Start a new segment if the current one is full."""
@@ -238,27 +245,32 @@ class WAL:
     @property
     def slow(self) -> bool:
         """Whether recent syncs were slow enough that the next one should run in a thread."""
-        return self._usual_sync > _SLOW_SECONDS
+        return self._average_sync_seconds > _SLOW_SECONDS
 
-    def _put(self, records: bytes) -> None:
-        frame, write = _pack_frame(self._number, records), environment.current().write
+    def _write_frame(self, records: bytes) -> None:
+        frame = _pack_frame(self._next_frame, records)
+        write = environment.current().write
         try:
-            written = write(self._fd, frame, self._offset)
-            while written < len(frame):
-                written += write(self._fd, frame[written:], self._offset + written)
-            end = self._offset + written
-            if self._zeroed < end < self.segment_bytes and written <= _SMALL_FRAME and environment.current().durable:
+            bytes_written = write(self._fd, frame, self._offset)
+            while bytes_written < len(frame):
+                bytes_written += write(self._fd, frame[bytes_written:], self._offset + bytes_written)
+            end = self._offset + bytes_written
+            if (
+                self._zeroed < end < self.segment_bytes
+                and bytes_written <= _SMALL_FRAME
+                and environment.current().durable
+            ):
                 self._zeroed = end + write(self._fd, bytes(min(_ZEROS_AHEAD, self.segment_bytes - end)), end)
         except OSError as error:
             raise self._fail("write", error) from error
         self._offset += len(frame)
-        self._number += 1
+        self._next_frame += 1
 
-    def _write(self, records: bytes) -> None:
-        self._put(records)
+    def _write_and_sync(self, records: bytes) -> None:
+        self._write_frame(records)
         self.sync()
 
-    def _head(self) -> bytes:
+    def _segment_header(self) -> bytes:
         parts = _record(_METADATA, self.metadata)
         parts += _record(_MARK, encode_snapshot(self._snapshot))
         parts += _record(_HARD_STATE, encode_hard_state(self._hard_state))
@@ -266,17 +278,19 @@ class WAL:
 
     def _cut(self) -> None:
         """Start a new segment, beginning with the metadata, the snapshot marker and the hard state."""
-        path = self.folder / f"{self._number:016x}-{self._last_index + 1:016x}.wal"
+        path = self.folder / f"{self._next_frame:016x}-{self._last_index + 1:016x}.wal"
         try:
             if self._fd >= 0:
                 os.close(self._fd)
             self._fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
-            self._path, self._offset, self._zeroed = path, 0, 0
+            self._path = path
+            self._offset = 0
+            self._zeroed = 0
             self._preallocate()
         except OSError as error:
             raise self._fail("create", error) from error
-        self._segments.append((self._number, self._last_index + 1, path))
-        self._write(self._head())
+        self._segments.append((self._next_frame, self._last_index + 1, path))
+        self._write_and_sync(self._segment_header())
         try:
             _sync_folder(self.folder)
         except OSError as error:
@@ -287,10 +301,10 @@ class WAL:
         if missing > 0:
             environment.current().allocate(self._fd, self._offset, missing)
 
-    def _fail(self, what: str, error: OSError) -> WALError:
+    def _fail(self, operation: str, error: OSError) -> WALError:
         hint = " (the disk is full)" if error.errno == 28 else ""
         self.failed = WALError(
-            f"{self._path}: cannot {what} the log at offset {self._offset}: {error.strerror or error}{hint}; "
+            f"{self._path}: cannot {operation} the log at offset {self._offset}: {error.strerror or error}{hint}; "
             "this member stops, because it cannot tell what is on its disk"
         )
         return self.failed
@@ -298,14 +312,12 @@ class WAL:
     # ---- releasing segments
 
     def release(self, snapshot: Snapshot) -> None:
-        """Record that the backend holds everything up to ``snapshot``, and delete the segments that are no longer
-        needed.
-        """
+        """Record that the backend holds everything up to ``snapshot``, and delete the segments before it."""
         if snapshot.index > self._snapshot.index:
             if self.failed is not None:
                 raise self.failed
             self._snapshot = snapshot
-            self._write(b"".join(_record(_MARK, encode_snapshot(snapshot))))
+            self._write_and_sync(b"".join(_record(_MARK, encode_snapshot(snapshot))))
         while len(self._segments) > 1 and self._segments[1][1] <= snapshot.index + 1:
             _, _, path = self._segments.pop(0)
             bulkio.delete(path)
@@ -317,7 +329,7 @@ class WAL:
 
 
 def sync(fd: int) -> None:
-    """Sync a file: everything written to ``fd`` is on the disk when this returns. (Tests replace it to inject faults.)"""
+    """Wait until everything written to ``fd`` is on the disk. Tests replace this to inject faults."""
     environment.current().sync(fd)
 
 
@@ -349,15 +361,17 @@ def _frame_at(data: memoryview, offset: int, number: int) -> memoryview | None:
     """Return the records of frame ``number`` at ``offset``, or None if there is no such valid frame."""
     if offset + _FRAME.size > len(data):
         return None
-    length, crc, found = _FRAME.unpack_from(data, offset)
+    length, crc, stored_number = _FRAME.unpack_from(data, offset)
     start = offset + _FRAME.size
-    if found != number or length == 0 or start + length > len(data):
+    if stored_number != number or length == 0 or start + length > len(data):
         return None
     records = data[start : start + length]
     return records if zlib.crc32(records, zlib.crc32(_NUMBER.pack(number))) == crc else None
 
 
-def _take_records(frame: memoryview, into: Recovered, by_index: dict[int, Entry], path: Path, offset: int) -> None:
+def _replay_records(
+    frame: memoryview, recovered: Recovered, by_index: dict[int, Entry], path: Path, offset: int
+) -> None:
     position = 0
     while position < len(frame):
         kind, length = _RECORD.unpack_from(frame, position)
@@ -367,21 +381,21 @@ def _take_records(frame: memoryview, into: Recovered, by_index: dict[int, Entry]
         if kind == _ENTRY:
             entry, _ = decode_entry(data)
             by_index[entry.index] = entry
-            _cut_after(by_index, entry.index)
+            _truncate_after(by_index, entry.index)
         elif kind == _HARD_STATE:
-            into.hard_state = decode_hard_state(data)
+            recovered.hard_state = decode_hard_state(data)
         elif kind == _RESET:
-            into.snapshot = decode_snapshot(data)[0]
+            recovered.snapshot = decode_snapshot(data)[0]
             by_index.clear()
         elif kind == _MARK:
-            _take_mark(decode_snapshot(data)[0], into, by_index)
+            _replay_mark(decode_snapshot(data)[0], recovered, by_index)
         elif kind == _METADATA:
-            into.metadata = data
+            recovered.metadata = data
         else:
             raise WALError(f"{path}: unknown record {kind} in the frame at offset {offset}: a newer version wrote it")
 
 
-def _cut_after(by_index: dict[int, Entry], index: int) -> None:
+def _truncate_after(by_index: dict[int, Entry], index: int) -> None:
     """Drop the entries after ``index``, since a rewritten entry invalidates all later ones."""
     index += 1
     while index in by_index:
@@ -389,10 +403,10 @@ def _cut_after(by_index: dict[int, Entry], index: int) -> None:
         index += 1
 
 
-def _take_mark(snapshot: Snapshot, into: Recovered, by_index: dict[int, Entry]) -> None:
-    if snapshot.index <= into.snapshot.index:
+def _replay_mark(snapshot: Snapshot, recovered: Recovered, by_index: dict[int, Entry]) -> None:
+    if snapshot.index <= recovered.snapshot.index:
         return
-    into.snapshot = snapshot
+    recovered.snapshot = snapshot
     for index in [i for i in by_index if i <= snapshot.index]:
         del by_index[index]
 
@@ -409,22 +423,22 @@ def _require_torn(rest: memoryview, number: int, path: Path, offset: int) -> Non
     """Raise ``WALError`` unless the data after the last valid frame can be explained by a torn write."""
     raw = bytes(rest)
     for later in range(number + 1, number + 1 + _LOOK_AHEAD):
-        at = raw.find(_NUMBER.pack(later))
-        while at >= 0:
-            if at >= 8 and _frame_at(rest, at - 8, later) is not None:
-                raise WALError(_corrupt(path, offset))  # a later frame is good, so this one had been synced
-            at = raw.find(_NUMBER.pack(later), at + 1)
-    length, _, found = _FRAME.unpack_from(raw + bytes(_FRAME.size))
+        position = raw.find(_NUMBER.pack(later))
+        while position >= 0:
+            if position >= 8 and _frame_at(rest, position - 8, later) is not None:
+                raise WALError(_corruption_message(path, offset))  # a later frame is good, so this one had been synced
+            position = raw.find(_NUMBER.pack(later), position + 1)
+    length, _, stored_number = _FRAME.unpack_from(raw + bytes(_FRAME.size))
     size = _FRAME.size + length
-    if found != number or size > len(raw):
+    if stored_number != number or size > len(raw):
         return  # its header is missing, or the file ends inside it
-    first = _SECTOR - offset % _SECTOR
-    cuts = [0, *range(first, size, _SECTOR), size]
-    if not any(_is_zero(rest[a:b]) for a, b in pairwise(cuts)):
-        raise WALError(_corrupt(path, offset))
+    first_boundary = _SECTOR - offset % _SECTOR
+    boundaries = [0, *range(first_boundary, size, _SECTOR), size]
+    if not any(_is_zero(rest[a:b]) for a, b in pairwise(boundaries)):
+        raise WALError(_corruption_message(path, offset))
 
 
-def _corrupt(path: Path, offset: int) -> str:
+def _corruption_message(path: Path, offset: int) -> str:
     return (
         f"{path}: the frame at offset {offset} is corrupt, and it had been acknowledged; this member refuses to start "
         "on it: restore it from a snapshot, or remove it from the cluster and add it again with an empty data directory"

@@ -21,8 +21,8 @@ from minik8s.etcd_raft import bulkio, environment
 from minik8s.etcd_raft.histogram import Histogram
 
 # LMDB's named databases. `meta` holds individual values by name.
-_NAMES = (b"log", b"index", b"lease", b"meta")
-_PAGE = 4096
+_DATABASES = (b"log", b"index", b"lease", b"meta")
+_PAGE_SIZE = 4096
 
 
 class Backend:
@@ -43,21 +43,19 @@ class Backend:
     def _open(self) -> None:
         durable = environment.current().durable
         self.env = lmdb.open(
-            str(self.path), map_size=self._map_size, subdir=False, max_dbs=len(_NAMES), metasync=durable, sync=durable,
-            readahead=True, meminit=False, lock=True, max_readers=16,
+            str(self.path), map_size=self._map_size, subdir=False, max_dbs=len(_DATABASES), metasync=durable,
+            sync=durable, readahead=True, meminit=False, lock=True, max_readers=16,
         )  # fmt: skip
         self._begin()
-        self.log, self.index, self.lease, self.meta = (self.env.open_db(name, txn=self.txn) for name in _NAMES)
+        self.log, self.index, self.lease, self.meta = (self.env.open_db(name, txn=self.txn) for name in _DATABASES)
 
     def _begin(self) -> None:
         self.dirty = 0  # bytes written since the last commit, roughly
-        self._size = int(self.env.info()["last_pgno"] + 1) * _PAGE  # cached: read on every write
+        self._size = int(self.env.info()["last_pgno"] + 1) * _PAGE_SIZE  # cached: read on every write
         self.txn: Any = self.env.begin(write=True)
 
     def commit(self) -> None:
-        """Commit the open transaction and begin a new one. Raises ``lmdb.Error`` on a disk error, which stops the
-        member.
-        """
+        """Commit the open transaction and begin a new one. A disk error raises ``lmdb.Error`` and stops the member."""
         started = time.monotonic()
         self.txn.commit()
         self.commit_times.observe(time.monotonic() - started)
@@ -97,7 +95,7 @@ class Backend:
         for database in (self.log, self.index, self.lease, self.meta):
             stat = self.txn.stat(database)
             pages += stat["branch_pages"] + stat["leaf_pages"] + stat["overflow_pages"]
-        return pages * _PAGE
+        return pages * _PAGE_SIZE
 
     # ---- copies
 

@@ -17,8 +17,8 @@ from minik8s.etcd_raft.mvcc.index import NO_END
 from minik8s.etcd_raft.mvcc.store import Change, Store
 
 # Limits on one catch-up batch, so that other work is not starved.
-_TURN_CHANGES = 1000
-_TURN_BYTES = 1 << 20
+_BATCH_CHANGES = 1000
+_BATCH_BYTES = 1 << 20
 
 
 class Sink(Protocol):
@@ -37,7 +37,19 @@ class Sink(Protocol):
 class Watcher:
     """A watch on a key or range. ``next`` is the first revision not yet delivered."""
 
-    __slots__ = ("end", "fragment", "id", "key", "next", "no_delete", "no_put", "prev_kv", "progress_notify", "quiet", "sink")  # fmt: skip
+    __slots__ = (
+        "end",
+        "fragment",
+        "id",
+        "key",
+        "next",
+        "no_delete",
+        "no_put",
+        "prev_kv",
+        "progress_notify",
+        "quiet",
+        "sink",
+    )
 
     def __init__(self, sink: Sink, id: int, key: bytes, end: bytes, next: int) -> None:
         self.sink = sink
@@ -123,9 +135,10 @@ class WatchHub:
         """Deliver the changes of a new revision to the matching synced watchers."""
         if not self._ranges and not self._by_key:
             return
-        wanted: dict[Watcher, list[bytes]] = {}
+        deliveries: dict[Watcher, list[bytes]] = {}
         for change in changes:
-            plain = full = None
+            event = None
+            event_with_previous = None
             watchers: Iterable[Watcher] = self._ranges
             if (group := self._by_key.get(change.key)) is not None:
                 watchers = (*self._ranges, *group)
@@ -133,12 +146,12 @@ class WatchHub:
                 if revision < watcher.next or not watcher.wants(change):
                     continue
                 if watcher.prev_kv:
-                    full = full or self._event(change, True)
-                    wanted.setdefault(watcher, []).append(full)
+                    event_with_previous = event_with_previous or self._event(change, True)
+                    deliveries.setdefault(watcher, []).append(event_with_previous)
                 else:
-                    plain = plain or self._event(change, False)
-                    wanted.setdefault(watcher, []).append(plain)
-        for watcher, events in wanted.items():
+                    event = event or self._event(change, False)
+                    deliveries.setdefault(watcher, []).append(event)
+        for watcher, events in deliveries.items():
             if watcher.sink.full:
                 self._unsync(watcher)
                 watcher.next = revision
@@ -159,10 +172,10 @@ class WatchHub:
         more = False
         for watcher in list(self.behind):
             if not watcher.sink.full:
-                more = self._forward(watcher) or more
+                more = self._deliver_history(watcher) or more
         return more
 
-    def _forward(self, watcher: Watcher) -> bool:
+    def _deliver_history(self, watcher: Watcher) -> bool:
         store = self._store
         if watcher.next < store.compacted:
             del self.behind[watcher]
@@ -171,21 +184,21 @@ class WatchHub:
         events: list[bytes] = []
         size = 0
         last = watcher.next - 1
-        full_turn = False
-        for seen, (revision, change) in enumerate(store.changes(watcher.next, store.revision + 1)):
-            if revision != last and (seen >= _TURN_CHANGES or size >= _TURN_BYTES):
-                full_turn = True  # stop only between revisions: one revision's events stay together
+        is_batch_full = False
+        for count, (revision, change) in enumerate(store.changes(watcher.next, store.revision + 1)):
+            if revision != last and (count >= _BATCH_CHANGES or size >= _BATCH_BYTES):
+                is_batch_full = True  # stop only between revisions: one revision's events stay together
                 break
             last = revision
             if watcher.wants(change):
                 event = self._event(change, watcher.prev_kv)
                 events.append(event)
                 size += len(event)
-        watcher.next = last + 1 if full_turn else store.revision + 1
-        if not full_turn:
+        watcher.next = last + 1 if is_batch_full else store.revision + 1
+        if not is_batch_full:
             del self.behind[watcher]
             self._sync(watcher)
         if events:
             watcher.quiet = False
             watcher.sink.events(watcher, watcher.next - 1, events)
-        return full_turn
+        return is_batch_full

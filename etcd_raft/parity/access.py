@@ -19,7 +19,7 @@ MAINTENANCE = frozenset({"Defragment", "Hash", "HashKV", "Snapshot"})
 class Auth(Services):
     async def _change(self, response: Any, **operation: Any) -> bytes:
         self.state.auth.require_admin(current_user.get())
-        await self.agree(Request(**operation))
+        await self.propose(Request(**operation))
         return self._reply(response)
 
     def _reply(self, response: Any, **fields: Any) -> bytes:

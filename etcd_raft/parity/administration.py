@@ -121,7 +121,7 @@ class Maintenance(Services):
             if request.action == pb.AlarmRequest.DEACTIVATE:
                 with self.node.storage_errors_are_fatal():
                     self.node.checkpoint()  # so that the database size is current
-            found = (await self.agree(Request(alarm=request))).value
+            found = (await self.propose(Request(alarm=request))).value
         alarms = [pb.AlarmMember(memberID=member, alarm=kind) for member, kind in sorted(found)]  # type: ignore[arg-type]
         return pb.AlarmResponse(header=self.header_message(), alarms=alarms).SerializeToString()
 

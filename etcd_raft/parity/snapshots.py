@@ -138,8 +138,8 @@ def _load_keys(state: State, reader: Reader, facts: dict[bytes, bytes]) -> None:
         kv = KeyValue.FromString(value)
         if deleted:
             kv.mod_revision = revision
-        change = Change(kv.key, deleted, kv.SerializeToString(), store.place_of(store.index.get(kv.key)))
-        store.take_over(change, Record(revision, sub, kv.create_revision, kv.version, kv.lease, int(deleted)))
+        change = Change(kv.key, deleted, kv.SerializeToString(), store.revision_key_of(store.index.get(kv.key)))
+        store.append_change(change, Record(revision, sub, kv.create_revision, kv.version, kv.lease, int(deleted)))
     store.revision = revision
     for theirs, ours in ((b"scheduledCompactRev", b"compacted"), (b"finishedCompactRev", b"compact-done")):
         if theirs in facts:

@@ -110,9 +110,7 @@ class Raft:
         return self.id in self.voters and self.log.pending_snapshot is None
 
     def committed_in_term(self) -> bool:
-        """Report whether an entry of the current term is committed. Until then the leader's commit index may be stale
-        (paper 5.4.2).
-        """
+        """Report whether an entry of this term is committed. Until then the commit index may be stale (paper 5.4.2)."""
         return self.log.term(self.log.committed) == self.term
 
     # ---- sending
@@ -125,7 +123,7 @@ class Raft:
         elif kind not in (MessageType.PROPOSE, MessageType.READ_INDEX, MessageType.TRANSFER_LEADER):
             # Messages forwarded to the leader carry no term, or the one their proposer set.
             message.term = self.term
-        promise = kind in (
+        is_promise = kind in (
             MessageType.APPEND_RESPONSE,
             MessageType.VOTE_RESPONSE,
             MessageType.PRE_VOTE_RESPONSE,
@@ -133,7 +131,10 @@ class Raft:
             MessageType.PRE_VOTE,
             MessageType.HEARTBEAT_RESPONSE,
         )
-        (self.promises if promise or message.to == self.id else self.messages).append(message)
+        if is_promise or message.to == self.id:
+            self.promises.append(message)
+        else:
+            self.messages.append(message)
 
     # ---- ticks
 
@@ -210,14 +211,14 @@ class Raft:
         self._reset(self.term)
         self.leader = self.id
         self.role = Role.LEADER
-        mine = self.progress[self.id]
-        mine.become_replicate()
-        mine.recent_active = True
+        own_progress = self.progress[self.id]
+        own_progress.become_replicate()
+        own_progress.recent_active = True
         # An unapplied entry may be a membership change, so refuse new changes until all entries, including this term's
         # first, are applied (Ongaro 2015: otherwise two leaders could commit diverging configurations).
         self.pending_conf_index = self.log.last_index + 1
-        taken = self.append_entries([Entry(0, 0)])
-        assert taken, "the first entry of a term is never refused"
+        appended = self.append_entries([Entry(0, 0)])
+        assert appended, "the first entry of a term is never refused"
 
     def append_entries(self, entries: Sequence[Entry]) -> bool:
         """Append new entries to the leader's log. Return False if the uncommitted size limit would be exceeded."""
@@ -228,7 +229,8 @@ class Raft:
         index = self.log.last_index
         for entry in entries:
             index += 1
-            entry.term, entry.index = self.term, index
+            entry.term = self.term
+            entry.index = index
         self.log.append(entries)
         self.send(Message(MessageType.APPEND_RESPONSE, to=self.id, index=index))
         return True
@@ -246,21 +248,20 @@ class Raft:
             self._request_votes(MessageType.VOTE, self.term, CAMPAIGN_TRANSFER if transfer else b"")
 
     def _has_unapplied_conf_change(self) -> bool:
-        """Report whether a membership change is committed but not applied. Campaigning with the old membership would be
-        unsafe.
-        """
+        """Report whether a membership change is committed but not applied, which makes campaigning unsafe."""
         low = max(self.log.applied, self.log.offset) + 1
         entries = self.log.slice(low, self.log.committed + 1)
         return any(entry.type == EntryType.CONF_CHANGE for entry in entries)
 
     def _request_votes(self, kind: MessageType, term: int, context: bytes) -> None:
-        answer = MessageType.VOTE_RESPONSE if kind == MessageType.VOTE else MessageType.PRE_VOTE_RESPONSE
+        response_type = MessageType.VOTE_RESPONSE if kind == MessageType.VOTE else MessageType.PRE_VOTE_RESPONSE
         for voter in sorted(self.voters):
             if voter == self.id:
-                self.send(Message(answer, to=self.id, term=term))
+                self.send(Message(response_type, to=self.id, term=term))
                 continue
-            last, last_term = self.log.last_index, self.log.last_term
-            self.send(Message(kind, to=voter, term=term, index=last, log_term=last_term, context=context))
+            last_index = self.log.last_index
+            last_term = self.log.last_term
+            self.send(Message(kind, to=voter, term=term, index=last_index, log_term=last_term, context=context))
 
     def _on_vote_response(self, m: Message) -> None:
         self.votes.setdefault(m.sender, not m.reject)
@@ -276,17 +277,19 @@ class Raft:
                 self.become_follower(self.term, 0)  # a lost pre-vote has not changed the term
 
     def _on_vote_request(self, m: Message) -> None:
-        pre = m.type == MessageType.PRE_VOTE
-        answer = MessageType.PRE_VOTE_RESPONSE if pre else MessageType.VOTE_RESPONSE
-        free = self.vote == m.sender or (self.vote == 0 and self.leader == 0) or (pre and m.term > self.term)
-        if free and self.log.is_up_to_date(m.index, m.log_term):
+        is_pre_vote = m.type == MessageType.PRE_VOTE
+        response_type = MessageType.PRE_VOTE_RESPONSE if is_pre_vote else MessageType.VOTE_RESPONSE
+        can_vote = (
+            self.vote == m.sender or (self.vote == 0 and self.leader == 0) or (is_pre_vote and m.term > self.term)
+        )
+        if can_vote and self.log.is_up_to_date(m.index, m.log_term):
             # A pre-vote is for a future term. The response carries that term, or it would be dropped as stale.
-            self.send(Message(answer, to=m.sender, term=m.term))
-            if not pre:
+            self.send(Message(response_type, to=m.sender, term=m.term))
+            if not is_pre_vote:
                 self.election_elapsed = 0
                 self.vote = m.sender
         else:
-            self.send(Message(answer, to=m.sender, term=self.term, reject=True))
+            self.send(Message(response_type, to=m.sender, term=self.term, reject=True))
 
     # ---- messages
 
@@ -313,8 +316,8 @@ class Raft:
 
     @staticmethod
     def _is_termless(m: Message) -> bool:
-        asked = (MessageType.PROPOSE, MessageType.READ_INDEX, MessageType.TRANSFER_LEADER)
-        return m.term == 0 and (m.type in LOCAL or m.type in asked)
+        forwarded = (MessageType.PROPOSE, MessageType.READ_INDEX, MessageType.TRANSFER_LEADER)
+        return m.term == 0 and (m.type in LOCAL or m.type in forwarded)
 
     def _accept_higher_term(self, m: Message) -> bool:
         """Handle a message whose term is higher than ours. Return whether the caller should go on to process it.
@@ -344,14 +347,14 @@ class Raft:
             self.send(Message(MessageType.PRE_VOTE_RESPONSE, to=m.sender, term=self.term, reject=True))
 
     def _step_candidate(self, m: Message) -> None:
-        mine = MessageType.PRE_VOTE_RESPONSE if self.role == Role.PRE_CANDIDATE else MessageType.VOTE_RESPONSE
+        response_type = MessageType.PRE_VOTE_RESPONSE if self.role == Role.PRE_CANDIDATE else MessageType.VOTE_RESPONSE
         match m.type:
             case MessageType.PROPOSE:
                 raise ProposalDropped("no leader")
             case MessageType.APPEND | MessageType.HEARTBEAT | MessageType.SNAPSHOT:
                 self.become_follower(m.term, m.sender)  # the sender has won this term's election
                 follower.step(self, m)
-            case kind if kind == mine:
+            case kind if kind == response_type:
                 self._on_vote_response(m)
 
     def transfer_campaign(self) -> None:
@@ -376,16 +379,14 @@ class Raft:
         return self.conf_state()
 
     def _membership_changed(self) -> None:
-        for gone in set(self.progress) - self.members():
-            del self.progress[gone]
+        for removed in set(self.progress) - self.members():
+            del self.progress[removed]
         for member in self.members():
-            known = self.progress.get(member)
-            if known is None:
-                fresh = Progress(self.log.last_index + 1, self.config.max_inflight)
+            if member not in self.progress:
+                self.progress[member] = Progress(self.log.last_index + 1, self.config.max_inflight)
                 # Mark a new member active, or check-quorum could depose the leader before the member first responds.
-                fresh.recent_active = True
-                known = self.progress[member] = fresh
-            known.is_learner = member in self.learners
+                self.progress[member].recent_active = True
+            self.progress[member].is_learner = member in self.learners
         if self.role != Role.LEADER:
             return
         if self.id not in self.voters:

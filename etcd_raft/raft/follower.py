@@ -52,7 +52,8 @@ def _forward(raft: "Raft", m: Message) -> None:
     if raft.leader:
         if m.type == MessageType.PROPOSE and m.sender == raft.id:
             m.term = raft.term  # only this term's leader may accept it, so the proposer can detect its loss
-        m.to, m.sender = raft.leader, m.sender or raft.id
+        m.to = raft.leader
+        m.sender = m.sender or raft.id
         raft.send(m)
     elif m.type == MessageType.PROPOSE:
         raise ProposalDropped("no leader")
@@ -79,7 +80,8 @@ def _on_append(raft: "Raft", m: Message) -> None:
 
 
 def _on_snapshot(raft: "Raft", m: Message) -> None:
-    snapshot, log = m.snapshot, raft.log
+    snapshot = m.snapshot
+    log = raft.log
     assert snapshot is not None, "a snapshot message without a snapshot"
     if snapshot.index > log.committed and raft.id in (*snapshot.conf.voters, *snapshot.conf.learners):
         if log.matches(snapshot.index, snapshot.term):

@@ -60,10 +60,10 @@ def broadcast_append(raft: "Raft") -> None:
 
 
 def send_append(raft: "Raft", to: int, send_if_empty: bool = True) -> bool:
-    """Send the follower ``to`` the entries it lacks, within its inflight window, or a snapshot if they are compacted.
-    Return whether a message was sent.
+    """Send the follower ``to`` the entries it lacks, within its window, or a snapshot if they are compacted.
 
-    ``send_if_empty`` allows an append without entries, which still carries the commit index.
+    Return whether a message was sent. ``send_if_empty`` allows an append without entries, which still carries the
+    commit index.
     """
     progress = raft.progress[to]
     if progress.paused():
@@ -107,15 +107,15 @@ def _send_snapshot(raft: "Raft", to: int, progress: Progress) -> bool:
 
 
 def maybe_commit(raft: "Raft") -> bool:
-    """Advance the commit index to the quorum's match index, if that entry is of this term (paper 5.4.2). Return whether
-    it moved.
+    """Advance the commit index to the quorum's match index, and return whether it moved.
+
+    Only an entry of this term is committed by counting replicas (paper 5.4.2).
     """
     index = committed_index(raft.voters, {member: p.match for member, p in raft.progress.items()})
     if index <= raft.log.committed or raft.log.term(index) != raft.term:
         return False
-    raft.uncommitted_size = max(
-        0, raft.uncommitted_size - sum(len(e.data) for e in raft.log.slice(raft.log.committed + 1, index + 1))
-    )
+    committed_size = sum(len(entry.data) for entry in raft.log.slice(raft.log.committed + 1, index + 1))
+    raft.uncommitted_size = max(0, raft.uncommitted_size - committed_size)
     raft.log.commit_to(index)
     return True
 
@@ -132,8 +132,8 @@ def _on_append_response(raft: "Raft", m: Message, progress: Progress) -> None:
             send_append(raft, m.sender)
         return
     was_paused = progress.paused()
-    news = progress.maybe_update(m.index)
-    if not news and not (progress.match == m.index and progress.state == ProgressState.PROBE):
+    advanced = progress.maybe_update(m.index)
+    if not advanced and not (progress.match == m.index and progress.state == ProgressState.PROBE):
         return
     match progress.state:
         case ProgressState.PROBE:
@@ -218,7 +218,8 @@ def _answer_read(raft: "Raft", request: Message, index: int) -> None:
 
 def _release_waiting_reads(raft: "Raft") -> None:
     if raft.waiting_reads and raft.committed_in_term():
-        waiting, raft.waiting_reads = raft.waiting_reads, []
+        waiting = raft.waiting_reads
+        raft.waiting_reads = []
         for m in waiting:
             _confirm_read(raft, m)
 

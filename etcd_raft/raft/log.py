@@ -81,20 +81,22 @@ class RaftLog:
         """Append entries, truncating any existing ones from their first index. Return the new last index."""
         if not entries:
             return self.last_index
-        before = entries[0].index - 1
-        assert before >= self.committed, f"an entry at {before + 1} would replace one committed up to {self.committed}"
-        assert before <= self.last_index, f"an entry at {before + 1} would leave a gap after {self.last_index}"
-        if before < self.last_index:
-            del self._entries[before - self.offset :]
-        self.stable = min(self.stable, before)
+        previous = entries[0].index - 1
+        assert previous >= self.committed, (
+            f"an entry at {previous + 1} would replace one committed up to {self.committed}"
+        )
+        assert previous <= self.last_index, f"an entry at {previous + 1} would leave a gap after {self.last_index}"
+        if previous < self.last_index:
+            del self._entries[previous - self.offset :]
+        self.stable = min(self.stable, previous)
         self._entries.extend(entries)
         return self.last_index
 
     def maybe_append(self, index: int, log_term: int, committed: int, entries: Sequence[Entry]) -> int | None:
-        """Append a leader's ``entries`` if our log has an entry at ``index`` with the term ``log_term``, and advance
-        the commit index towards the leader's, ``committed``.
+        """Append a leader's ``entries`` if our entry at ``index`` has the term ``log_term``.
 
-        Return the index of the last of these entries, or None if the log does not match.
+        The commit index then advances towards the leader's, ``committed``. Return the index of the last of these
+        entries, or None if the log does not match.
         """
         if not self.matches(index, log_term):
             return None
@@ -108,18 +110,16 @@ class RaftLog:
         return last_new
 
     def find_conflict_by_term(self, index: int, term: int) -> tuple[int, int]:
-        """Find the last entry at or before ``index`` whose term is at most ``term``, and return its index and term (0
-        if unknown).
+        """Return the index and term (0 if unknown) of the last entry up to ``index`` whose term is at most ``term``.
 
-        After a rejected append, this is the last point at which the leader's and the follower's logs may still
-        match.
+        After a rejected append, this is the last point at which the leader's and the follower's logs may still match.
         """
         while index > self.offset:
-            ours = self.term(index)
-            if ours is None:
+            own_term = self.term(index)
+            if own_term is None:
                 return index, 0
-            if ours <= term:
-                return index, ours
+            if own_term <= term:
+                return index, own_term
             index -= 1
         return index, self.term(index) or 0
 
@@ -141,9 +141,11 @@ class RaftLog:
 
     def restore(self, snapshot: Snapshot) -> None:
         """Replace the whole log with a leader's snapshot."""
-        self.offset, self.offset_term = snapshot.index, snapshot.term
+        self.offset = snapshot.index
+        self.offset_term = snapshot.term
         self._entries = []
-        self.committed = self.stable = snapshot.index
+        self.committed = snapshot.index
+        self.stable = snapshot.index
         self.applied = min(self.applied, snapshot.index)
         self.pending_snapshot = snapshot
 
@@ -160,4 +162,5 @@ class RaftLog:
         term = self.term(index)
         assert term is not None
         del self._entries[: index - self.offset]
-        self.offset, self.offset_term = index, term
+        self.offset = index
+        self.offset_term = term

@@ -44,8 +44,9 @@ class ConfState:
 
 @dataclass(slots=True)
 class Snapshot:
-    """Snapshot metadata: the index and term of the last entry it covers, and the membership at that point. The
-    snapshot's data is transferred outside the Raft state machine.
+    """Snapshot metadata: the index and term of the last entry it covers, and the membership at that point.
+
+    The snapshot's data is transferred outside the Raft state machine.
     """
 
     index: int = 0

@@ -1,4 +1,4 @@
-"""The public API of the Raft state machine: ``RawNode``, and the ``Ready`` batches of work that it hands to its caller."""
+"""The public API of the Raft state machine: ``RawNode``, and the ``Ready`` batches of work that it hands out."""
 
 from dataclasses import dataclass, field
 
@@ -95,10 +95,8 @@ class RawNode:
         self.raft.step(Message(MessageType.HUP, sender=self.raft.id))
 
     def propose(self, *data: bytes) -> None:
-        """Propose entries. If this raises ``ProposalDropped``, none will be committed; otherwise they may or may not
-        be.
-        """
-        self._propose(*(Entry(0, 0, one) for one in data))
+        """Propose entries. If this raises ``ProposalDropped``, none will be committed; otherwise any may be."""
+        self._propose(*(Entry(0, 0, payload) for payload in data))
 
     def propose_conf_change(self, change: ConfChange) -> None:
         self._propose(Entry(0, 0, encode_conf_change(change), EntryType.CONF_CHANGE))
@@ -107,7 +105,7 @@ class RawNode:
         self.raft.step(Message(MessageType.PROPOSE, sender=self.raft.id, entries=list(entries)))
 
     def read_index(self, context: bytes) -> None:
-        """Request the index at which a read is linearizable. The result arrives as a ``ReadState`` with this context."""
+        """Request the index at which a read is linearizable. It arrives as a ``ReadState`` with this context."""
         self.raft.step(Message(MessageType.READ_INDEX, sender=self.raft.id, context=context))
 
     def transfer_leadership(self, to: int) -> None:
@@ -140,15 +138,17 @@ class RawNode:
         )
 
     def _hard_state_changed(self) -> bool:
-        raft, written = self.raft, self._hard_state
-        return raft.log.committed != written.commit or raft.term != written.term or raft.vote != written.vote
+        raft = self.raft
+        persisted = self._hard_state
+        return raft.log.committed != persisted.commit or raft.term != persisted.term or raft.vote != persisted.vote
 
     def ready(self) -> Ready:
         """Return the pending work. Call ``advance`` before calling this again."""
         assert self._ready is None, "the last Ready has not been advanced"
-        raft, written = self.raft, self._hard_state
+        raft = self.raft
+        persisted = self._hard_state
         entries = raft.log.unstable()
-        must_sync = bool(entries) or raft.term != written.term or raft.vote != written.vote
+        must_sync = bool(entries) or raft.term != persisted.term or raft.vote != persisted.vote
         ready = Ready(
             hard_state=raft.hard_state() if self._hard_state_changed() else None,
             entries=entries,
@@ -159,14 +159,17 @@ class RawNode:
             read_states=raft.read_states,
             must_sync=must_sync or raft.log.pending_snapshot is not None,
         )
-        self._own = [m for m in raft.promises if m.to == raft.id] if raft.promises else []
-        raft.messages, raft.promises, raft.read_states = [], [], []
+        self._self_messages = [m for m in raft.promises if m.to == raft.id] if raft.promises else []
+        raft.messages = []
+        raft.promises = []
+        raft.read_states = []
         self._ready = ready
         return ready
 
     def advance(self) -> None:
         """Report that the last ``Ready`` has been persisted, sent and applied."""
-        ready, self._ready = self._ready, None
+        ready = self._ready
+        self._ready = None
         assert ready is not None, "there is no Ready to advance"
         log = self.raft.log
         if ready.hard_state is not None:
@@ -177,7 +180,7 @@ class RawNode:
             log.stable_to(ready.entries[-1].index, ready.entries[-1].term)
         if ready.committed:
             log.applied_to(ready.committed[-1].index)
-        for message in self._own:
+        for message in self._self_messages:
             self.raft.step(message)
 
     def compact(self, index: int) -> None:

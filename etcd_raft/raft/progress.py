@@ -25,12 +25,12 @@ class VoteResult(IntEnum):
 
 def vote_result(voters: Collection[int], votes: Mapping[int, bool]) -> VoteResult:
     """Return whether an election is won, lost or pending. It cannot be won without voters."""
-    yes = sum(1 for voter in voters if votes.get(voter) is True)
-    no = sum(1 for voter in voters if votes.get(voter) is False)
+    granted = sum(1 for voter in voters if votes.get(voter) is True)
+    rejected = sum(1 for voter in voters if votes.get(voter) is False)
     needed = quorum(len(voters))
-    if voters and yes >= needed:
+    if voters and granted >= needed:
         return VoteResult.WON
-    if yes + (len(voters) - yes - no) < needed:
+    if granted + (len(voters) - granted - rejected) < needed:
         return VoteResult.LOST
     return VoteResult.PENDING
 
@@ -69,9 +69,7 @@ class Inflights:
 
 
 class Progress:
-    """A follower's progress as seen by the leader: its log matches up to ``match``, and ``next`` is the next index to
-    send.
-    """
+    """The leader's view of a follower: its log matches up to ``match``, and ``next`` is the next index to send."""
 
     __slots__ = ("inflights", "is_learner", "match", "next", "pending_snapshot", "probe_sent", "recent_active", "state")
 
@@ -125,8 +123,7 @@ class Progress:
         return True
 
     def maybe_decrease(self, rejected: int, hint: int) -> bool:
-        """Lower ``next`` after the follower rejected an append. Return False, changing nothing, if the rejection is
-        stale.
+        """Lower ``next`` after the follower rejected an append. Return False, changing nothing, if that is stale.
 
         ``rejected`` is the index of the entry that preceded the rejected ones. ``hint`` is the highest index at
         which the two logs may still match.

@@ -11,9 +11,7 @@ from minik8s.etcd_raft.raft.messages import Message
 
 @dataclass(slots=True)
 class ReadState:
-    """The answer to a ReadIndex request: the read identified by ``context`` may be served once the entry at ``index``
-    is applied.
-    """
+    """The answer to a ReadIndex request: the read ``context`` may be served once entry ``index`` is applied."""
 
     index: int
     context: bytes
@@ -50,13 +48,13 @@ class ReadOnly:
         """
         if context not in self._pending:
             return []
-        done: list[tuple[Message, int]] = []
+        confirmed: list[tuple[Message, int]] = []
         for key in list(self._pending):
             pending = self._pending.pop(key)
-            done.append((pending.request, pending.index))
+            confirmed.append((pending.request, pending.index))
             if key == context:
                 break
-        return done
+        return confirmed
 
     def last_context(self) -> bytes:
         return next(reversed(self._pending)) if self._pending else b""

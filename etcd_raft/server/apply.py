@@ -27,7 +27,8 @@ from minik8s.etcd_raft.server.membership import Membership
 
 log = logging.getLogger(__name__)
 _AUTH_CHANGES = (
-    "auth_enable", "auth_disable", "user_add", "user_delete", "user_change_password", "user_grant_role", "user_revoke_role",
+    "auth_enable", "auth_disable",
+    "user_add", "user_delete", "user_change_password", "user_grant_role", "user_revoke_role",
     "role_add", "role_delete", "role_grant_permission", "role_revoke_permission",
 )  # fmt: skip
 _APPLIED = struct.Struct(">QQ")
@@ -80,12 +81,12 @@ class State:
 
     def reload(self) -> None:
         """Reload all state after the backend file was replaced."""
-        seen = self.store.revision
+        previous_revision = self.store.revision
         self.store.load()
         self.membership.load()
         self.auth.load()
         self._load()
-        self.hub.reset(seen)
+        self.hub.reset(previous_revision)
 
     def commit(self) -> None:
         """Commit all applied changes to disk, together with the applied index."""
@@ -94,13 +95,13 @@ class State:
         self.backend.commit()
 
     def save_alarms(self) -> None:
-        stored = rpc_pb2.AlarmResponse(
-            alarms=[rpc_pb2.AlarmMember(memberID=member, alarm=kind) for member, kind in sorted(self.alarms)]  # type: ignore[arg-type]
-        )
+        stored = rpc_pb2.AlarmResponse()
+        for member, kind in sorted(self.alarms):
+            stored.alarms.add(memberID=member, alarm=kind)
         self.backend.put_meta(b"alarms", stored.SerializeToString())
 
     def has_alarm(self, kind: int) -> bool:
-        return any(found == kind for _, found in self.alarms)
+        return any(alarm_kind == kind for _, alarm_kind in self.alarms)
 
 
 class Applier:
@@ -123,7 +124,8 @@ class Applier:
     def apply_request(self, entry: Entry) -> tuple[int, Result | None]:
         """Apply a normal entry. Return its proposal id (0 for an empty entry) and its result."""
         state = self.state
-        state.applied, state.applied_term = entry.index, entry.term
+        state.applied = entry.index
+        state.applied_term = entry.term
         if not entry.data:
             return 0, None
         request = internal_pb2.Request.FromString(entry.data)
@@ -142,29 +144,30 @@ class Applier:
     def apply_conf_change(self, entry: Entry) -> tuple[int, ConfChange, bool]:
         """Apply a membership entry. Return its proposal id, the change, and whether it was valid and took effect."""
         state = self.state
-        state.applied, state.applied_term = entry.index, entry.term
+        state.applied = entry.index
+        state.applied_term = entry.term
         change = decode_conf_change(entry.data)
         context = internal_pb2.ConfChangeContext.FromString(change.context)
         membership = state.membership
         member = context.member
-        known = change.node in membership.members
+        is_member = change.node in membership.members
         if change.node in membership.removed:
             return context.id, change, False
         match change.type:
             case ConfChangeType.ADD_VOTER if context.is_promote:
-                if not known or not membership.members[change.node].isLearner:
+                if not is_member or not membership.members[change.node].isLearner:
                     return context.id, change, False
                 membership.promote(change.node)
             case ConfChangeType.ADD_VOTER | ConfChangeType.ADD_LEARNER:
-                if known or membership.by_peer_url(member.peerURLs):
+                if is_member or membership.by_peer_url(member.peerURLs):
                     return context.id, change, False
                 membership.add(member)
             case ConfChangeType.REMOVE:
-                if not known:
+                if not is_member:
                     return context.id, change, False
                 membership.remove(change.node)
             case ConfChangeType.UPDATE:
-                if not known:
+                if not is_member:
                     return context.id, change, False
                 membership.update_peer_urls(change.node, member.peerURLs)
         return context.id, change, True
@@ -204,7 +207,7 @@ class Applier:
         return Result(self.state.keys.delete_range(request))
 
     def _txn(self, request: Any) -> Result:
-        if not is_read_only(request) and _puts(request):
+        if not is_read_only(request) and _contains_put(request):
             self._refuse_without_space()
         return Result(self.state.keys.txn(request))
 
@@ -222,14 +225,14 @@ class Applier:
 
     def _alarm(self, request: Any) -> Result:
         state = self.state
-        found = (request.memberID, request.alarm)
+        alarm = (request.memberID, request.alarm)
         if request.action == rpc_pb2.AlarmRequest.ACTIVATE:
-            if found not in state.alarms:
+            if alarm not in state.alarms:
                 log.warning("alarm %s raised by member %x", rpc_pb2.AlarmType.Name(request.alarm), request.memberID)
-            state.alarms.add(found)
-            changed = {found}
+            state.alarms.add(alarm)
+            changed = {alarm}
         elif request.action == rpc_pb2.AlarmRequest.DEACTIVATE:
-            changed = {found} & state.alarms
+            changed = {alarm} & state.alarms
             state.alarms -= changed
         else:
             return Result(value={a for a in state.alarms if request.alarm in (0, a[1])})
@@ -241,9 +244,9 @@ class Applier:
         return Result()
 
 
-def _puts(request: Any) -> bool:
+def _contains_put(request: Any) -> bool:
     for op in (*request.success, *request.failure):
         kind = op.WhichOneof("request")
-        if kind == "request_put" or (kind == "request_txn" and _puts(op.request_txn)):
+        if kind == "request_put" or (kind == "request_txn" and _contains_put(op.request_txn)):
             return True
     return False

@@ -67,8 +67,10 @@ class Waiter:
 
 
 class Node:
-    """Runs the Raft loop of a member: it writes the output of ``RawNode`` to the WAL, sends its messages to the peers
-    and applies committed entries to the key-value state. Set ``transport`` before calling ``run``.
+    """Runs the Raft loop of a member. Set ``transport`` before calling ``run``.
+
+    It writes the output of ``RawNode`` to the WAL, sends its messages to the peers, and applies committed entries
+    to the key-value state.
     """
 
     def __init__(self, raw: RawNode, wal: WAL, state: State, *, tick_seconds: float, election_seconds: float,
@@ -96,7 +98,7 @@ class Node:
         self.observer: Any = None  # times the Raft loop while a traced request is in flight: see ``timeline``
         self._syncing = False
         self._compaction_paused = False
-        self._thread = ThreadPoolExecutor(1, thread_name_prefix="wal-sync")  # the thread starts on first use
+        self._sync_thread = ThreadPoolExecutor(1, thread_name_prefix="wal-sync")  # the thread starts on first use
         self._wake = asyncio.Event()
         self._tick_due = False
         self._ids = itertools.count(
@@ -104,14 +106,14 @@ class Node:
         )
         self._waiters: dict[int, Waiter] = {}
         self._batch: list[tuple[int, bytes]] = []  # to be proposed in the next round: id and request
-        self._held: list[Message] = []  # forwarded proposals, held during a leadership transfer
+        self._held_proposals: list[Message] = []  # forwarded proposals, held during a leadership transfer
         self._reads = ReadBatches(self._request_read_index, lambda: self.leader, self.request_seconds)
         self._leader_known = asyncio.Event()
         self._last_leader = 0
         self._applied_term = 0
         self._was_leader = False
-        self._incoming: dict[int, Any] = {}  # snapshots received, by index: their files
-        self._marked = state.applied
+        self._received_snapshots: dict[int, Any] = {}  # snapshots received, by index: their files
+        self._released_index = state.applied
         self._dirty_since = 0.0
 
     # ---- queries
@@ -160,7 +162,7 @@ class Node:
             raise Fatal(str(error)) from error
         finally:
             self._timer.cancel()
-            self._thread.shutdown(wait=False)
+            self._sync_thread.shutdown(wait=False)
             self._fail_all(errors.STOPPED())
 
     def _arm_timer(self) -> None:
@@ -207,7 +209,7 @@ class Node:
         if ready.messages:
             self.transport.send(ready.messages)
         if ready.snapshot is not None:
-            self._install(ready.snapshot)
+            self._install_snapshot(ready.snapshot)
         if self.observer is not None:
             self.observer.round_started()
         if ready.must_sync and self.wal.write(ready.hard_state, ready.entries):
@@ -240,7 +242,7 @@ class Node:
         if self.wal.slow:
             self._syncing = True
             try:
-                await asyncio.get_running_loop().run_in_executor(self._thread, self.wal.sync)
+                await asyncio.get_running_loop().run_in_executor(self._sync_thread, self.wal.sync)
             finally:
                 self._syncing = False
         else:
@@ -250,10 +252,10 @@ class Node:
     def _after_rounds(self) -> None:
         self._watch_leadership()
         self._reads.applied(self.raft.log.applied)
-        while self._incoming:  # delete received snapshots that Raft did not use
-            self._incoming.popitem()[1].unlink(missing_ok=True)
+        while self._received_snapshots:  # delete received snapshots that Raft did not use
+            self._received_snapshots.popitem()[1].unlink(missing_ok=True)
         state = self.state
-        if state.backend.dirty >= _COMMIT_BYTES or state.applied - self._marked >= self.snapshot_count:
+        if state.backend.dirty >= _COMMIT_BYTES or state.applied - self._released_index >= self.snapshot_count:
             self.checkpoint()
 
     def _background_step(self) -> bool:
@@ -279,8 +281,9 @@ class Node:
                 log.info("member %x: no leader in term %d", self.id, self.term)
                 self._leader_known.clear()
             self._reads.retry()
-        if self._held and not self.raft.transferee:
-            held, self._held = self._held, []
+        if self._held_proposals and not self.raft.transferee:
+            held = self._held_proposals
+            self._held_proposals = []
             for message in held:
                 self.step(message)
         if self.is_leader and not self._was_leader:
@@ -293,8 +296,9 @@ class Node:
 
     @contextlib.contextmanager
     def storage_errors_are_fatal(self) -> Iterator[None]:
-        """Guard backend or WAL access from outside the Raft loop. A WAL or LMDB error inside this context stops the
-        member, as it would inside the loop, and the caller gets ``errors.STOPPED``.
+        """Guard backend or WAL access from outside the Raft loop.
+
+        A WAL or LMDB error stops the member, as it would inside the loop, and the caller gets ``errors.STOPPED``.
         """
         try:
             yield
@@ -310,31 +314,35 @@ class Node:
         self._dirty_since = 0.0
         term = self.raft.log.term(state.applied)
         # Skipped during a background sync, as the WAL writes one frame at a time; the next checkpoint catches up.
-        if term is not None and not self._syncing and state.applied - self._marked >= min(self.snapshot_count, 1000):
+        if (
+            term is not None
+            and not self._syncing
+            and state.applied - self._released_index >= min(self.snapshot_count, 1000)
+        ):
             self.wal.release(Snapshot(state.applied, term, self.raft.conf_state()))
-            self._marked = state.applied
+            self._released_index = state.applied
         keep = self.keep_entries if len(self.raft.members()) > 1 else 100
         self.raw.compact(max(0, self.raft.log.applied - keep))
 
     def receive_snapshot(self, message: Message, path: Any) -> None:
         """Pass a snapshot message to Raft. Its data must already be complete and synced at ``path``."""
         assert message.snapshot is not None
-        self._incoming[message.snapshot.index] = path
+        self._received_snapshots[message.snapshot.index] = path
         self.step(message)
 
-    def _install(self, snapshot: Snapshot) -> None:
+    def _install_snapshot(self, snapshot: Snapshot) -> None:
         """Replace the state with a snapshot received from the leader.
 
         The snapshot is recorded in the WAL first. After a crash before that, the old state remains; after a later
         one, the restart finishes the installation.
         """
-        path = self._incoming.pop(snapshot.index)
+        path = self._received_snapshots.pop(snapshot.index)
         self.wal.append(self.raft.hard_state(), (), snapshot)
         self.state.backend.replace_with(path)
         self.state.reload()
         if self.state.applied != snapshot.index:
             raise Fatal(f"the leader's snapshot says index {snapshot.index} and holds {self.state.applied}")
-        self._marked = snapshot.index
+        self._released_index = snapshot.index
         for waiter in self._waiters.values():  # the snapshot may or may not contain their proposals
             waiter.term = math.inf
         self.on_membership()
@@ -347,8 +355,8 @@ class Node:
         try:
             self.raw.step(message)
         except ProposalDropped:
-            if self.raft.transferee and len(self._held) < _MAX_PENDING:
-                self._held.append(message)
+            if self.raft.transferee and len(self._held_proposals) < _MAX_PENDING:
+                self._held_proposals.append(message)
             else:
                 self.proposals_failed += 1  # the proposer retries with the next leader, or times out
         self._wake.set()
@@ -359,12 +367,11 @@ class Node:
     # ---- proposals
 
     async def propose(self, request: Any) -> Result:
-        """Propose a request and wait until it is applied. Raises ``StoreError`` if it is rejected or its outcome is
-        unknown.
-        """
+        """Propose a request and wait until it is applied. Raises ``StoreError`` on a rejection or unknown outcome."""
         if len(self._waiters) >= _MAX_PENDING:
             raise errors.TOO_MANY_REQUESTS
-        request.id = id = next(self._ids)
+        id = next(self._ids)
+        request.id = id
         data = request.SerializeToString()
         if len(data) > self.max_request_bytes:
             raise errors.REQUEST_TOO_LARGE
@@ -374,7 +381,7 @@ class Node:
         if self.observer is not None:
             self.observer.proposed(id)
         try:
-            return await self._outcome(id, deadline)
+            return await self._await_result(id, deadline)
         except ProposalDropped:
             return await self._submit(id, lambda: self.raw.propose(data), deadline)
 
@@ -384,14 +391,15 @@ class Node:
         deadline = asyncio.get_running_loop().time() + self.request_seconds
         return await self._submit(context.id, lambda: self.raw.propose_conf_change(change), deadline)
 
-    async def _outcome(self, id: int, deadline: float, term: float = math.inf) -> Result:
+    async def _await_result(self, id: int, deadline: float, term: float = math.inf) -> Result:
         """Wait for a proposal's result. Raises ``ProposalDropped`` if it certainly will never be applied."""
-        waiter = self._waiters[id] = Waiter(asyncio.get_running_loop().create_future(), deadline, term)
+        waiter = Waiter(asyncio.get_running_loop().create_future(), deadline, term)
+        self._waiters[id] = waiter
         self._wake.set()
         try:
             result = await waiter.future
         except TimeoutError:
-            raise self._timed_out() from None
+            raise self._timeout_error() from None
         finally:
             self._waiters.pop(id, None)
         if result.error is not None:
@@ -403,7 +411,8 @@ class Node:
         batch = [(id, data) for id, data in self._batch if id in self._waiters]  # skip abandoned requests
         self._batch.clear()
         while batch:
-            count, size = 0, 0
+            count = 0
+            size = 0
             while count < len(batch) and (not count or size + len(batch[count][1]) <= _BATCH_BYTES):
                 size += len(batch[count][1])
                 count += 1
@@ -438,23 +447,21 @@ class Node:
                 waiter.future.set_exception(ProposalDropped("lost with its leader"))
 
     async def _submit(self, id: int, propose: Callable[[], None], deadline: float) -> Result:
-        """Propose as soon as a leader accepts proposals, and retry whenever the proposal is dropped, until
-        ``deadline``.
-        """
+        """Propose as soon as a leader accepts proposals, and again after each drop, until ``deadline``."""
         try:
             async with asyncio.timeout_at(deadline):
                 while True:
                     while not self._try_propose(propose):
-                        # Do not ask `self.leader`: the core may have lost it since the last round, and waiting for an event that is
-                        # still set would not yield.
+                        # Do not ask `self.leader`: the core may have lost it since the last round, and waiting for an
+                        # event that is still set would not yield.
                         if self._leader_known.is_set():
                             await asyncio.sleep(self.tick_seconds)
                         else:
                             await self._leader_known.wait()
                     with contextlib.suppress(ProposalDropped):
-                        return await self._outcome(id, deadline, self.term)
+                        return await self._await_result(id, deadline, self.term)
         except TimeoutError:
-            raise self._timed_out() from None
+            raise self._timeout_error() from None
 
     def _try_propose(self, propose: Callable[[], None]) -> bool:
         """Try to propose once. Return False if the proposal was dropped and can safely be retried."""
@@ -469,9 +476,7 @@ class Node:
         return True
 
     def _check_leader_connected(self) -> None:
-        """Raise ``ProposalDropped`` if the leader is known but not yet connected, since a forwarded proposal would be
-        lost.
-        """
+        """Raise ``ProposalDropped`` if the leader is known but not connected: a forwarded proposal would be lost."""
         if self.leader not in (0, self.id) and not self.transport.reaches(self.leader):
             raise ProposalDropped("no connection to the leader")
 
@@ -479,7 +484,7 @@ class Node:
         if self.stopped.is_set() or self.failure is not None:
             raise errors.STOPPED
 
-    def _timed_out(self) -> StoreError:
+    def _timeout_error(self) -> StoreError:
         self.proposals_failed += 1
         return errors.TIMEOUT() if self.leader else errors.TIMEOUT_LEADER_FAILED()
 

@@ -1,8 +1,7 @@
-"""The KV and Lease services. Each method takes a decoded request and returns an encoded response, or raises
-``StoreError``.
+"""The KV and Lease services, independent of gRPC, which ``endpoints`` adds.
 
-They are independent of gRPC, which ``endpoints`` adds. The Watch service is in ``watch``, Cluster and Maintenance in
-``parity/administration.py``.
+Each method takes a decoded request and returns an encoded response, or raises ``StoreError``. The Watch service is
+in ``watch``, Cluster and Maintenance in ``parity/administration.py``.
 """
 
 import asyncio
@@ -34,8 +33,9 @@ class Services:
         self.state = member.state
 
     def header(self, revision: int | None = None) -> bytes:
-        at = self.state.store.revision if revision is None else revision
-        return _header(self.state.membership.cluster_id, self.node.id, at, self.node.raft.term)
+        if revision is None:
+            revision = self.state.store.revision
+        return _header(self.state.membership.cluster_id, self.node.id, revision, self.node.raft.term)
 
     def header_message(self) -> Any:
         return pb.ResponseHeader(
@@ -45,30 +45,30 @@ class Services:
             raft_term=self.node.term,
         )
 
-    async def agree(self, request: Request) -> Any:
+    async def propose(self, request: Request) -> Any:
+        """Replicate a request through Raft as the current user, and return its result once it is applied."""
         auth = self.state.auth
         if auth.enabled:
-            request.username, request.auth_revision = current_user.get(), auth.revision
+            request.username = current_user.get()
+            request.auth_revision = auth.revision
         return await self.node.propose(request)
 
-    def answer(self, applied: Applied) -> bytes:
+    def response(self, applied: Applied) -> bytes:
         return self.header(applied.revision) + applied.body
 
     def refuse_learner(self) -> None:
-        mine = self.state.membership.members.get(self.node.id)
-        if mine is not None and mine.isLearner:
+        own_member = self.state.membership.members.get(self.node.id)
+        if own_member is not None and own_member.isLearner:
             raise errors.NOT_FOR_LEARNERS
 
     async def check_space(self) -> None:
-        """Raise NO_SPACE and activate the NOSPACE alarm if the quota is exceeded. All members then reject writes until
-        it is disarmed.
-        """
+        """Raise NO_SPACE if the quota is exceeded, and activate the alarm that makes all members reject writes."""
         backend = self.state.backend
         if backend.size() < backend.quota or backend.size_in_use() + backend.dirty < backend.quota:
             return
         if not self.state.has_alarm(pb.NOSPACE):
             alarm = pb.AlarmRequest(action=pb.AlarmRequest.ACTIVATE, memberID=self.node.id, alarm=pb.NOSPACE)
-            await self.agree(Request(alarm=alarm))
+            await self.propose(Request(alarm=alarm))
         raise errors.NO_SPACE
 
 
@@ -78,16 +78,16 @@ class KV(Services):
         if not request.serializable:
             self.refuse_learner()
             await self.node.linearizable()
-        return self.answer(self.state.keys.range(request))
+        return self.response(self.state.keys.range(request))
 
     async def put(self, request: Any) -> bytes:
         txn.check_put(request)
         await self.check_space()
-        return self.answer((await self.agree(Request(put=request))).applied)
+        return self.response((await self.propose(Request(put=request))).applied)
 
     async def delete_range(self, request: Any) -> bytes:
         txn.check_delete_range(request)
-        return self.answer((await self.agree(Request(delete_range=request))).applied)
+        return self.response((await self.propose(Request(delete_range=request))).applied)
 
     async def txn(self, request: Any) -> bytes:
         txn.check_txn(request, self.member.config.max_txn_ops)
@@ -95,18 +95,18 @@ class KV(Services):
             if not txn.is_serializable(request):
                 self.refuse_learner()
                 await self.node.linearizable()
-            return self.answer(self.state.keys.txn(request))
+            return self.response(self.state.keys.txn(request))
         await self.check_space()
-        return self.answer((await self.agree(Request(txn=request))).applied)
+        return self.response((await self.propose(Request(txn=request))).applied)
 
     async def compact(self, request: Any) -> bytes:
-        result = await self.agree(Request(compaction=request))
+        result = await self.propose(Request(compaction=request))
         if request.physical:
             while self.state.store.compacting:
                 await asyncio.sleep(0.005)
             with self.node.storage_errors_are_fatal():
                 self.node.checkpoint()
-        return self.answer(result.applied)
+        return self.response(result.applied)
 
 
 class Leases(Services):
@@ -117,12 +117,12 @@ class Leases(Services):
         id = request.ID
         while id == 0 or (request.ID == 0 and id in self.state.lessor.leases):
             id = environment.current().random.getrandbits(63)
-        result = await self.agree(Request(lease_grant=pb.LeaseGrantRequest(ID=id, TTL=request.TTL)))
+        result = await self.propose(Request(lease_grant=pb.LeaseGrantRequest(ID=id, TTL=request.TTL)))
         lease = result.value
         return self.header() + wire.number(0x10, lease.id) + wire.number(0x18, lease.ttl)
 
     async def revoke(self, request: Any) -> bytes:
-        return self.answer((await self.agree(Request(lease_revoke=request))).applied)
+        return self.response((await self.propose(Request(lease_revoke=request))).applied)
 
     async def keep_alive(self, request: Any) -> bytes:
         """Renew a lease once. The response has a TTL of 0 if the lease does not exist."""

@@ -45,7 +45,7 @@ async def test_proposal_just_after_losing_the_leader_does_not_spin(
     assert not waiting.done()
     waiting.cancel()
     await asyncio.gather(waiting, return_exceptions=True)
-    node._thread.shutdown()
+    node._sync_thread.shutdown()
 
 
 def test_older_membership_change_does_not_override_a_received_snapshot() -> None:
