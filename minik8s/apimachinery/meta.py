@@ -78,8 +78,9 @@ def utc_text(moment: datetime, timespec: str = "seconds") -> str:
 
 
 def format_time(seconds: float) -> str:
-    """Format a Unix time as RFC 3339 in UTC, in whole seconds. Clamps to the year 9999, which a huge grace period can
-    exceed.
+    """Format a Unix time as RFC 3339 in UTC, in whole seconds.
+
+    Clamps to the year 9999, which a huge grace period can exceed.
     """
     return utc_text(datetime.fromtimestamp(int(min(seconds, _LAST_SECOND)), UTC))
 
@@ -100,7 +101,8 @@ def new_uid() -> str:
     """Return a random (version 4) UUID."""
     # Not with the uuid module: importing it takes a tenth of a short command's time.
     raw = bytearray(current_world().urandom(16))
-    raw[6], raw[8] = raw[6] & 0x0F | 0x40, raw[8] & 0x3F | 0x80
+    raw[6] = raw[6] & 0x0F | 0x40
+    raw[8] = raw[8] & 0x3F | 0x80
     text = raw.hex()
     return f"{text[:8]}-{text[8:12]}-{text[12:16]}-{text[16:20]}-{text[20:]}"
 
@@ -116,14 +118,12 @@ def random_suffix(length: int = _SUFFIX_LENGTH) -> str:
 
 
 def generate_name(prefix: str) -> str:
-    """Generate a name from ``metadata.generateName``: the prefix, truncated to fit a DNS label, plus five random
-    characters.
-    """
+    """Generate a name from ``metadata.generateName``: the prefix, cut to fit a DNS label, and a random suffix."""
     return prefix[:_MAX_GENERATED_PREFIX] + random_suffix()
 
 
 def key(obj: Object) -> str:
-    """Return the key of an object in caches and work queues: ``namespace/name``, or ``name`` if it is cluster-scoped."""
+    """Return an object's key in caches and work queues: ``namespace/name``, or ``name`` if it is cluster-scoped."""
     metadata: ObjectMeta = obj["metadata"]
     namespace = metadata.get("namespace")
     return f"{namespace}/{metadata['name']}" if namespace else metadata["name"]
@@ -183,9 +183,7 @@ def is_controlled_by(obj: Object, owner: Object) -> bool:
 
 
 def controller_reference(owner: Object) -> OwnerReference:
-    """Build the owner reference that a controller sets on objects it creates. It blocks foreground deletion of the
-    owner.
-    """
+    """Build the reference that a controller sets on objects it creates. It blocks the owner's foreground deletion."""
     return {
         "apiVersion": owner["apiVersion"],
         "kind": owner["kind"],
@@ -220,9 +218,9 @@ def remove_finalizer(obj: Object, finalizer: str) -> bool:
     """Remove a finalizer and return whether it was present."""
     if not has_finalizer(obj, finalizer):
         return False
-    left = [f for f in finalizers(obj) if f != finalizer]
-    if left:
-        obj["metadata"]["finalizers"] = left
+    remaining = [f for f in finalizers(obj) if f != finalizer]
+    if remaining:
+        obj["metadata"]["finalizers"] = remaining
     else:
         del obj["metadata"]["finalizers"]
     return True
@@ -253,7 +251,8 @@ def set_condition(status: dict[str, Any], condition: dict[str, Any], now: str | 
             {**condition, "lastTransitionTime": condition.get("lastTransitionTime") or now or now_rfc3339()}
         )
         return True
-    old, new = conditions[i], dict(condition)
+    old = conditions[i]
+    new = dict(condition)
     if old.get("status") == new.get("status"):
         if "lastTransitionTime" in old:
             new["lastTransitionTime"] = old["lastTransitionTime"]
@@ -266,8 +265,8 @@ def set_condition(status: dict[str, Any], condition: dict[str, Any], now: str | 
 
 def remove_condition(status: dict[str, Any], condition_type: str) -> bool:
     conditions = status.get("conditions") or []
-    left = [c for c in conditions if c.get("type") != condition_type]
-    if len(left) == len(conditions):
+    remaining = [c for c in conditions if c.get("type") != condition_type]
+    if len(remaining) == len(conditions):
         return False
-    status["conditions"] = left
+    status["conditions"] = remaining
     return True

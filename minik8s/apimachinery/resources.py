@@ -210,8 +210,9 @@ RESOURCES: tuple[Resource, ...] = (
     # the API server's own configuration
     _row(_FLOW, "FlowSchema", "flowschemas", "cluster", sub="status"),
     _row(_FLOW, "PriorityLevelConfiguration", "prioritylevelconfigurations", "cluster", sub="status"),
-    _row("apiextensions.k8s.io/v1", "CustomResourceDefinition", "customresourcedefinitions", "cluster", short="crd crds",
-         categories=_EXTENSIONS, sub="status", prefix="apiextensions.k8s.io/customresourcedefinitions"),
+    _row("apiextensions.k8s.io/v1", "CustomResourceDefinition", "customresourcedefinitions", "cluster",
+         short="crd crds", categories=_EXTENSIONS, sub="status",
+         prefix="apiextensions.k8s.io/customresourcedefinitions"),
     _row("apiregistration.k8s.io/v1", "APIService", "apiservices", "cluster", categories=_EXTENSIONS, sub="status",
          prefix="apiregistration.k8s.io/apiservices"),
     _row(_ADMISSION, "MutatingAdmissionPolicy", "mutatingadmissionpolicies", "cluster", categories=_EXTENSIONS),
@@ -252,9 +253,7 @@ class _CustomResources:
 
 
 def served() -> tuple[Resource, ...]:
-    """Return all resources that are served now, built-in and custom. The same tuple is returned until a custom resource
-    is registered or unregistered.
-    """
+    """Return all resources that are served now: the same tuple, until a custom one is registered or unregistered."""
     return current_world().local(_CustomResources).served
 
 
@@ -262,9 +261,11 @@ def change(remove: Iterable[Resource] = (), add: Iterable[Resource] = ()) -> Non
     """Register and unregister custom resources. Raises KeyError when removing an unknown one."""
     custom = current_world().local(_CustomResources)
     for row in remove:
-        del custom.by_plural[row.group, row.version, row.plural], custom.by_kind[row.api_version, row.kind]
+        del custom.by_plural[row.group, row.version, row.plural]
+        del custom.by_kind[row.api_version, row.kind]
     for row in add:
-        custom.by_plural[row.group, row.version, row.plural] = custom.by_kind[row.api_version, row.kind] = row
+        custom.by_plural[row.group, row.version, row.plural] = row
+        custom.by_kind[row.api_version, row.kind] = row
     custom.served = (*RESOURCES, *custom.by_plural.values())
 
 

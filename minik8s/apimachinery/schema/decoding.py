@@ -44,12 +44,12 @@ class _Mismatch(Exception):
 
     @property
     def converting(self) -> str:
-        given = _GO_KINDS.get(self.value, self.value.replace("number", "float64").partition(" ")[0])
+        go_kind = _GO_KINDS.get(self.value, self.value.replace("number", "float64").partition(" ")[0])
         if self.kind == "object":
-            return f"cannot restore struct from: {given}"
+            return f"cannot restore struct from: {go_kind}"
         if self.kind in ("map", "list"):
-            return f"cannot restore {'slice' if self.kind == 'list' else 'map'} from {given}"
-        if self.kind == "string" and given == "int64":
+            return f"cannot restore {'slice' if self.kind == 'list' else 'map'} from {go_kind}"
+        if self.kind == "string" and go_kind == "int64":
             return f"cannot convert int64 to {self.go}"  # Go treats the number as a rune
         kinds = {"string": "string", "boolean": "bool", "number": "float64"}
         return f"unrecognized type: {kinds.get(self.kind, self.go)}"
@@ -57,18 +57,20 @@ class _Mismatch(Exception):
     def __str__(self) -> str:
         if not self.path:
             return f"json: cannot unmarshal {self.value} into Go value of type {self.go}"
-        where = f"{self.struct}.{'.'.join(reversed(self.path))}"
-        return f"json: cannot unmarshal {self.value} into Go struct field {where} of type {self.go}"
+        field_path = f"{self.struct}.{'.'.join(reversed(self.path))}"
+        return f"json: cannot unmarshal {self.value} into Go struct field {field_path} of type {self.go}"
 
 
 _GO_KINDS = {"string": "string", "bool": "bool", "array": "slice", "object": "map", "number": "int64"}
 
 
-class _Notes:
-    __slots__ = ("unknown",)
+class _Findings:
+    """What the fast pass notices besides the decoded value."""
+
+    __slots__ = ("has_unknown_fields",)
 
     def __init__(self) -> None:
-        self.unknown = False
+        self.has_unknown_fields = False
 
 
 def decode(schema: Schema, value: Any) -> tuple[Any, list[str]]:
@@ -76,24 +78,24 @@ def decode(schema: Schema, value: Any) -> tuple[Any, list[str]]:
 
     Raises DecodeError on a type mismatch. The argument is not mutated, but the result may share parts of it.
     """
-    notes = _Notes()
+    findings = _Findings()
     try:
-        decoded = _decode(schema, value, notes)
-    except _Mismatch as e:
-        raise DecodeError(str(e), e.converting) from None
-    except ValueError as e:
-        raise DecodeError(str(e)) from None
+        decoded = _decode(schema, value, findings)
+    except _Mismatch as error:
+        raise DecodeError(str(error), error.converting) from None
+    except ValueError as error:
+        raise DecodeError(str(error)) from None
     except RecursionError:
         raise DecodeError("exceeded max depth") from None
-    return decoded, unknown_fields(schema, value) if notes.unknown else []
+    return decoded, unknown_fields(schema, value) if findings.has_unknown_fields else []
 
 
 def unknown_fields(schema: Schema, value: Any) -> list[str]:
     """Return the paths of fields that are not in the schema, in document order, up to upstream's limit."""
-    return format_paths(_unknown(schema, value, Path()))
+    return format_paths(_unknown_paths(schema, value, Path()))
 
 
-def _unknown(schema: Schema, value: Any, path: Path) -> Iterator[Path]:
+def _unknown_paths(schema: Schema, value: Any, path: Path) -> Iterator[Path]:
     if schema.kind == "any" and schema.element is not None:
         schema = schema.element
     if schema.kind == "object" and isinstance(value, dict):
@@ -103,45 +105,45 @@ def _unknown(schema: Schema, value: Any, path: Path) -> Iterator[Path]:
                 if name not in schema.off:
                     yield path.field(name)
             else:
-                yield from _unknown(field.schema, item, path.field(name))
+                yield from _unknown_paths(field.schema, item, path.field(name))
     elif schema.kind == "map" and isinstance(value, dict):
         assert schema.element is not None
         for name, item in value.items():
-            yield from _unknown(schema.element, item, path.field(name))
+            yield from _unknown_paths(schema.element, item, path.field(name))
     elif schema.kind == "list" and isinstance(value, list):
         assert schema.element is not None
         for i, item in enumerate(value):
-            yield from _unknown(schema.element, item, path.item(i))
+            yield from _unknown_paths(schema.element, item, path.item(i))
 
 
-def _decode(schema: Schema, value: Any, notes: _Notes) -> Any:
-    return _DECODERS[schema.kind](schema, value, notes)
+def _decode(schema: Schema, value: Any, findings: _Findings) -> Any:
+    return _DECODERS[schema.kind](schema, value, findings)
 
 
-def _object(schema: Schema, value: Any, notes: _Notes) -> Any:
+def _object(schema: Schema, value: Any, findings: _Findings) -> Any:
     if type(value) is not dict:
-        raise _Mismatch(_describe(value), schema.go, schema.kind)
-    out: dict[str, Any] = {}
+        raise _Mismatch(_json_type(value), schema.go, schema.kind)
+    decoded: dict[str, Any] = {}
     fields = schema.fields
     for name, item in value.items():
         field = fields.get(name)
         if field is None:
-            notes.unknown = True
+            findings.has_unknown_fields = True
             continue
         if item is None:
             continue
         if type(item) is not field.exact:
             try:
-                item = _DECODERS[field.schema.kind](field.schema, item, notes)
+                item = _DECODERS[field.schema.kind](field.schema, item, findings)
             except _Mismatch as mismatch:
                 mismatch.enter(schema, name)
                 raise
         if item or field.keep:
-            out[name] = item
+            decoded[name] = item
     for field in schema.always:
-        if field.name not in out:
-            out[field.name] = empty(field)
-    return out
+        if field.name not in decoded:
+            decoded[field.name] = empty(field)
+    return decoded
 
 
 def empty(field: Field) -> Any:
@@ -155,63 +157,62 @@ def _zero(schema: Schema) -> Any:
         return {f.name: _zero(f.schema) for f in schema.always}
     if kind in ("time", "microtime", "any"):
         return None
-    return {"string": "", "bytes": "", "integer": 0, "number": 0, "boolean": False, "list": [], "map": {}}.get(
-        kind, "0"
-    )
+    zero_values = {"string": "", "bytes": "", "integer": 0, "number": 0, "boolean": False, "list": [], "map": {}}
+    return zero_values.get(kind, "0")
 
 
-def _map(schema: Schema, value: Any, notes: _Notes) -> Any:
+def _map(schema: Schema, value: Any, findings: _Findings) -> Any:
     if type(value) is not dict:
-        raise _Mismatch(_describe(value), schema.go, schema.kind)
+        raise _Mismatch(_json_type(value), schema.go, schema.kind)
     element = schema.element
     assert element is not None
     if element.kind == "string" and all(type(v) is str for v in value.values()):
         return value
     decoder = _DECODERS[element.kind]
-    return {k: _zero(element) if v is None else decoder(element, v, notes) for k, v in value.items()}
+    return {k: _zero(element) if v is None else decoder(element, v, findings) for k, v in value.items()}
 
 
-def _list(schema: Schema, value: Any, notes: _Notes) -> Any:
+def _list(schema: Schema, value: Any, findings: _Findings) -> Any:
     if type(value) is not list:
-        raise _Mismatch(_describe(value), schema.go or f"[]{_go(schema.element)}", "list")
+        raise _Mismatch(_json_type(value), schema.go or f"[]{_go_type(schema.element)}", "list")
     element = schema.element
     assert element is not None
     decoder = _DECODERS[element.kind]
-    return [_zero(element) if v is None else decoder(element, v, notes) for v in value]
+    return [_zero(element) if v is None else decoder(element, v, findings) for v in value]
 
 
-def _go(schema: Schema | None) -> str:
+def _go_type(schema: Schema | None) -> str:
     return schema.go if schema is not None else ""
 
 
-def _string(schema: Schema, value: Any, notes: _Notes) -> Any:
+def _string(schema: Schema, value: Any, findings: _Findings) -> Any:
     if type(value) is not str:
-        raise _Mismatch(_describe(value), schema.go, schema.kind)
+        raise _Mismatch(_json_type(value), schema.go, schema.kind)
     return value
 
 
-def _boolean(schema: Schema, value: Any, notes: _Notes) -> Any:
+def _boolean(schema: Schema, value: Any, findings: _Findings) -> Any:
     if type(value) is not bool:
-        raise _Mismatch(_describe(value), schema.go, schema.kind)
+        raise _Mismatch(_json_type(value), schema.go, schema.kind)
     return value
 
 
-def _integer(schema: Schema, value: Any, notes: _Notes) -> Any:
+def _integer(schema: Schema, value: Any, findings: _Findings) -> Any:
     if type(value) is not int:
-        raise _Mismatch(f"number {value!r}" if type(value) is float else _describe(value), schema.go, schema.kind)
+        raise _Mismatch(f"number {value!r}" if type(value) is float else _json_type(value), schema.go, schema.kind)
     limit = 1 << (schema.bits - 1)
     if not -limit <= value < limit:
         raise _Mismatch(f"number {value}", schema.go, schema.kind)
     return value
 
 
-def _number(schema: Schema, value: Any, notes: _Notes) -> Any:
+def _number(schema: Schema, value: Any, findings: _Findings) -> Any:
     if type(value) is not int and type(value) is not float:
-        raise _Mismatch(_describe(value), schema.go, schema.kind)
+        raise _Mismatch(_json_type(value), schema.go, schema.kind)
     return value
 
 
-def _quantity(schema: Schema, value: Any, notes: _Notes) -> Any:
+def _quantity(schema: Schema, value: Any, findings: _Findings) -> Any:
     from minik8s.apimachinery import quantity
 
     if type(value) is str:
@@ -221,39 +222,39 @@ def _quantity(schema: Schema, value: Any, notes: _Notes) -> Any:
     raise ValueError(quantity.FORMAT_WRONG)
 
 
-def _time(schema: Schema, value: Any, notes: _Notes) -> Any:
+def _time(schema: Schema, value: Any, findings: _Findings) -> Any:
     if type(value) is not str:
-        raise _Mismatch(_describe(value), "string")
+        raise _Mismatch(_json_type(value), "string")
     return formats.canonical_time(value)
 
 
-def _microtime(schema: Schema, value: Any, notes: _Notes) -> Any:
+def _microtime(schema: Schema, value: Any, findings: _Findings) -> Any:
     if type(value) is not str:
-        raise _Mismatch(_describe(value), "string")
+        raise _Mismatch(_json_type(value), "string")
     return formats.canonical_micro_time(value)
 
 
-def _intstr(schema: Schema, value: Any, notes: _Notes) -> Any:
+def _intstr(schema: Schema, value: Any, findings: _Findings) -> Any:
     if type(value) is str:
         return value
     if type(value) is not int:
-        raise _Mismatch(f"number {value!r}" if type(value) is float else _describe(value), "int32")
+        raise _Mismatch(f"number {value!r}" if type(value) is float else _json_type(value), "int32")
     if not -(1 << 31) <= value < 1 << 31:
         raise _Mismatch(f"number {value}", "int32")
     return value
 
 
-def _bytes(schema: Schema, value: Any, notes: _Notes) -> Any:
+def _bytes(schema: Schema, value: Any, findings: _Findings) -> Any:
     if type(value) is not str:
-        raise _Mismatch(_describe(value), schema.go, schema.kind)
+        raise _Mismatch(_json_type(value), schema.go, schema.kind)
     return formats.canonical_base64(value)
 
 
-def _any(schema: Schema, value: Any, notes: _Notes) -> Any:
-    return value if schema.element is None or type(value) is not dict else _object(schema.element, value, notes)
+def _any(schema: Schema, value: Any, findings: _Findings) -> Any:
+    return value if schema.element is None or type(value) is not dict else _object(schema.element, value, findings)
 
 
-def _describe(value: Any) -> str:
+def _json_type(value: Any) -> str:
     """Return the name that Go's errors use for a value's JSON type."""
     if isinstance(value, bool):
         return "bool"
