@@ -28,13 +28,14 @@ pytest_plugins = [
 ]
 
 REPOSITORY = Path(__file__).resolve().parent.parent
-# Our children only exec. Else gRPC starts its threads anew in a forked child, and they abort it when its descriptors are closed.
+# Our children only exec. With fork support, gRPC restarts its threads in a forked child, and they abort the child when
+# its descriptors are closed.
 os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
-#: Seconds of all tests together, from which on it is told where they went.
-WORTH_TELLING = 120
+#: A run whose tests take more seconds than this in total ends with a list of its slowest files.
+_SUMMARY_THRESHOLD = 120
 
 
-def _parse_undisturbed(*arguments: Any, parse: Any = ast.parse, **more: Any) -> Any:
+def _parse_without_gc(*arguments: Any, parse: Any = ast.parse, **keywords: Any) -> Any:
     """``ast.parse`` without the collector: CPython before 3.11.8 fails when a finalizer parses meanwhile (gh-106905).
 
     pytest parses what it imports, and the traceback that a finalizer prints is parsed, too.
@@ -42,20 +43,20 @@ def _parse_undisturbed(*arguments: Any, parse: Any = ast.parse, **more: Any) -> 
     enabled = gc.isenabled()
     gc.disable()
     try:
-        return parse(*arguments, **more)
+        return parse(*arguments, **keywords)
     finally:
         if enabled:
             gc.enable()
 
 
-ast.parse = _parse_undisturbed
+ast.parse = _parse_without_gc
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """What every kubectl of the suite is told.
+    """Set the environment of every kubectl that the suite runs.
 
-    It keeps what a server said of itself by its address, and here many servers have the same one, one after the other. It lives for
-    a moment, of which collecting garbage takes a third, and more threads another tenth.
+    kubectl caches discovery by server address, and successive test servers reuse addresses, so the run gets its own
+    cache. kubectl is short-lived: garbage collection takes a third of its time, and extra threads another tenth.
     """
     os.environ.setdefault("GOMAXPROCS", "1")
     os.environ.setdefault("GOGC", "800")
@@ -79,7 +80,7 @@ def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_collection() -> Generator[None, object, object]:
-    """Collecting makes many objects that live to the end: the collector of garbage need not look at them."""
+    """Collect with the garbage collector off, then freeze the result: those objects live until the end of the run."""
     gc.disable()
     try:
         return (yield)
@@ -91,7 +92,7 @@ def pytest_collection() -> Generator[None, object, object]:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_make_collect_report(collector: pytest.Collector) -> Generator[None, object, object]:
-    """Workers take turns at importing a file, so that only the first rewrites its assertions and the others read the result."""
+    """Lock a test file while importing it, so that one worker rewrites its assertions and the others use the cache."""
     if not isinstance(collector, pytest.Module) or not hasattr(collector.config, "workerinput"):
         return (yield)
     with collector.path.open() as file:
@@ -102,22 +103,22 @@ def pytest_make_collect_report(collector: pytest.Collector) -> Generator[None, o
             fcntl.flock(file, fcntl.LOCK_UN)
 
 
-def _shape(item: pytest.Item) -> str:
-    """A name for the shared cluster that a test runs in; empty without one."""
+def _cluster_key(item: pytest.Item) -> str:
+    """Return a name for the shared cluster that a test runs in; empty if it uses none."""
     if not plugin.uses_cluster_fixture(item):
         return ""
-    asked = item.callspec.params.get("cluster", {}) if hasattr(item, "callspec") else {}
-    return ",".join(["cluster", *(f"{key}={value}" for key, value in sorted(asked.items()))])
+    parameters = item.callspec.params.get("cluster", {}) if hasattr(item, "callspec") else {}
+    return ",".join(["cluster", *(f"{key}={value}" for key, value in sorted(parameters.items()))])
 
 
 def _takes_random_faults(item: pytest.Item) -> bool:
     """Whether a test runs in a shared cluster, and does not script its own faults."""
-    return bool(_shape(item)) and "faults=True" not in _shape(item)
+    return bool(_cluster_key(item)) and "faults=True" not in _cluster_key(item)
 
 
 def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> object:
-    """A worker ends a cluster after its last test, as if that were the last of all: idle clusters take from the cores, too."""
-    if hasattr(item.config, "workerinput") and nextitem and _shape(item) not in ("", _shape(nextitem)):
+    """Tear a worker's shared cluster down after its last test, because an idle cluster still uses CPU."""
+    if hasattr(item.config, "workerinput") and nextitem and _cluster_key(item) not in ("", _cluster_key(nextitem)):
         return runner.pytest_runtest_protocol(item, None)
     return None
 
@@ -126,23 +127,23 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     if config.getoption("--mk8s-fault-targets") == "components":
         config.hook.pytest_deselected(items=[item for item in items if not _takes_random_faults(item)])
         items[:] = filter(_takes_random_faults, items)
-    if hasattr(config, "workerinput"):  # one of several workers, whose list must be that of the others
+    if hasattr(config, "workerinput"):  # all workers must compute the same order
         paths = {item: item.path.relative_to(REPOSITORY).as_posix() for item in items}
-        shapes = {item: _shape(item) for item in items}
-        items.sort(key=lambda item: (not shapes[item], workers.rank(paths[item]), paths[item]))
+        cluster_keys = {item: _cluster_key(item) for item in items}
+        items.sort(key=lambda item: (not cluster_keys[item], workers.rank(paths[item]), paths[item]))
         for item in items:
             if item.get_closest_marker("xdist_group") is None:
-                item.add_marker(pytest.mark.xdist_group(shapes[item] or workers.unit(paths[item])))
+                item.add_marker(pytest.mark.xdist_group(cluster_keys[item] or workers.unit(paths[item])))
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """Which files took longest, fixtures included, so that whoever makes the suite longer sees it."""
-    took: defaultdict[str, float] = defaultdict(float)
+    """List the files that took longest, fixtures included, so that whoever slows the suite sees it."""
+    durations: defaultdict[str, float] = defaultdict(float)
     for reports in terminalreporter.stats.values():
         for report in reports:
             if isinstance(report, pytest.TestReport):
-                took[report.nodeid.partition("::")[0]] += report.duration
-    if sum(took.values()) > WORTH_TELLING:
+                durations[report.nodeid.partition("::")[0]] += report.duration
+    if sum(durations.values()) > _SUMMARY_THRESHOLD:
         terminalreporter.section("files that took longest")
-        for seconds, path in heapq.nlargest(8, ((seconds, path) for path, seconds in took.items())):
+        for seconds, path in heapq.nlargest(8, ((seconds, path) for path, seconds in durations.items())):
             terminalreporter.line(f"{seconds:5.0f} s  {path}")

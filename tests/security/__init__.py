@@ -1,5 +1,5 @@
-"""Attacks, each a test that says in one sentence what nobody can do: from a pod, as a tenant, with an image, on the network.
+"""Attacks from a pod, as a tenant, with an image and on the network. Each test names one thing that nobody can do.
 
-``docs/design/security.md`` says what is promised to whom. An attack on one function stands here too when the hole was there; what a
-component does in the ordinary case is tested in that component's folder.
+``docs/design/security.md`` says what is promised to whom. A test of a single function belongs here if that function
+had the vulnerability; a component's ordinary behaviour is tested in that component's folder.
 """

@@ -1,4 +1,4 @@
-"""Attacks run on the clusters of our pytest plugin (docs/user/testing.md), which other tests share: each leaves them healthy."""
+"""Fixtures for the attacks. They run on the pytest plugin's shared clusters, so each must leave its cluster healthy."""
 
 import pytest
 

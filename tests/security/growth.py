@@ -1,8 +1,8 @@
-"""How work grows with the size of what a tenant sends: steps are counted, not seconds, so that the machine's load means nothing.
+"""Measures how work grows with the size of a tenant's input. It counts steps, not seconds, so load does not matter.
 
-A step is a line of our own code that runs, or a comparison of two texts: ``text in texts`` is one line and many comparisons.
-Steps are counted line by line. With twice the input a line should run twice as often; one that runs four times as often is
-a loop in a loop over what the tenant sent.
+A step is an executed line of the project's code, or a comparison of two strings: ``text in texts`` is one line and
+many comparisons. With twice the input a line should run twice as often; one that runs four times as often is in a
+nested loop over the input.
 """
 
 import functools
@@ -15,23 +15,23 @@ from typing import Any
 
 from minik8s.apimachinery.schema import Schema
 
-_OURS = str(Path(__file__).parents[2]) + "/"
-_TESTS = _OURS + "tests/"
+_REPOSITORY = str(Path(__file__).parents[2]) + "/"
+_TESTS = _REPOSITORY + "tests/"
 Line = tuple[str, int]
 
-#: The meter that is running; texts know no other way to it.
-_steps: Counter[Line] = Counter()
+#: String comparisons by calling line, in the current measurement. Global, because a string cannot refer to it.
+_comparisons: Counter[Line] = Counter()
 
 
-class Text(str):
-    """A text that counts how often it is compared."""
+class CountingString(str):
+    """A string that counts how often it is compared."""
 
     __slots__ = ()
     __hash__ = str.__hash__
 
     def __eq__(self, other: object) -> bool:
         caller = sys._getframe(1)
-        _steps[caller.f_code.co_filename, caller.f_lineno] += 1
+        _comparisons[caller.f_code.co_filename, caller.f_lineno] += 1
         return str.__eq__(self, other)
 
     def __ne__(self, other: object) -> bool:
@@ -44,114 +44,122 @@ def counted(value: Any) -> Any:
         return {k: counted(v) for k, v in value.items()}
     if isinstance(value, list):
         return [counted(v) for v in value]
-    return Text(value) if isinstance(value, str) else value
+    return CountingString(value) if isinstance(value, str) else value
 
 
 def steps_of(work: Callable[[], object]) -> Counter[Line]:
-    """Each line of ours that ran, and how often."""
+    """Run ``work``, and return the number of steps at each line of the project's code."""
 
     lines: dict[str, list[int]] = {}
 
     @functools.cache
     def tracer_of(name: str) -> Any:
-        if not name.startswith(_OURS) or name.startswith(_TESTS):
+        if not name.startswith(_REPOSITORY) or name.startswith(_TESTS):
             return None
-        note = lines.setdefault(name, []).append
+        record = lines.setdefault(name, []).append
 
         def trace(frame: FrameType, event: str, argument: Any) -> Any:
             if event == "line":
-                note(frame.f_lineno)
+                record(frame.f_lineno)
             return trace
 
         return trace
 
-    _steps.clear()
-    before = sys.gettrace()
+    _comparisons.clear()
+    previous_tracer = sys.gettrace()
     sys.settrace(lambda frame, event, argument: tracer_of(frame.f_code.co_filename))
     try:
         work()
     finally:
-        sys.settrace(before)
-    return _steps + Counter({(name, line): n for name, ran in lines.items() for line, n in Counter(ran).items()})
+        sys.settrace(previous_tracer)
+    return _comparisons + Counter(
+        {(name, line): n for name, executed in lines.items() for line, n in Counter(executed).items()}
+    )
 
 
 def superlinear(work: Callable[[int], Callable[[], object]], size: int) -> list[str]:
     """Return the source lines whose run count more than triples when the input doubles, a sign of quadratic work."""
-    once, twice = steps_of(work(size)), steps_of(work(2 * size))
+    single = steps_of(work(size))
+    double = steps_of(work(2 * size))
     return [
-        f"{name.removeprefix(_OURS)}:{line} ran {once[name, line]} and then {n} times"
-        for (name, line), n in twice.items()
-        if n > 3 * once[name, line] + 4 * size
+        f"{name.removeprefix(_REPOSITORY)}:{line} ran {single[name, line]} and then {n} times"
+        for (name, line), n in double.items()
+        if n > 3 * single[name, line] + 4 * size
     ]
 
 
 # --- whole objects ------------------------------------------------------------------------------------------------
 
 
-class Grown:
-    """An object of a schema in which every list and every map has ``size`` elements, and which still grows only linearly.
+class ObjectGenerator:
+    """Generates an object of a schema whose lists and maps have ``size`` elements, and which grows only linearly.
 
-    The first elements of a list have long lists themselves, all others are short. ``apart``: each of these holds one part of what
-    an element can have (of a volume's thirty sources only the first that is there is looked at); otherwise the first has
-    them all, so that lists beside each other are both long. ``alike``: all texts are the same, so that everything is there
-    twice. Every second element only says what it must. ``first`` numbers the texts, ``without`` names types that stay empty.
+    Only the first elements of a list contain long lists themselves. Every second element has only its required fields.
+
+    - ``split_fields``: each of those first elements gets one of the list, map or object fields, because validation
+      reads only the first of a volume's thirty sources. Otherwise the first gets all, so that sibling lists are long.
+    - ``identical_strings``: all strings are equal, so that everything is a duplicate.
+    - ``first_number``: the number in the first generated string.
+    - ``empty_types``: the names of types to leave empty.
     """
 
     def __init__(
         self,
         size: int,
         *,
-        apart: bool = False,
-        alike: bool = False,
-        first: int = 0,
-        without: frozenset[str] = frozenset(),
+        split_fields: bool = False,
+        identical_strings: bool = False,
+        first_number: int = 0,
+        empty_types: frozenset[str] = frozenset(),
     ) -> None:
         self._size = size
-        self._without = without
-        self._apart = apart
-        self._alike = alike
-        self._first = first
-        self._inside: list[Schema] = []
+        self._empty_types = empty_types
+        self._split_fields = split_fields
+        self._identical_strings = identical_strings
+        self._first_number = first_number
+        self._ancestors: list[Schema] = []
 
-    def of(self, schema: Schema) -> Any:
+    def generate(self, schema: Schema) -> Any:
         return self._value(schema, 0, self._size)
 
     def _value(self, schema: Schema, index: int, size: int) -> Any:
         if schema.kind == "string":
-            return self._text(index)
+            return self._string(index)
         if schema.kind == "object":
             return self._object(schema, index, size)
         if schema.element is None:
-            return _PLAIN[schema.kind]
+            return _SCALAR_VALUES[schema.kind]
         if schema.kind == "map":
-            return {f"x{i + self._first}": self._value(schema.element, i, 1) for i in range(size)}
+            return {f"x{i + self._first_number}": self._value(schema.element, i, 1) for i in range(size)}
         if schema.element.kind != "object":
             return [self._value(schema.element, i, 1) for i in range(size)]
-        parts = [name for name, field in schema.element.fields.items() if field.schema.kind in _LONG]
-        return [self._element(schema.element, i, size, parts) for i in range(size)]
+        container_fields = [
+            name for name, field in schema.element.fields.items() if field.schema.kind in _CONTAINER_KINDS
+        ]
+        return [self._element(schema.element, i, size, container_fields) for i in range(size)]
 
-    def _text(self, index: int) -> str:
-        return "x" if self._alike else f"x{index + self._first}"
+    def _string(self, index: int) -> str:
+        return "x" if self._identical_strings else f"x{index + self._first_number}"
 
     def _object(self, schema: Schema, index: int, size: int) -> dict[str, Any]:
-        if schema in self._inside or schema.name in self._without:
+        if schema in self._ancestors or schema.name in self._empty_types:
             return {}
-        self._inside.append(schema)
-        found = {name: self._value(field.schema, index, size) for name, field in schema.fields.items()}
-        self._inside.pop()
-        return found
+        self._ancestors.append(schema)
+        obj = {name: self._value(field.schema, index, size) for name, field in schema.fields.items()}
+        self._ancestors.pop()
+        return obj
 
-    def _element(self, schema: Schema, index: int, size: int, parts: list[str]) -> dict[str, Any]:
-        if not self._apart:
-            whole = self._object(schema, index, 1 if index else size)
-            return {name: value for name, value in whole.items() if index % 2 == 0 or schema.fields[name].required}
-        whole = self._object(schema, index, size if index < len(parts) else 1)
-        own = parts[index % len(parts) :: self._size] if parts else []
-        return {name: value for name, value in whole.items() if name in own or name not in parts}
+    def _element(self, schema: Schema, index: int, size: int, container_fields: list[str]) -> dict[str, Any]:
+        if not self._split_fields:
+            complete = self._object(schema, index, 1 if index else size)
+            return {name: value for name, value in complete.items() if index % 2 == 0 or schema.fields[name].required}
+        complete = self._object(schema, index, size if index < len(container_fields) else 1)
+        own_fields = container_fields[index % len(container_fields) :: self._size] if container_fields else []
+        return {name: value for name, value in complete.items() if name in own_fields or name not in container_fields}
 
 
-_LONG = ("object", "list", "map")
-_PLAIN = {
+_CONTAINER_KINDS = ("object", "list", "map")
+_SCALAR_VALUES = {
     "integer": 1, "number": 1, "boolean": True, "quantity": "1", "time": "2024-01-01T00:00:00Z",
     "microtime": "2024-01-01T00:00:00.000000Z", "intstr": 1, "bytes": "eA==", "any": {},
 }  # fmt: skip

@@ -10,19 +10,19 @@ def encoded(text=MARKER):
     return base64.b64encode(text.encode()).decode()
 
 
-def _forms():
-    """Yield the markers, and the part of the base64 of the first that is the same whatever stands around it."""
+def _encodings():
+    """Yield the markers, and the parts of MARKER's base64 that do not depend on the surrounding text."""
     yield from (MARKER, str(NUMBER), MARKER[:10].encode().hex())
     for offset in range(3):
         yield encoded("x" * offset + MARKER)[4:-4]
 
 
-def leaks(places):
-    """Return the text around a marker for each place that holds one. ``places`` maps names to text or bytes."""
-    found = {}
-    for name, content in places.items():
+def leaks(contents):
+    """Return the text around a marker for each item that holds one. ``contents`` maps names to text or bytes."""
+    excerpts = {}
+    for name, content in contents.items():
         text = content.decode("latin-1") if isinstance(content, bytes) else content
-        for form in _forms():
-            if (at := text.find(form)) >= 0:
-                found[name] = text[max(at - 200, 0) : at + 60]
-    return found
+        for encoding in _encodings():
+            if (position := text.find(encoding)) >= 0:
+                excerpts[name] = text[max(position - 200, 0) : position + 60]
+    return excerpts

@@ -16,7 +16,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from minik8s.apimachinery.meta import Object
 from minik8s.testing import Cluster
 
-JSON, MERGE = "application/json", "application/merge-patch+json"
+JSON = "application/json"
+MERGE = "application/merge-patch+json"
 RBAC = "rbac.authorization.k8s.io"
 
 
@@ -30,7 +31,7 @@ class Response(NamedTuple):
         return str(self.body.get("message", "")) if isinstance(self.body, dict) else str(self.body)
 
 
-class Person:
+class UserClient:
     """A connection to the API server, authenticated by a certificate or a token."""
 
     def __init__(self, cluster: Cluster, certificate: Path | None = None, token: str = "") -> None:
@@ -41,11 +42,11 @@ class Person:
         self._connection = http.client.HTTPSConnection(str(url.hostname), url.port, context=context, timeout=30)
         self._headers = {"Authorization": f"Bearer {token}"} if token else {}
 
-    def ask(self, method: str, path: str, body: Any = None, headers: Mapping[str, str] | None = None) -> Response:
-        kind = MERGE if method == "PATCH" else JSON
+    def request(self, method: str, path: str, body: Any = None, headers: Mapping[str, str] | None = None) -> Response:
+        content_type = MERGE if method == "PATCH" else JSON
         data = None if body is None else json.dumps(body)
-        sent = {"Content-Type": kind, **self._headers, **(headers or {})}
-        self._connection.request(method, path, data, sent)
+        all_headers = {"Content-Type": content_type, **self._headers, **(headers or {})}
+        self._connection.request(method, path, data, all_headers)
         response = self._connection.getresponse()
         raw = response.read()
         try:
@@ -54,18 +55,18 @@ class Person:
             return Response(response.status, raw.decode(errors="replace"))
 
     def create(self, path: str, body: Object) -> Object:
-        made = self.ask("POST", path, body)
-        assert made.code == 201, made.message
-        return made.body  # type: ignore[no-any-return]
+        response = self.request("POST", path, body)
+        assert response.code == 201, response.message
+        return response.body  # type: ignore[no-any-return]
 
     def get(self, path: str) -> Object:
-        found = self.ask("GET", path)
-        assert found.code == 200, found.message
-        return found.body  # type: ignore[no-any-return]
+        response = self.request("GET", path)
+        assert response.code == 200, response.message
+        return response.body  # type: ignore[no-any-return]
 
 
-#: Anybody may use the system's priority classes, and so push others off the nodes, where no quota says otherwise.
-_CRITICAL = {
+#: Without this quota, any user could use the system's priority classes to preempt other tenants' pods.
+_NO_CRITICAL_PODS = {
     "hard": {"pods": "0"},
     "scopeSelector": {"matchExpressions": [{"scopeName": "PriorityClass", "operator": "In", "values": [
         "system-node-critical", "system-cluster-critical",
@@ -73,8 +74,8 @@ _CRITICAL = {
 }  # fmt: skip
 
 
-def settle(cluster: Cluster, name: str, namespace: str, folder: Path) -> Person:
-    """Makes the namespace, with PodSecurity ``baseline`` and a quota, and the person who may edit what is in it."""
+def create_tenant(cluster: Cluster, name: str, namespace: str, folder: Path) -> UserClient:
+    """Create a namespace with PodSecurity ``baseline`` and a quota, and return the client of a user who may edit it."""
     role = {"apiGroup": RBAC, "kind": "ClusterRole", "name": "edit"}
     subject = {"apiGroup": RBAC, "kind": "User", "name": name}
     labels = {"pod-security.kubernetes.io/enforce": "baseline"}
@@ -82,7 +83,7 @@ def settle(cluster: Cluster, name: str, namespace: str, folder: Path) -> Person:
     quota = {"name": "critical", "namespace": namespace}
     cluster.apply(
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace, "labels": labels}},
-        {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": quota, "spec": _CRITICAL},
+        {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": quota, "spec": _NO_CRITICAL_PODS},
         {
             "apiVersion": f"{RBAC}/v1",
             "kind": "RoleBinding",
@@ -92,7 +93,7 @@ def settle(cluster: Cluster, name: str, namespace: str, folder: Path) -> Person:
         },
     )
     cluster.wait_for("resourcequota/critical", lambda quota: quota["status"]["used"], namespace=namespace)
-    return Person(cluster, certificate(cluster, name, folder))
+    return UserClient(cluster, certificate(cluster, name, folder))
 
 
 def certificate(cluster: Cluster, user: str, folder: Path, *groups: str, signer: str = "kube-apiserver-client") -> Path:
@@ -116,10 +117,10 @@ def certificate(cluster: Cluster, user: str, folder: Path, *groups: str, signer:
     )
     cluster.kubectl("certificate", "approve", name)
     signed = cluster.wait_for(f"csr/{name}", lambda csr: csr["status"]["certificate"])["status"]["certificate"]
-    private = key.private_bytes(
+    private_key = key.private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
     )
     cluster.delete(f"csr/{name}")
     path = folder / f"{name}.pem"
-    path.write_bytes(private + base64.b64decode(signed))
+    path.write_bytes(private_key + base64.b64decode(signed))
     return path

@@ -25,7 +25,7 @@ from minik8s.apiserver.authorization.rules import Rule, missing
 from minik8s.apiserver.handlers.create import dedup_owner_references
 from minik8s.apiserver.registry import STRATEGIES
 from minik8s.scheduler.resources import Requests
-from tests.security.growth import Grown, counted, superlinear
+from tests.security.growth import ObjectGenerator, counted, superlinear
 
 Work = Callable[[int], Callable[[], object]]
 #: Pods are looked at once, as pods: what kinds with a template share is not gone through for each of them.
@@ -36,10 +36,10 @@ POD = by_kind("v1", "Pod")
 assert POD is not None
 
 
-def grown(resource: Resource, size: int, **how: Any) -> Object:
+def grown(resource: Resource, size: int, **options: Any) -> Object:
     """An object of the kind in which everything is ``size`` long."""
-    without = _TEMPLATES if resource.kind != "Pod" else frozenset()
-    obj: Object = Grown(size, without=without, **how).of(schema_for(resource))
+    empty_types = _TEMPLATES if resource.kind != "Pod" else frozenset()
+    obj: Object = ObjectGenerator(size, empty_types=empty_types, **options).generate(schema_for(resource))
     obj |= {"apiVersion": resource.api_version, "kind": resource.kind}
     metadata = obj["metadata"]
     metadata.update(name="x", uid="x", resourceVersion="1")
@@ -48,13 +48,16 @@ def grown(resource: Resource, size: int, **how: Any) -> Object:
     return obj
 
 
-@pytest.mark.parametrize("apart", [False, True], ids=["distinct", "alike"])
+@pytest.mark.parametrize("alike", [False, True], ids=["distinct", "alike"])
 @pytest.mark.parametrize("resource", _STORED, ids=lambda r: f"{r.plural}.{r.group}")
-def test_no_resource_validation_takes_quadratic_time(resource: Resource, apart: bool) -> None:
+def test_no_resource_validation_takes_quadratic_time(resource: Resource, alike: bool) -> None:
     strategy = STRATEGIES[resource]
 
     def work(size: int) -> Callable[[], object]:
-        new, old = (counted(grown(resource, size, apart=apart, alike=apart, first=first)) for first in (0, 1))
+        new, old = (
+            counted(grown(resource, size, split_fields=alike, identical_strings=alike, first_number=first))
+            for first in (0, 1)
+        )
 
         def run() -> None:
             for obj in (new, old):
@@ -138,7 +141,8 @@ def _updaters(size: int) -> Callable[[], object]:
     """A client that says that as many have updated the object, which are more than are remembered."""
     resource = by_kind("v1", "ConfigMap")
     assert resource is not None
-    live, new = _owned(1), _owned(size)
+    live = _owned(1)
+    new = _owned(size)
     for entry in new["metadata"]["managedFields"]:
         entry["operation"] = "Update"
     new["data"]["y"] = "y"

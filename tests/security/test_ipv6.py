@@ -7,7 +7,7 @@ import pytest
 
 from minik8s.cluster.networking import network
 from minik8s.cluster.spec import Spec
-from tests.security.wires import FakeHost, advertise_router, cluster, inside, reaches, run, setting
+from tests.security.wires import FakeHost, advertise_router, can_connect, cluster, inside, run, sysctl
 from tests.waiting import eventually
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("ip", "iptables", "ip6tables")]
@@ -24,9 +24,9 @@ def listener() -> socket.socket:
 @pytest.fixture(scope="module")
 def machine() -> Iterator[FakeHost]:
     with FakeHost("six") as made:
-        setting("net/ipv6/conf/uplink/accept_ra", "1")
+        sysctl("net/ipv6/conf/uplink/accept_ra", "1")
         with inside(made.neighbour):
-            setting("net/ipv6/conf/eth0/accept_dad", "0")
+            sysctl("net/ipv6/conf/eth0/accept_dad", "0")
             run("ip", "addr", "add", f"{NEIGHBOUR}/64", "dev", "eth0", "nodad")
             # Whoever wants in sends everything to the host and sees what comes of it.
             run("ip", "route", "add", "default", "via", HOST)
@@ -58,17 +58,17 @@ def test_nodes_are_unreachable_over_ipv6_from_neighbours_and_other_clusters(
     kubelet = spec.node_address6("node-1"), server.getsockname()[1]
     for stranger in (machine.neighbour, other.namespace("node-1")):
         with inside(stranger):
-            assert not reaches(kubelet)
-    assert reaches(kubelet)
+            assert not can_connect(kubelet)
+    assert can_connect(kubelet)
     with inside(spec.namespace("node-2")):
-        assert reaches(kubelet)
+        assert can_connect(kubelet)
 
 
 def test_node_ipv6_egress_is_masqueraded_to_the_host_address(machine: FakeHost, clusters: tuple[Spec, Spec]) -> None:
     with inside(machine.neighbour):
         server = listener()
     with inside(clusters[0].namespace("node-1")):
-        assert reaches((NEIGHBOUR, server.getsockname()[1]))
+        assert can_connect((NEIGHBOUR, server.getsockname()[1]))
     connection, caller = server.accept()
     connection.close()
     assert caller[0] == HOST
@@ -76,7 +76,7 @@ def test_node_ipv6_egress_is_masqueraded_to_the_host_address(machine: FakeHost, 
 
 def test_host_keeps_its_default_route_when_ipv6_forwarding_is_enabled(clusters: tuple[Spec, Spec]) -> None:
     """The kernel forgets then, by default, what its neighbours have told it of the way."""
-    assert setting("net/ipv6/conf/all/forwarding") == "1"
+    assert sysctl("net/ipv6/conf/all/forwarding") == "1"
     assert "dev uplink proto ra" in run("ip", "-6", "route", "show", "default")
 
 
@@ -89,8 +89,8 @@ def test_router_advertisements_from_inside_a_cluster_are_ignored(clusters: tuple
     with inside(spec.namespace("node-1")):
         advertise_router("eth0")
         # What was sent before this has arrived too.
-        assert reaches((f"{spec.node_network6[:-3]}1", host.getsockname()[1]))
-        assert reaches((spec.node_address6("node-2"), other.getsockname()[1]))
+        assert can_connect((f"{spec.node_network6[:-3]}1", host.getsockname()[1]))
+        assert can_connect((spec.node_address6("node-2"), other.getsockname()[1]))
     assert f"dev {spec.bridge}" not in run("ip", "-6", "route", "show", "default")
     with inside(spec.namespace("node-2")):
         assert run("ip", "-6", "route") == before

@@ -17,12 +17,12 @@ from tests.security.wires import (
     NEIGHBOUR,
     FakeHost,
     advertise_router,
+    can_connect,
     cluster,
     inside,
     listener,
-    reaches,
     run,
-    setting,
+    sysctl,
 )
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("ip", "iptables")]
@@ -32,9 +32,9 @@ pytestmark = [pytest.mark.root, pytest.mark.binary("ip", "iptables")]
 def machine(request: pytest.FixtureRequest) -> Iterator[FakeHost]:
     """With the policy that Docker sets and bridged frames filtered, and with neither."""
     with FakeHost() as made:
-        setting("net/ipv4/ip_forward", "1")
+        sysctl("net/ipv4/ip_forward", "1")
         run("iptables", "-P", "FORWARD", "DROP" if request.param == "docker" else "ACCEPT")
-        setting("net/bridge/bridge-nf-call-iptables", "1" if request.param == "docker" else "0")
+        sysctl("net/bridge/bridge-nf-call-iptables", "1" if request.param == "docker" else "0")
         yield made
 
 
@@ -61,13 +61,13 @@ def test_a_neighbour_who_routes_through_the_host_reaches_no_node_and_no_pod(
         kubelet = listener()
     port = kubelet.getsockname()[1]
     with inside(machine.neighbour):
-        assert not reaches((node, port))
-        assert not reaches((pod, port))
+        assert not can_connect((node, port))
+        assert not can_connect((pod, port))
     # The host does, and so does another node.
-    assert reaches((node, port))
-    assert reaches((pod, port))
+    assert can_connect((node, port))
+    assert can_connect((pod, port))
     with inside(spec.namespace("node-2")):
-        assert reaches((node, port))
+        assert can_connect((node, port))
 
 
 def test_another_cluster_on_the_host_reaches_no_node(machine: FakeHost, clusters: tuple[Spec, Spec]) -> None:
@@ -75,14 +75,14 @@ def test_another_cluster_on_the_host_reaches_no_node(machine: FakeHost, clusters
         with inside(victim.namespace("node-1")):
             kubelet = listener()
         with inside(attacker.namespace("node-1")):
-            assert not reaches((victim.node_address("node-1"), kubelet.getsockname()[1]))
+            assert not can_connect((victim.node_address("node-1"), kubelet.getsockname()[1]))
 
 
 def test_host_does_not_start_forwarding_for_its_neighbours() -> None:
     """A cluster needs forwarding, and the kernel's switch for it is one for all."""
     spec = cluster("first", nodes=1, slot=30)
     with FakeHost("router") as machine:
-        setting("net/ipv4/ip_forward", "0")
+        sysctl("net/ipv4/ip_forward", "0")
         run("ip", "link", "add", "inner", "type", "veth", "peer", "name", "eth0", "netns", machine.pod)
         run("ip", "addr", "add", "198.19.0.1/24", "dev", "inner")
         run("ip", "link", "set", "inner", "up")
@@ -93,21 +93,21 @@ def test_host_does_not_start_forwarding_for_its_neighbours() -> None:
         with inside(machine.pod):
             server = listener()
         target = "198.19.0.2", server.getsockname()[1]
-        assert reaches(target)
+        assert can_connect(target)
         with inside(machine.neighbour):
-            assert not reaches(target)
+            assert not can_connect(target)
         with inside(spec.namespace("node-1")):
-            assert reaches(target)
+            assert can_connect(target)
         assert network.remove(spec, "/tmp/first") == []
         with inside(machine.neighbour):
-            assert not reaches(target)
+            assert not can_connect(target)
 
 
 def test_nodes_can_reach_external_networks(machine: FakeHost, clusters: tuple[Spec, Spec]) -> None:
     with inside(machine.neighbour):
         server = listener()
     with inside(clusters[0].namespace("node-1")):
-        assert reaches((NEIGHBOUR, server.getsockname()[1]))
+        assert can_connect((NEIGHBOUR, server.getsockname()[1]))
     connection, caller = server.accept()
     connection.close()
     assert caller[0] == HOST
@@ -136,7 +136,7 @@ def test_node_cannot_send_external_traffic_with_a_spoofed_address(
         stranger,
     )
     with inside(spec.namespace("node-1")):
-        assert not reaches((NEIGHBOUR, server.getsockname()[1]))
+        assert not can_connect((NEIGHBOUR, server.getsockname()[1]))
 
 
 def test_router_advertisements_on_the_cluster_bridge_are_ignored(clusters: tuple[Spec, Spec]) -> None:
@@ -148,8 +148,8 @@ def test_router_advertisements_on_the_cluster_bridge_are_ignored(clusters: tuple
     with inside(spec.namespace("node-1")):
         advertise_router("eth0")
         # What was sent before this has arrived too.
-        assert reaches((spec.host_address, host.getsockname()[1]))
-        assert reaches((spec.node_address("node-2"), other.getsockname()[1]))
+        assert can_connect((spec.host_address, host.getsockname()[1]))
+        assert can_connect((spec.node_address("node-2"), other.getsockname()[1]))
     assert run("ip", "-6", "route", "show", "default") == ""
     assert run("ip", "-n", spec.namespace("node-2"), "-6", "route", "show", "default") == ""
 
@@ -171,7 +171,7 @@ async def test_pod_cannot_become_the_host_router(machine: FakeHost, pods: PodNet
     server = listener()
     with inside(machine.pod):
         advertise_router("eth0")
-        assert reaches(("10.9.1.1", server.getsockname()[1]))
+        assert can_connect(("10.9.1.1", server.getsockname()[1]))
     assert run("ip", "-6", "route", "show", "default") == ""
 
 
@@ -181,11 +181,11 @@ async def test_pod_cannot_reach_node_local_services(machine: FakeHost, pods: Pod
     private = listener("127.0.0.1")
     with inside(machine.pod):
         served = socket.create_server(("0.0.0.0", 80))
-    assert reaches(("127.0.0.1", 8080))
+    assert can_connect(("127.0.0.1", 8080))
     with inside(machine.pod):
         # What a pod can do as well by writing its packets itself.
         run("ip", "addr", "flush", "dev", "lo")
-        setting("net/ipv4/conf/eth0/route_localnet", "1")
+        sysctl("net/ipv4/conf/eth0/route_localnet", "1")
         run("ip", "route", "replace", "127.0.0.1/32", "via", "10.9.1.1", "dev", "eth0")
-        assert not reaches(("127.0.0.1", private.getsockname()[1]))
+        assert not can_connect(("127.0.0.1", private.getsockname()[1]))
     served.close()

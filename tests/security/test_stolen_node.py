@@ -6,29 +6,31 @@ from typing import Any
 import pytest
 
 from minik8s.testing import Cluster
-from tests.security.tenants import Object, Person, certificate
+from tests.security.tenants import Object, UserClient, certificate
 
 pytestmark = [pytest.mark.cluster(nodes=2), pytest.mark.root]
 
-NODE, OTHER = "/api/v1/nodes/node-1", "/api/v1/nodes/node-2"
+NODE = "/api/v1/nodes/node-1"
+OTHER = "/api/v1/nodes/node-2"
 HERE = "/api/v1/namespaces/elsewhere"
 UNRELATED = "no relationship found between node 'node-1' and this object"
 
 
 @pytest.fixture(scope="module")
-def thief(cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Person]:
+def thief(cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Iterator[UserClient]:
     """On node-2 runs a pod with a Secret; the thief has the identity of node-1."""
     secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "treasure"}, "stringData": {"gold": "7"}}
     container = {
         "name": "c", "image": "mk8s.local/host", "command": ["/bin/sleep", "100000"], "envFrom": [{"secretRef": {"name": "treasure"}}],
     }  # fmt: skip
     spec = {"nodeName": "node-2", "terminationGracePeriodSeconds": 0, "containers": [container]}
-    user, folder = "system:node:node-1", tmp_path_factory.mktemp("thief")
+    user = "system:node:node-1"
+    folder = tmp_path_factory.mktemp("thief")
     stolen = certificate(cluster, user, folder, "system:nodes", signer="kube-apiserver-client-kubelet")
     with cluster.fresh_namespace("elsewhere"):
         cluster.apply(secret, {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "rich"}, "spec": spec})
         cluster.wait_for("pod/rich", "Ready", timeout=60)
-        yield Person(cluster, stolen)
+        yield UserClient(cluster, stolen)
 
 
 def pod(**metadata: Any) -> Object:
@@ -84,7 +86,7 @@ ATTEMPTS: dict[str, tuple[Any, ...]] = {
 
 
 @pytest.mark.parametrize("attempt", ATTEMPTS)
-def test_stolen_kubelet_credentials_cannot_escalate(cluster: Cluster, thief: Person, attempt: str) -> None:
+def test_stolen_kubelet_credentials_cannot_escalate(cluster: Cluster, thief: UserClient, attempt: str) -> None:
     method, path, text, *body = ATTEMPTS[attempt]
-    answer = thief.ask(method, path.replace("elsewhere", cluster.namespace), *body or ({},))
+    answer = thief.request(method, path.replace("elsewhere", cluster.namespace), *body or ({},))
     assert (answer.code, text in answer.message) == (403, True), answer

@@ -12,26 +12,28 @@ import pytest
 
 from minik8s.testing import Cluster
 from tests.e2e.running import deployment
-from tests.security.tenants import RBAC, Object, Person, settle
+from tests.security.tenants import RBAC, Object, UserClient, create_tenant
 
 pytestmark = [pytest.mark.cluster(nodes=2), pytest.mark.root]
 
-A, B, SYSTEM = "/api/v1/namespaces/a", "/api/v1/namespaces/b", "/api/v1/namespaces/kube-system"
+A = "/api/v1/namespaces/a"
+B = "/api/v1/namespaces/b"
+SYSTEM = "/api/v1/namespaces/kube-system"
 SHOP = "/apis/apps/v1/namespaces/b/deployments/shop"
 ACCOUNT = "system:serviceaccount:a:default"
 
 
 class Town(NamedTuple):
     cluster: Cluster
-    alice: Person
-    bob: Person
+    alice: UserClient
+    bob: UserClient
 
 
 @pytest.fixture(scope="module")
 def town(cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Town]:
     """Bob has a Secret, and a Deployment ``shop`` behind a Service; Alice has a pod ``shell``."""
     folder = tmp_path_factory.mktemp("people")
-    alice, bob = (settle(cluster, name, namespace, folder) for name, namespace in (("alice", "a"), ("bob", "b")))
+    alice, bob = (create_tenant(cluster, name, namespace, folder) for name, namespace in (("alice", "a"), ("bob", "b")))
     bob.create(f"{B}/secrets", {"metadata": {"name": "treasure"}, "stringData": {"gold": "7"}})
     shop = deployment("shop", replicas=1)
     shop["metadata"]["namespace"] = "b"
@@ -238,7 +240,7 @@ ATTEMPTS: dict[str, tuple[Any, ...]] = {
 @pytest.mark.parametrize("attempt", ATTEMPTS)
 def test_namespace_editor_cannot_escalate(town: Town, attempt: str) -> None:
     method, path, code, text, *more = ATTEMPTS[attempt]
-    answer = town.alice.ask(method, path, *more or ({},))
+    answer = town.alice.request(method, path, *more or ({},))
     assert (answer.code, text in answer.message) == (code, True), answer
 
 
@@ -278,7 +280,7 @@ PODS: dict[str, tuple[Object, Object, str]] = {
 @pytest.mark.parametrize("wish", PODS)
 def test_baseline_pod_security_rejects_privileged_settings(town: Town, wish: str) -> None:
     container, spec, text = PODS[wish]
-    answer = town.alice.ask("POST", f"{A}/pods", pod("evil", container, **spec))
+    answer = town.alice.request("POST", f"{A}/pods", pod("evil", container, **spec))
     refusal = f'pods "evil" is forbidden: violates PodSecurity "baseline:latest": {text}'
     assert (answer.code, answer.message[: len(refusal)]) == (403, refusal)
 
@@ -296,7 +298,7 @@ def test_workload_pods_that_violate_pod_security_do_not_start(town: Town) -> Non
 
     said = town.cluster.wait_until(failure)
     assert 'violates PodSecurity "baseline:latest": host namespaces (hostPID=true)' in said
-    town.alice.ask("DELETE", "/apis/apps/v1/namespaces/a/deployments/evil")
+    town.alice.request("DELETE", "/apis/apps/v1/namespaces/a/deployments/evil")
 
 
 def test_windows_os_field_does_not_bypass_pod_security(town: Town, namespace: str, kubectl: Callable[..., str]) -> None:
@@ -305,7 +307,7 @@ def test_windows_os_field_does_not_bypass_pod_security(town: Town, namespace: st
     kubectl("create", "rolebinding", "edit", "--clusterrole=edit", "--user=alice")
     disguised = pod("disguised", os={"name": "windows"}, securityContext={"runAsNonRoot": True})
     create = "POST", f"/api/v1/namespaces/{namespace}/pods", disguised
-    town.cluster.wait_until(lambda: town.alice.ask(*create).code == 201)
+    town.cluster.wait_until(lambda: town.alice.request(*create).code == 201)
     refused = town.cluster.wait_for("pod/disguised", lambda found: found["status"]["phase"] == "Failed")
     assert refused["status"]["reason"] == "PodOSNotSupported"
 
@@ -325,7 +327,7 @@ def test_pod_does_not_run_without_its_runtime_class_handler(town: Town) -> None:
         event = town.cluster.wait_until(lambda: town.alice.get(about)["items"])[0]
         assert event["message"] == 'Failed to create pod sandbox: no runtime for "gvisor" is configured'
     finally:
-        town.alice.ask("DELETE", f"{A}/pods/shut-in")
+        town.alice.request("DELETE", f"{A}/pods/shut-in")
         town.cluster.delete("runtimeclass/sandboxed")
 
 
@@ -357,13 +359,13 @@ def test_pods_of_one_tenant_never_count_as_anothers_replicas(town: Town) -> None
     cuckoo["metadata"]["finalizers"] = ["example.com/stay"]
     town.alice.create(f"{A}/pods", cuckoo)
     try:
-        assert town.bob.ask("PATCH", f"{SHOP}/scale", {"spec": {"replicas": 2}}).code == 200
+        assert town.bob.request("PATCH", f"{SHOP}/scale", {"spec": {"replicas": 2}}).code == 200
         selected = f"{B}/pods?labelSelector=app%3Dshop"
         town.cluster.wait_until(lambda: len(town.bob.get(selected)["items"]) == 2)
     finally:
-        town.bob.ask("PATCH", f"{SHOP}/scale", {"spec": {"replicas": 1}})
-        town.alice.ask("PATCH", f"{A}/pods/cuckoo", {"metadata": {"finalizers": None}})
-        town.alice.ask("DELETE", f"{A}/pods/cuckoo")
+        town.bob.request("PATCH", f"{SHOP}/scale", {"spec": {"replicas": 1}})
+        town.alice.request("PATCH", f"{A}/pods/cuckoo", {"metadata": {"finalizers": None}})
+        town.alice.request("DELETE", f"{A}/pods/cuckoo")
 
 
 def test_tenant_cannot_block_deletion_of_another_tenants_object(town: Town) -> None:
@@ -375,10 +377,10 @@ def test_tenant_cannot_block_deletion_of_another_tenants_object(town: Town) -> N
     try:
         # Seen by the garbage collector, which has nothing against it: it has no owner where it is.
         town.cluster.wait_for("configmap/anchor", lambda found: found["metadata"]["deletionTimestamp"], namespace="a")
-        assert town.bob.ask("DELETE", f"{B}/configmaps/old?propagationPolicy=Foreground").code < 300
+        assert town.bob.request("DELETE", f"{B}/configmaps/old?propagationPolicy=Foreground").code < 300
         town.cluster.wait_for("configmap/old", "delete", namespace="b")
     finally:
-        town.alice.ask("PATCH", f"{A}/configmaps/anchor", {"metadata": {"finalizers": None}})
+        town.alice.request("PATCH", f"{A}/configmaps/anchor", {"metadata": {"finalizers": None}})
 
 
 def test_garbage_collector_cannot_be_used_as_a_confused_deputy(town: Town) -> None:
@@ -432,19 +434,19 @@ def test_token_is_invalid_for_other_audiences_and_after_revocation(town: Town) -
     """With another audience, or when the pod that it is bound to is gone."""
     account = f"{A}/serviceaccounts/default/token"
     foreign = town.alice.create(account, {"spec": {"audiences": ["vault"]}})["status"]["token"]
-    assert Person(town.cluster, token=foreign).ask("GET", f"{A}/pods").code == 401
+    assert UserClient(town.cluster, token=foreign).request("GET", f"{A}/pods").code == 401
     town.alice.create(f"{A}/pods", pod("brief", nodeName="nowhere"))
     bound = {"boundObjectRef": {"apiVersion": "v1", "kind": "Pod", "name": "brief"}}
-    known = Person(town.cluster, token=town.alice.create(account, {"spec": bound})["status"]["token"])
-    assert known.ask("GET", f"{A}/pods").code == 403, "somebody, who may do nothing"
-    town.alice.ask("DELETE", f"{A}/pods/brief?gracePeriodSeconds=0")
-    town.cluster.wait_until(lambda: known.ask("GET", f"{A}/pods").code == 401)
+    known = UserClient(town.cluster, token=town.alice.create(account, {"spec": bound})["status"]["token"])
+    assert known.request("GET", f"{A}/pods").code == 403, "somebody, who may do nothing"
+    town.alice.request("DELETE", f"{A}/pods/brief?gracePeriodSeconds=0")
+    town.cluster.wait_until(lambda: known.request("GET", f"{A}/pods").code == 401)
 
 
 def test_failed_connection_upgrade_leaves_no_tunnel_to_the_kubelet(town: Town) -> None:
     """What follows on the connection is for the API server, not for the kubelet, which believes whom the server lets through."""
     upgrade = {"Connection": "Upgrade", "Upgrade": "nothing"}
-    refused = town.alice.ask("POST", f"{A}/pods/shell/exec?command=id&stdout=1", headers=upgrade)
+    refused = town.alice.request("POST", f"{A}/pods/shell/exec?command=id&stdout=1", headers=upgrade)
     assert refused.code >= 400
-    answer = town.alice.ask("GET", "/pods")
+    answer = town.alice.request("GET", "/pods")
     assert (answer.code, answer.message) == (403, 'forbidden: User "alice" cannot get path "/pods"')

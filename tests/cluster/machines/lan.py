@@ -15,7 +15,7 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from tests.security.wires import inside, run, setting
+from tests.security.wires import inside, run, sysctl
 
 
 class Lan:
@@ -81,7 +81,7 @@ class Lan:
             run("ip", "-n", switch, "link", "set", "lan", "up")
             run("ip", "-n", switch, "addr", "add", "198.18.7.254/24", "dev", "lan")
             with inside(switch):
-                setting("net/ipv4/ip_forward", "1")
+                sysctl("net/ipv4/ip_forward", "1")
             for number, (machine, address) in enumerate(self.addresses.items()):
                 self._own_run(machine)
                 name, port = self.namespace(machine), f"port{number}"

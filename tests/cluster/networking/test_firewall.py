@@ -13,7 +13,7 @@ from minik8s.cluster.lifecycle.progress import Progress
 from minik8s.cluster.networking import firewall, network
 from minik8s.cluster.spec import Spec
 from tests.cluster.machines.lan import Lan
-from tests.security.wires import inside, run, setting
+from tests.security.wires import inside, run, sysctl
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("ip", "iptables-restore", "nft")]
 
@@ -98,7 +98,7 @@ def test_only_the_bridge_passes_the_firewall_and_removal_restores_it(lan, spec, 
 def test_without_iptables_forwarding_is_enabled_only_for_the_cluster(lan, spec, monkeypatch):
     monkeypatch.setattr(network, "has_iptables", lambda: False)
     spec.iptables = False
-    setting("net/ipv4/ip_forward", "0")
+    sysctl("net/ipv4/ip_forward", "0")
     network.ensure(spec, OWNER)
     assert connects(spec.namespace("node-1"), lan.namespace("neighbour"), lan.addresses["neighbour"])
     assert network.remove(spec, OWNER) == []
