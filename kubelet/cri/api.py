@@ -91,9 +91,8 @@ class PodSandboxConfig:
     host_users: bool = True  # False: the pod gets its own user namespace, in which root is unprivileged on the host
     privileged: bool = False  # whether any of its containers is privileged
     sysctls: dict[str, str] = field(default_factory=dict)
-    pids_limit: int = (
-        0  # of all its containers together; upstream's kubelet sets it on the pod's cgroup, here the runtime's
-    )
+    # For all its containers together. Upstream's kubelet sets it on the pod's cgroup; here the runtime does.
+    pids_limit: int = 0
     cpu_shares: int = 0  # of the pod's cgroup, from the pod's total CPU request; 0: the sum of its containers'
 
 
@@ -126,7 +125,7 @@ class Mount:
     # Instead of host_path: an image to mount read-only, or its subdirectory image_sub_path.
     image: str = ""
     image_sub_path: str = ""
-    # Mounts below host_path are read-only too. Set only with readonly, PRIVATE propagation and a runtime that supports it.
+    # Mounts below host_path are read-only too. Requires readonly, PRIVATE propagation and the runtime's support.
     recursive_read_only: bool = False
 
 
@@ -258,8 +257,9 @@ class ContainerStatus(Container):
 
 @dataclass(frozen=True, slots=True)
 class LogLimits:
-    """The maximum size of a container's log file and the number of files to keep. The runtime writes the log and
-    therefore also rotates it (there is no ``ReopenContainerLog``).
+    """The maximum size of a container's log file, and the number of files to keep.
+
+    The runtime writes the log and therefore also rotates it: there is no ``ReopenContainerLog``.
     """
 
     max_size: int = 10 << 20  # bytes
@@ -313,9 +313,7 @@ class ExecSession(Protocol):
     async def write_stdin(self, data: bytes) -> None: ...
     async def close_stdin(self) -> None: ...
     def output(self) -> AsyncIterator[tuple[int, bytes]]:
-        """Yield ``(1, stdout bytes)`` and ``(2, stderr bytes)`` until both streams close. With a TTY there is only
-        stream 1.
-        """
+        """Yield ``(1, stdout bytes)`` and ``(2, stderr bytes)`` until both close. A TTY has only stream 1."""
         ...
 
     async def resize(self, width: int, height: int) -> None: ...
@@ -388,7 +386,7 @@ class RuntimeService(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class RuntimeFeatures:
-    """The optional features that a runtime supports: CRI's ``RuntimeHandlerFeatures`` of the default runtime handler."""
+    """A runtime's optional features: CRI's ``RuntimeHandlerFeatures`` of the default runtime handler."""
 
     recursive_read_only_mounts: bool = False
     user_namespaces: bool = False
@@ -399,23 +397,17 @@ class ReportsFeatures(Protocol):
     """A :class:`RuntimeService` that reports its optional features; any other is taken to have none."""
 
     async def features(self) -> RuntimeFeatures:
-        """Return the runtime's optional features. Called once, between ``start()`` and the first pod, so it must be
-        fast.
-        """
+        """Return the optional features. Called once, between ``start()`` and the first pod, so it must be fast."""
         ...
 
 
 class ImageService(Protocol):
-    """Manages images: CRI's ``runtime.v1.ImageService``. It accepts image names as users write them and normalises
-    them.
-    """
+    """Manages images, named as users write them: CRI's ``runtime.v1.ImageService``."""
 
     async def list_images(self) -> list[Image]: ...
     async def image_status(self, image: str) -> Image | None: ...
     async def pull_image(self, image: str, auth: dict[str, str] | None = None) -> str:
-        """Pull an image and return its ref (id or digest). ``auth`` holds the username and password from
-        imagePullSecrets.
-        """
+        """Pull an image and return its id or digest. ``auth`` holds a username and password from imagePullSecrets."""
         ...
 
     async def remove_image(self, image: str) -> None: ...

@@ -1,5 +1,4 @@
-"""Turns a fork of the monitor into the container's process: cgroup, namespaces, root, identity, exec. Counterpart:
-``runc init``.
+"""Turns a fork of the monitor into the container's process, as ``runc init`` does: cgroup, namespaces, root, exec.
 
 Two processes take part, as in runc. The first joins the cgroups and the sandbox's namespaces, and clones the second
 as its sibling (a child of the monitor) into the PID namespace. For a container, the second builds the root
@@ -46,27 +45,27 @@ _TIOCSPTLCK = 0x40045431
 
 
 def container(spec: dict[str, Any], sync: Any, stdio: tuple[int, int, int]) -> NoReturn:
-    """Set up the container and exec its command; never returns. Call in a fork of the monitor. ``stdio`` is ignored
-    with a TTY.
-    """
+    """Set up the container and exec its command. Call in a fork of the monitor. A TTY replaces ``stdio``."""
     try:
         _enter_cgroups(spec["cgroups"])
         _set_oom_score(spec["oom_score_adj"], sync)
-        _shut_off(sync, stdio)
-        flags, shm, sources = 0, -1, None
+        _isolate_from_monitor(sync, stdio)
+        flags = 0
+        shm = -1
+        sources = None
         if spec["mode"] != "plain":
             sandbox = spec["sandbox"]
             if spec["mode"] == "user":
-                _join(sandbox, ["user"])
+                _join_namespaces(sandbox, ["user"])
                 syscalls.unshare(syscalls.CLONE_NEWNS)  # we could not re-enter the host's
             if spec["shm"]:
                 shm = rootfs.sandbox_shm(sandbox)
             if spec["users"]:
                 sources = users.sources(spec, lambda text: handshake.note(sync, text))
-                _own_stdio(spec["users"], spec["users"])
+                _chown_stdio(spec["users"], spec["users"])
             if spec["target"]:
-                _join(spec["target"], ["pid"])
-            _join(sandbox, spec["join"])
+                _join_namespaces(spec["target"], ["pid"])
+            _join_namespaces(sandbox, spec["join"])
             if spec["users"]:
                 users.become_root()
             flags = syscalls.CLONE_NEWNS | (syscalls.CLONE_NEWPID if spec["new_pid"] else 0)
@@ -81,13 +80,13 @@ def container(spec: dict[str, Any], sync: Any, stdio: tuple[int, int, int]) -> N
             close_all_but(sync)  # the mounts and mount points that building has opened
             _new_keyring(sync)
         if spec["tty"]:
-            _terminal(spec, sync)
+            _open_terminal(spec, sync)
         _make_directories(spec["cwd"] or "/")
         if spec["mode"] != "plain":
             rootfs.finish(spec)
-        _run(spec, _become(spec, sync))
-    except BaseException as e:
-        _fail(sync, e)
+        _restrict_and_exec(spec, _assume_identity(spec, sync))
+    except BaseException as error:
+        _fail(sync, error)
 
 
 def process(spec: dict[str, Any], target: int, sync: Any, stdio: tuple[int, int, int]) -> NoReturn:
@@ -95,35 +94,37 @@ def process(spec: dict[str, Any], target: int, sync: Any, stdio: tuple[int, int,
     try:
         _enter_cgroups(spec["cgroups"])
         _set_oom_score(spec["oom_score_adj"], sync)
-        _shut_off(sync, stdio)
+        _isolate_from_monitor(sync, stdio)
         if spec["mode"] != "plain":
             kinds = ["user"] if "user" in spec["join"] else []
             if spec["users"]:
-                _own_stdio(spec["users"], spec["users"])
-            _join(target, [*kinds, "net", "ipc", "uts", "pid", *(["cgroup"] if spec["cgroups"] else []), "mnt"])
+                _chown_stdio(spec["users"], spec["users"])
+            _join_namespaces(
+                target, [*kinds, "net", "ipc", "uts", "pid", *(["cgroup"] if spec["cgroups"] else []), "mnt"]
+            )
             if spec["users"]:
                 users.become_root()
             _new_keyring(sync)
         if spec["tty"]:
-            _terminal(spec, sync)
-        environment = _become(spec)
+            _open_terminal(spec, sync)
+        environment = _assume_identity(spec)
         # The second process closes the socket at once: a copy held by the pod would delay the response.
-        reason, why = posix.pipe2(posix.O_CLOEXEC | posix.O_NONBLOCK)
+        error_read, error_write = posix.pipe2(posix.O_CLOEXEC | posix.O_NONBLOCK)
         if syscalls.clone_sibling(syscalls.CLONE_VFORK):  # returns when the clone has exec'd or exited
             try:
-                handshake.error(sync, posix.read(reason, handshake.MAX_TEXT).decode(errors="replace"))
+                handshake.error(sync, posix.read(error_read, handshake.MAX_TEXT).decode(errors="replace"))
             except BlockingIOError:
                 pass
             posix._exit(0)
         handshake.born(sync)
         sync.close()
-    except BaseException as e:
-        _fail(sync, e)
+    except BaseException as error:
+        _fail(sync, error)
     try:
         posix.setsid()
-        _run(spec, environment)
-    except BaseException as e:
-        posix.write(why, format_error(e).encode(errors="replace"))
+        _restrict_and_exec(spec, environment)
+    except BaseException as error:
+        posix.write(error_write, format_error(error).encode(errors="replace"))
         posix._exit(EXIT_LAUNCH_FAILED)
 
 
@@ -140,7 +141,7 @@ def _fail(sync: Any, error: BaseException) -> NoReturn:
         posix._exit(EXIT_LAUNCH_FAILED)
 
 
-def _shut_off(sync: Any, stdio: tuple[int, int, int]) -> None:
+def _isolate_from_monitor(sync: Any, stdio: tuple[int, int, int]) -> None:
     """Install the container's stdio, close all other descriptors but ``sync``, and disable ptrace and imports."""
     sys.path.clear()
     syscalls.prctl(syscalls.PR_SET_DUMPABLE, 0)
@@ -150,9 +151,9 @@ def _shut_off(sync: Any, stdio: tuple[int, int, int]) -> None:
 
 def close_all_but(sync: Any) -> None:
     """Close every file descriptor except stdin, stdout, stderr and the socket ``sync``."""
-    kept = sync.fileno()
-    syscalls.close_range(3, kept)
-    syscalls.close_range(kept + 1, _MAX_DESCRIPTORS)
+    sync_fd = sync.fileno()
+    syscalls.close_range(3, sync_fd)
+    syscalls.close_range(sync_fd + 1, _MAX_DESCRIPTORS)
 
 
 def write(path: str, text: str) -> None:
@@ -160,8 +161,8 @@ def write(path: str, text: str) -> None:
     fd = posix.open(path, posix.O_WRONLY | posix.O_CLOEXEC)
     try:
         posix.write(fd, text.encode())
-    except OSError as e:
-        raise OSError(e.errno, f"write {text!r}: {e.strerror}", path) from None
+    except OSError as error:
+        raise OSError(error.errno, f"write {text!r}: {error.strerror}", path) from None
     finally:
         posix.close(fd)
 
@@ -172,32 +173,28 @@ def _enter_cgroups(directories: list[str]) -> None:
 
 
 def _set_oom_score(value: int, sync: Any) -> None:
-    """Set this process's ``oom_score_adj``. If the kernel refuses (lowering it needs CAP_SYS_RESOURCE), keep the
-    current value and send a warning over the handshake socket ``sync``.
-    """
+    """Set this process's ``oom_score_adj``, or warn over ``sync`` if that needs CAP_SYS_RESOURCE."""
     if value == 0:
         return
     try:
         write("/proc/self/oom_score_adj", str(value))
     except PermissionError:
         with open("/proc/self/oom_score_adj", encoding="utf-8") as file:
-            kept = file.read().strip()
-        handshake.note(sync, f"oom_score_adj {value} is not allowed here: it stays {kept}")
+            current = file.read().strip()
+        handshake.note(sync, f"oom_score_adj {value} is not allowed here: it stays {current}")
 
 
 def _new_keyring(sync: Any) -> None:
     """Leave the session keyring of whoever started the cluster, as runc does."""
     try:
         syscalls.join_new_session_keyring()
-    except OSError as e:
-        if e.errno not in (1, 38):  # EPERM, ENOSYS: keyrings are filtered or not built, for the container too
-            handshake.note(sync, f"containers share the cluster's session keyring: {e.strerror}")
+    except OSError as error:
+        if error.errno not in (1, 38):  # EPERM, ENOSYS: keyrings are filtered or not built, for the container too
+            handshake.note(sync, f"containers share the cluster's session keyring: {error.strerror}")
 
 
-def _join(pid: int, kinds: list[str]) -> None:
-    """Join the namespaces ``kinds`` of process ``pid``. All are opened first, because joining ``mnt`` changes
-    ``/proc``.
-    """
+def _join_namespaces(pid: int, kinds: list[str]) -> None:
+    """Join these namespaces of process ``pid``. All are opened first, because joining ``mnt`` changes ``/proc``."""
     fds = [(kind, posix.open(f"/proc/{pid}/ns/{kind}", posix.O_RDONLY | posix.O_CLOEXEC)) for kind in kinds]
     for kind, fd in fds:
         if not _same_namespace(fd, kind):  # entering the one we are in is an error for "user", and for users any
@@ -206,11 +203,12 @@ def _join(pid: int, kinds: list[str]) -> None:
 
 
 def _same_namespace(fd: int, kind: str) -> bool:
-    theirs, ours = posix.fstat(fd), posix.stat(f"/proc/self/ns/{kind}")
-    return (theirs.st_dev, theirs.st_ino) == (ours.st_dev, ours.st_ino)
+    target = posix.fstat(fd)
+    current = posix.stat(f"/proc/self/ns/{kind}")
+    return (target.st_dev, target.st_ino) == (current.st_dev, current.st_ino)
 
 
-def _terminal(spec: dict[str, Any], sync: Any) -> None:
+def _open_terminal(spec: dict[str, Any], sync: Any) -> None:
     """Open a PTY in the container's devpts as stdio, and send its master to the monitor.
 
     The container may have replaced these paths, so the master is verified and the slave is opened through it.
@@ -236,13 +234,14 @@ def _terminal(spec: dict[str, Any], sync: Any) -> None:
 def set_stdio(stdio: tuple[int, int, int]) -> None:
     """Duplicate the three descriptors onto 0, 1 and 2."""
     # Above 2 first, so that no target overwrites a source that is still needed.
-    high = [fcntl.fcntl(fd, fcntl.F_DUPFD_CLOEXEC, 10) for fd in stdio]
-    for target, fd in enumerate(high):
+    copies = [fcntl.fcntl(fd, fcntl.F_DUPFD_CLOEXEC, 10) for fd in stdio]
+    for target, fd in enumerate(copies):
         posix.dup2(fd, target)
 
 
 def reset_signals() -> None:
-    """Reset all signals to their default actions and unblock them, so that the container does not inherit ignored ones:
+    """Reset all signals to their default actions and unblock them, so that the container inherits no ignored one.
+
     Python ignores SIGPIPE and SIGXFSZ, ``nohup`` ignores SIGHUP, and a shell's background job ignores SIGQUIT.
     """
     for number in {*range(1, _signal.NSIG)} - {_signal.SIGKILL, _signal.SIGSTOP}:
@@ -250,7 +249,7 @@ def reset_signals() -> None:
     _signal.pthread_sigmask(_signal.SIG_SETMASK, [])
 
 
-def _become(spec: dict[str, Any], sync: Any = None) -> dict[str, str]:
+def _assume_identity(spec: dict[str, Any], sync: Any = None) -> dict[str, str]:
     """Switch to the container's user, capabilities and working directory, and return its environment. The user is
     reported over the handshake socket ``sync``, if given.
     """
@@ -258,7 +257,8 @@ def _become(spec: dict[str, Any], sync: Any = None) -> dict[str, str]:
     if spec["tty"]:
         environment.setdefault("TERM", "xterm")
     posix.umask(0o022)
-    cwd, entered = spec["cwd"] or "/", True
+    cwd = spec["cwd"] or "/"
+    entered = True
     try:
         posix.chdir(cwd)  # as in runc: first as root, then as the user, who may be the only one allowed to
     except PermissionError:
@@ -280,12 +280,14 @@ def _switch_user(spec: dict[str, Any], sync: Any) -> str:
     uid, gid, groups, home = identity.resolve(spec["user"], spec["group"], spec["groups"], strict=spec["strict_groups"])
     if not spec["set_groups"] and (uid or gid):
         raise OSError(22, f"{f'user {uid}' if uid else f'group {gid}'}: {subids.ADVICE}")
-    if beyond := [number for number in (uid, gid, *groups) if number >= users.COUNT]:
+    if unmapped := [number for number in (uid, gid, *groups) if number >= users.COUNT]:
         if spec["users"]:
-            raise OSError(22, f"user or group {beyond[0]}: with hostUsers: false a pod has ids up to {users.COUNT - 1}")
+            raise OSError(
+                22, f"user or group {unmapped[0]}: with hostUsers: false a pod has ids up to {users.COUNT - 1}"
+            )
         if spec["mode"] == "user" and spec["set_groups"]:
-            raise OSError(22, f"user or group {beyond[0]}: a rootless cluster has ids up to {users.COUNT - 1}")
-    _own_stdio(uid)
+            raise OSError(22, f"user or group {unmapped[0]}: a rootless cluster has ids up to {users.COUNT - 1}")
+    _chown_stdio(uid)
     if sync is not None:  # before seccomp, whose profile need not allow sending
         handshake.user(sync, uid, gid, groups if spec["set_groups"] else [])
     if spec["seccomp"] and not spec["no_new_privs"]:
@@ -294,7 +296,7 @@ def _switch_user(spec: dict[str, Any], sync: Any) -> str:
     return home
 
 
-def _run(spec: dict[str, Any], environment: dict[str, str]) -> NoReturn:
+def _restrict_and_exec(spec: dict[str, Any], environment: dict[str, str]) -> NoReturn:
     """Apply the final restrictions (parent-death signal, no_new_privs, seccomp) and exec the container's command."""
     if spec["tty"]:
         fcntl.ioctl(0, _TIOCSCTTY, 0)
@@ -308,14 +310,12 @@ def _run(spec: dict[str, Any], environment: dict[str, str]) -> NoReturn:
     _execute(spec["args"], environment)
 
 
-def _own_stdio(uid: int, gid: int = -1) -> None:
-    """Change the owner of the stdio pipes or terminal to ``uid`` and ``gid``, so that an unprivileged user can reopen
-    ``/dev/stdout``, as images such as nginx do for their logs.
-    """
+def _chown_stdio(uid: int, gid: int = -1) -> None:
+    """Give the stdio pipes or terminal to the user, so that it can reopen ``/dev/stdout``, as nginx does."""
     for fd in (0, 1, 2):
         info = posix.fstat(fd)
-        ours = stat.S_ISFIFO(info.st_mode) or posix.isatty(fd)
-        if ours and info.st_uid != uid:
+        is_pipe_or_terminal = stat.S_ISFIFO(info.st_mode) or posix.isatty(fd)
+        if is_pipe_or_terminal and info.st_uid != uid:
             posix.chown(fd, uid, gid)
 
 
@@ -340,11 +340,11 @@ def _execute(arguments: list[str], environment: dict[str, str]) -> NoReturn:
     for candidate in candidates:
         try:
             posix.execve(candidate, arguments, environment)
-        except (FileNotFoundError, NotADirectoryError) as e:
-            failure = failure or e
-        except OSError as e:
-            failure = e
-            if not isinstance(e, PermissionError):
+        except (FileNotFoundError, NotADirectoryError) as error:
+            failure = failure or error
+        except OSError as error:
+            failure = error
+            if not isinstance(error, PermissionError):
                 break
     assert failure is not None
     if "/" not in program and isinstance(failure, (FileNotFoundError, NotADirectoryError)):
