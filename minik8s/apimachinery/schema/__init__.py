@@ -68,6 +68,10 @@ def read_object(
         raise _unrecognized(wrong, body, kind, resource)
     found = twice if yaml else [f"duplicate field {quote(path)}" for path in twice]
     decoded = decode_object(value, resource, kind=kind)
+    if found and decoded.strict and not yaml and resource.definition is None:
+        from minik8s.apimachinery.schema._order import in_body_order
+
+        return Decoded(decoded.obj, in_body_order(body, found + decoded.strict))
     return Decoded(decoded.obj, found + decoded.strict)
 
 
