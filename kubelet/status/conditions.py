@@ -16,6 +16,7 @@ def update(pod: Object, status: Object, *, has_sandbox: bool, now: str) -> None:
         {"type": "PodReadyToStartContainers", "status": "True" if has_sandbox else "False"},
         _initialized(pod, status),
         *_ready(pod, status),
+        {"type": "PodScheduled", "status": "True"},
     ]
     generation = pod["metadata"].get("generation")
     for condition in conditions:
@@ -23,9 +24,6 @@ def update(pod: Object, status: Object, *, has_sandbox: bool, now: str) -> None:
             condition["observedGeneration"] = generation
         condition.setdefault("lastProbeTime", None)
         meta.set_condition(status, condition, now)
-    if not any(c["type"] == "PodScheduled" for c in status["conditions"]):
-        scheduled = {"type": "PodScheduled", "status": "True", "lastProbeTime": None}
-        meta.set_condition(status, scheduled, now)
     order = {name: i for i, name in enumerate(OWN)}
     status["conditions"].sort(key=lambda c: order.get(c["type"], len(order)))
 

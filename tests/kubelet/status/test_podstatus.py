@@ -225,7 +225,7 @@ def test_status_fields_from_other_writers_are_kept() -> None:
     of["status"] = {"phase": "Pending", "qosClass": "Burstable", "conditions": [scheduled]}
     found = status(of, observed(of))
     assert found["qosClass"] == "Burstable"
-    assert scheduled in found["conditions"]
+    assert get_condition({"status": found}, "PodScheduled").items() >= scheduled.items()
 
 
 def test_deleted_pod_stays_running_until_its_containers_stop() -> None:
