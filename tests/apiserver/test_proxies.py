@@ -278,3 +278,15 @@ async def test_the_backend_connection_closes_when_the_client_disconnects(api: Ap
             await gone.wait()
     finally:
         listener.close()
+
+
+@pytest.mark.parametrize("target", ["pods/p", "services/s:web"])
+async def test_every_method_reaches_pods_and_services_with_and_without_a_path(api, base, backend, target) -> None:
+    for method in ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"):
+        assert (await api.http.request(method, f"{base}/{target}/proxy/a/b")).status_code == 418, method
+        assert backend.heads[-1].startswith(f"{method} /a/b ")
+        bare = await api.http.request(method, f"{base}/{target}/proxy?a=b")
+        if method in ("GET", "HEAD"):
+            assert (bare.status_code, bare.headers["location"]) == (301, f"{base}/{target}/proxy/?a=b")
+        else:
+            assert (bare.status_code, backend.heads[-1].split()[:2]) == (418, [method, "/?a=b"])

@@ -214,3 +214,16 @@ async def test_the_downward_api_falls_back_to_the_pod_level_limit(node):
     await node.create("p", {"env": env}, resources={"limits": {"memory": "64Mi"}})
     await node.running("p")
     assert dict(node.runtime.configs[node.runtime.find("c").id].envs)["MEMORY"] == "64"
+
+
+async def test_env_from_prefix_may_be_any_printable_text(node):
+    await node.start()
+    metadata = {"name": "e", "namespace": node.namespace}
+    await node.api.resource("v1", "configmaps").create({"metadata": metadata, "data": {"key-1": "a"}})
+    await node.api.resource("v1", "secrets").create({"metadata": metadata, "stringData": {"key-2": "b"}})
+    prefixes = ("", "p_", "1", "$_-", "A b")
+    sources = [{"prefix": prefix, kind: {"name": "e"}} for prefix in prefixes for kind in ("configMapRef", "secretRef")]
+    await node.create("p", {"envFrom": sources})
+    await node.running("p")
+    (config,) = node.runtime.configs.values()
+    assert set(config.envs) >= {(p + key, value) for p in prefixes for key, value in (("key-1", "a"), ("key-2", "b"))}

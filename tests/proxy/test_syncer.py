@@ -247,3 +247,37 @@ async def test_proxier_keeps_no_state_for_deleted_services(node: Node) -> None:
         await node.syncer.sync()
 
     assert not await leaked(round_of_services, 30, node.syncer, apart=(node.network,))
+
+
+@pytest.mark.parametrize("second", ["pod-a", "pod-b"])
+async def test_ports_of_one_service_may_come_from_different_slices(node: Node, second: str) -> None:
+    node.tracker.service_changed(service(ports=[{"name": "one", "port": 80}, {"name": "two", "port": 81}]))
+    node.tracker.slice_changed(endpoint_slice("web", {"one": 8080}, [A], name="web-1"))
+    node.tracker.slice_changed(endpoint_slice("web", {"two": 8081}, [POD_IPS[second]], name="web-2"))
+    await node.syncer.sync()
+    async with node.network.tcp_server(second, 8081):
+        assert set(await node.spread("client", CLUSTER_IP, 80, calls=8)) == {"pod-a"}
+        assert set(await node.spread("client", CLUSTER_IP, 81, calls=8)) == {second}
+
+
+async def test_tcp_and_udp_on_one_port_number_are_served_and_withdrawn_separately(node: Node) -> None:
+    node.tracker.slice_changed(endpoint_slice("web", {"tcp": 8080, "udp": (8080, "UDP")}, [A]))
+
+    async def over_tcp() -> str:
+        return (await node.network.ask("pod-b", CLUSTER_IP, 80))[0]
+
+    async def over_udp() -> str:
+        with node.network.udp_socket("pod-b", CLUSTER_IP, 80) as flow:
+            return await ask_udp(flow)
+
+    async with node.network.udp_server("pod-a", 8080):
+        for protocols in (("tcp", "udp"), ("tcp",), ("udp",)):
+            ports = [{"name": name, "port": 80, "protocol": name.upper()} for name in protocols]
+            node.tracker.service_changed(service(ports=ports))
+            await node.syncer.sync()
+            for name, ask in (("tcp", over_tcp), ("udp", over_udp)):
+                if name in protocols:
+                    assert await ask() == "pod-a"
+                else:
+                    with pytest.raises(OSError):
+                        await ask()

@@ -401,3 +401,11 @@ async def test_traced_webhook_call_has_a_span_and_passes_its_context_on(api, hoo
     (call,) = [span for span in spans if span["name"] == f"Call {kind} webhook"]
     assert call["summary"] == "hook-0.example.com"
     assert f"traceparent: 00-{trace_id}-{call['spanId']}-01\r\n" in hooks.last_head
+
+
+async def test_mutating_webhook_skips_objects_that_fail_a_match_condition(api, hooks, configure, namespace) -> None:
+    others = {"name": "others", "expression": "!(object.metadata.name in ['spared', 'mark'])"}
+    await configure("mutating", {"clientConfig": hooks.on("/add", _add("b", "2")), "matchConditions": [others]})
+
+    assert (await api.create(_maps(namespace), _map("spared", a="1")))["data"] == {"a": "1"}
+    assert (await api.create(_maps(namespace), _map(a="1")))["data"] == {"a": "1", "b": "2"}

@@ -183,3 +183,36 @@ def test_invalid_conversion_responses_are_rejected(answer: Any, why: str) -> Non
 def test_conversion_webhook_without_a_supported_review_version_is_not_called() -> None:
     with pytest.raises(ConversionFailed, match="no supported conversion review versions"):
         build_review(["v2"], "uid", "a.b/v2", [])
+
+
+async def test_field_selectors_apply_to_the_converted_version(api: Api, namespace: str, pki: Pki) -> None:
+    async with webhook_server.running(pki) as hooks:
+        old = version("v1", schema(address=TEXT), selectableFields=[{"jsonPath": ".spec.address"}])
+        fields = [{"jsonPath": ".spec.host"}, {"jsonPath": ".spec.port"}]
+        new = version("v2", schema(host=TEXT, port=NUMBER), storage=False, selectableFields=fields)
+        crd = definition("servers", "Server", old, new)
+        webhook = {"clientConfig": hooks.on("/convert", convert), "conversionReviewVersions": ["v1"]}
+        crd["spec"]["conversion"] = {"strategy": "Webhook", "webhook": webhook}
+        group = crd["spec"]["group"]
+        await establish(api, crd)
+        v1, v2 = (f"/apis/{group}/{v}/namespaces/{namespace}/servers" for v in ("v1", "v2"))
+
+        async def selected(path: str, selector: str) -> list[str]:
+            return [obj["metadata"]["name"] for obj in (await api.get(path, fieldSelector=selector))["items"]]
+
+        since = (await api.get(v2))["metadata"]["resourceVersion"]
+        async with watching(api, v2, resourceVersion=since, fieldSelector="spec.host=a") as events:
+            for name, host, port in (("a80", "a", 80), ("b80", "b", 80), ("a81", "a", 81)):
+                head = {"apiVersion": f"{group}/v2", "kind": "Server", "metadata": {"name": name}}
+                await api.create(v2, {**head, "spec": {"host": host, "port": port}})
+            assert await selected(v2, "spec.host=a") == ["a80", "a81"]
+            assert await selected(v2, "spec.host=a,spec.port=80") == ["a80"]
+            assert await selected(v1, "spec.address=b:80") == ["b80"]
+            await api.call("DELETE", v2, params={"fieldSelector": "spec.host=a,spec.port=80"})
+            await api.patch(f"{v2}/a81", {"spec": {"host": "c"}})
+            received = [await events.next(60) for _ in range(4)]
+        assert [(event["type"], event["object"]["metadata"]["name"]) for event in received] == [
+            ("ADDED", "a80"), ("ADDED", "a81"), ("DELETED", "a80"), ("DELETED", "a81"),
+        ]  # fmt: skip
+        assert await selected(v2, "spec.host!=a") == ["a81", "b80"]
+        await api.call("DELETE", f"{DEFINITIONS}/{crd['metadata']['name']}")

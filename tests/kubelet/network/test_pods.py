@@ -243,3 +243,21 @@ async def test_many_pods_join_at_once(network: PodNetwork, namespaces: Namespace
     assert len(set(ips)) == 20
     with listen(places[7], ips[7], 80) as server:
         assert talk(places[19], server, ips[7], 80) == ips[19]
+
+
+async def test_pods_share_a_host_port_by_address_and_protocol(network: PodNetwork, namespaces: Namespaces) -> None:
+    outside, local, remote, datagrams = (namespaces.new() for _ in range(4))
+    node_address = wire_up(outside)
+    await Masquerade().sync(CIDR, [])
+    local_ip = await network.attach("local", local, [PortMapping(8080, 80, host_ip="127.0.0.1")])
+    remote_ip = await network.attach("remote", remote, [PortMapping(8080, 80, host_ip=node_address)])
+    udp_ip = await network.attach("udp", datagrams, [PortMapping(8080, 80, "UDP", node_address)])
+    with listen(local, local_ip, 8080) as first, listen(remote, remote_ip, 8080) as second:
+        assert talk(OWN, first, "127.0.0.1", 80) == "10.97.5.1"
+        assert talk(outside, second, node_address, 80) == "192.0.2.2"
+    with entered(datagrams), socket.socket(type=socket.SOCK_DGRAM) as server:
+        server.bind((udp_ip, 8080))
+        server.settimeout(30)
+        with entered(outside), socket.socket(type=socket.SOCK_DGRAM) as client:
+            client.sendto(b"hello", (node_address, 80))
+        assert server.recv(9) == b"hello"

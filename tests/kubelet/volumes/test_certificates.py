@@ -106,6 +106,30 @@ async def test_bundles_of_a_signer_are_selected_by_label_and_merged(node):
     assert found == ["".join(sorted([a, b])), "".join(sorted([a, b, c])), ""]
 
 
+async def test_pod_does_not_start_while_a_required_selector_matches_no_bundle(node):
+    await projecting(
+        node, {"clusterTrustBundle": {"signerName": "example.com/nobody", "labelSelector": {}, "path": "ca"}}
+    )
+    await mount_failure(node, "matched zero ClusterTrustBundles")
+    assert not node.runtime.configs
+
+
+async def test_pod_may_project_a_bundle_into_more_than_a_hundred_volumes(node):
+    name, anchor = f"many-{node.name}", certificate(authority=True)
+    await node.api.resource(API, "clustertrustbundles").create(bundle(anchor, name))
+    source = {"sources": [{"clusterTrustBundle": {"name": name, "path": "ca"}}]}
+    pod = await node.create("web", volumes=[{"name": f"v{i}", "projected": source} for i in range(110)])
+    await node.running("web")
+    volumes = (node.kubelet.layout.volume(pod["metadata"]["uid"], "projected", f"v{i}") for i in range(110))
+    assert {(volume / "ca").read_text() for volume in volumes} == {anchor}
+
+
+@pytest.mark.parametrize(("seconds", "limit"), [(3599, ">= 3600"), (91 * 86400 + 1, f"<= {91 * 86400}")])
+async def test_certificate_lifetime_is_between_an_hour_and_91_days(node, seconds, limit):
+    with pytest.raises(ApiError, match=f"maxExpirationSeconds must be {limit}"):
+        await projecting(node, {"podCertificate": SOURCE | {"maxExpirationSeconds": seconds}})
+
+
 async def test_pod_starts_once_its_certificate_is_issued_and_gets_a_new_key_at_renewal(node, monkeypatch):
     more = {"certificateChainPath": "chain", "maxExpirationSeconds": 7200, "userAnnotations": {"a.b/c": "d"}}
     volume = await projecting(node, {"podCertificate": SOURCE | more})
@@ -155,6 +179,7 @@ async def test_kubelet_may_request_only_what_a_pod_on_its_node_projects(node):
     await projecting(node, {"podCertificate": SOURCE}, name="away", nodeName="another")
     away = (await node.get("away"))["metadata"]["uid"]
     spec = (await unanswered(node))["spec"]
+    assert spec["maxExpirationSeconds"] == 86400, "the default"
     requests = node.kubelet.client.resource(API, "podcertificaterequests")
 
     async def refusal(**change):

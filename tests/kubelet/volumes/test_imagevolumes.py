@@ -18,3 +18,14 @@ async def test_an_image_is_pulled_before_its_files_are_mounted(node: Node) -> No
     assert made is not None
     assert Mount("/data", "", True, image=name, image_sub_path="part") in node.runtime.configs[made.id].mounts
     assert {image for image, _ in node.images.pulls} == {name}
+
+
+async def test_pull_policy_always_pulls_an_image_that_the_node_has(node: Node) -> None:
+    await node.start()
+    name = "registry.example/data:1"
+    node.images.registry[name] = Image("sha256:data", [name], [], 1000)
+    volume = {"name": "data", "image": {"reference": name, "pullPolicy": "Always"}}
+    for count, pod in enumerate(("first", "second"), 1):
+        await node.create(pod, {"volumeMounts": [{"name": "data", "mountPath": "/data"}]}, volumes=[volume])
+        await node.running(pod)
+        assert [image for image, _ in node.images.pulls] == [name] * count

@@ -95,3 +95,10 @@ DECLARED = {"properties": {"known": {"type": "string"}}}
 def test_server_side_apply_accepts_undeclared_fields_only_where_they_are_preserved(schema, accepted) -> None:
     with contextlib.nullcontext() if accepted else pytest.raises(Exception, match="field not declared in schema"):
         validate.check({"spec": {"other": {"a": 1}}}, Structural(schema).node)
+
+
+@pytest.mark.parametrize("version", [2, 3])
+def test_standard_fields_are_described_with_the_opening_words_that_clients_match(version) -> None:
+    fields = Structural(SCHEMA).openapi(version)["properties"]
+    assert fields["apiVersion"]["description"].startswith("APIVersion defines")
+    assert fields["metadata"]["description"].startswith("Standard object's metadata")
