@@ -10,28 +10,12 @@ from minik8s.kubelet.cri.api import (
     ContainerUser,
     LinuxResources,
     Mount,
-    NotFound,
     RuntimeServiceError,
     SecurityContext,
 )
 from tests.kubelet.cri.conftest import SECONDS, Node
 
 pytestmark = pytest.mark.root
-
-
-async def test_a_container_ends_with_its_exit_code_and_its_log_in_cri_format(native: Node) -> None:
-    sandbox = await native.sandbox()
-    container = await native.run(sandbox, "echo out; echo err >&2; printf unfinished; exit 3")
-    status = await native.ended(container)
-    assert (status.exit_code, status.reason) == (3, "Error")
-    assert status.created_at <= status.started_at <= status.finished_at
-    lines = [line.split(" ", 3) for line in Path(status.log_path).read_text().splitlines()]
-    assert sorted((stream, tag, text) for _time, stream, tag, text in lines) == [
-        ("stderr", "F", "err"),
-        ("stdout", "F", "out"),
-        ("stdout", "P", "unfinished"),
-    ]
-    assert all(time.endswith("Z") and len(time) == len("2026-01-01T00:00:00.000000000Z") for time, *_ in lines)
 
 
 async def test_container_state_goes_from_created_to_running_to_exited(native: Node) -> None:
@@ -62,35 +46,6 @@ async def test_container_exit_publishes_an_event(native: Node) -> None:
     ]
     status = await native.runtime.container_status(container)
     assert (status.state, status.exit_code, status.reason) == (ContainerState.EXITED, 0, "Completed")
-
-
-async def test_stop_sends_sigterm_first_and_kills_what_ignores_it(native: Node) -> None:
-    sandbox = await native.sandbox()
-    polite = await native.run(sandbox, "trap 'exit 7' TERM; echo ready; while :; do sleep 0.02; done", "polite")
-    deaf = await native.run(sandbox, "trap '' TERM; echo ready; sleep 60 & wait; sleep 60", "deaf")
-    await native.until(lambda: logged(native, deaf, "ready"), "the signal to be ignored")
-    await native.until(lambda: logged(native, polite, "ready"), "the trap to be set")
-    await native.runtime.stop_container(polite, SECONDS)
-    await native.runtime.stop_container(deaf, 0.1)
-    assert (await native.runtime.container_status(polite)).exit_code == 7
-    assert (await native.runtime.container_status(deaf)).exit_code == 137
-
-
-async def logged(node: Node, container: str, text: str) -> bool:
-    status = await node.runtime.container_status(container)
-    return text in Path(status.log_path).read_text()
-
-
-async def test_stopping_or_removing_a_missing_container_succeeds(native: Node) -> None:
-    sandbox = await native.sandbox()
-    container = await native.run(sandbox, "exit 0")
-    for _ in range(2):
-        await native.runtime.stop_container(container, 1)
-        await native.runtime.remove_container(container)
-        await native.runtime.remove_pod_sandbox(sandbox)
-    with pytest.raises(NotFound):
-        await native.runtime.container_status(container)
-    assert await native.runtime.list_containers() == []
 
 
 async def test_a_command_that_does_not_exist_fails_the_start_with_the_reason(native: Node) -> None:

@@ -91,13 +91,6 @@ async def test_resolv_conf_follows_the_pod_dns_config(native: Node) -> None:
     assert lines[4] == "resolver"
 
 
-async def test_sysctls_are_set_in_the_pod_only(native: Node) -> None:
-    sandbox = await native.sandbox("tuned", sysctls={"net.ipv4.ip_local_port_range": "20000 20100"})
-    said = await native.output(sandbox, "cat /proc/sys/net/ipv4/ip_local_port_range")
-    assert said.split() == ["20000", "20100"]
-    assert Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split() != ["20000", "20100"]
-
-
 async def test_a_stopped_sandbox_is_not_ready_gives_its_address_back_and_is_listed_until_removed(native: Node) -> None:
     sandbox = await native.sandbox("short")
     container = await native.run(sandbox, "sleep 60")

@@ -29,12 +29,6 @@ async def read_until(session: ExecSession, text: bytes) -> bytes:
     raise AssertionError(f"the stream ended without {text!r}: {seen!r}")
 
 
-async def test_exec_gives_both_streams_and_the_exit_code(native: Node) -> None:
-    container = await native.run(await native.sandbox(), "sleep 60")
-    result = await native.runtime.exec_sync(container, ["/bin/sh", "-c", "echo out; echo err >&2; exit 5"], SECONDS)
-    assert result == (b"out\n", b"err\n", 5)
-
-
 async def test_exec_runs_inside_with_the_containers_identity_and_environment(native: Node) -> None:
     security = SecurityContext(run_as_user=1234, drop_capabilities=["ALL"])
     container = await native.run(
@@ -106,18 +100,6 @@ async def test_exec_tty_has_a_device_name_window_size_and_echo(native: Node) -> 
     assert await session.wait() == 9
 
 
-async def test_attach_sees_the_output_and_feeds_the_input(native: Node) -> None:
-    container = await native.run(
-        await native.sandbox(), "while read line; do echo got $line; done; exit 4", stdin=True, stdin_once=True
-    )
-    session = await native.runtime.attach(container, stdin=True, tty=False)
-    await session.write_stdin(b"hello\n")
-    assert await read_until(session, b"got hello\n") == b"got hello\n"
-    await session.close_stdin()
-    assert (await native.ended(container)).exit_code == 4
-    assert await session.wait() == 4
-
-
 async def test_attach_to_a_terminal_and_leaving_it_does_not_end_the_container(native: Node) -> None:
     container = await native.run(
         await native.sandbox(), "while read line; do echo got $line; stty size; done", stdin=True, tty=True
@@ -135,13 +117,11 @@ async def test_attach_to_a_terminal_and_leaving_it_does_not_end_the_container(na
     assert "got hello" in Path((await native.runtime.container_status(container)).log_path).read_text()
 
 
-@pytest.mark.parametrize("tty", [False, True])
-async def test_closing_attach_stdin_leaves_the_container_running_without_stdin_once(native: Node, tty: bool) -> None:
-    container = await native.run(
-        await native.sandbox(), "while read line; do echo got $line; done", stdin=True, tty=tty
-    )
+async def test_closing_attach_stdin_leaves_a_terminal_running_without_stdin_once(native: Node) -> None:
+    script = "while read line; do echo got $line; done"
+    container = await native.run(await native.sandbox(), script, stdin=True, tty=True)
     for word in (b"first", b"second"):
-        session = await native.runtime.attach(container, stdin=True, tty=tty)
+        session = await native.runtime.attach(container, stdin=True, tty=True)
         await session.write_stdin(word + b"\n")
         await read_until(session, b"got " + word)
         await session.close_stdin()

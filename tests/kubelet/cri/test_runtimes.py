@@ -76,6 +76,10 @@ async def test_a_container_ends_with_its_exit_code_and_its_log_in_cri_format(nod
         ("stdout", "P", "unfinished"),
     ]
 
+    if node.engine.endpoint == "native://":
+        times = [line.partition(" ")[0] for line in Path(status.log_path).read_text().splitlines()]
+        assert all(time.endswith("Z") and len(time) == len("2026-01-01T00:00:00.000000000Z") for time in times)
+
 
 async def test_restarted_kubelet_adopts_containers_without_restarting_them(node: AnyNode) -> None:
     sandbox = await node.sandbox("stays", annotations={"note": "x"})
@@ -120,6 +124,7 @@ async def test_stop_sends_sigterm_first_and_kills_what_ignores_it(node: AnyNode)
         await node.runtime.remove_pod_sandbox(sandbox)
     with pytest.raises(NotFound):
         await node.runtime.container_status(deaf)
+    assert await node.runtime.list_containers() == []
     assert not [name for _, name in socket.if_nameindex() if name.startswith("pod")]
 
 
@@ -216,6 +221,7 @@ async def test_attach_sees_the_output_and_feeds_the_input(node: AnyNode) -> None
     assert await read_until(session, b"got hello\n") == b"got hello\n"
     await session.close_stdin()
     assert await session.wait() == 4
+    assert (await node.ended(container)).exit_code == 4
 
 
 async def test_attach_ends_when_the_client_closes_stdin_unless_stdinonce_is_set(node: AnyNode) -> None:
@@ -248,10 +254,9 @@ async def test_a_container_may_have_a_block_device(node: AnyNode, tmp_path: Path
 
 
 async def test_container_gets_cdi_devices(node: AnyNode) -> None:
-    kind, folder = (
-        f"tests{os.getpid()}.example/tun",
-        Path("/var/run/cdi"),
-    )  # containerd 2.1 panics on a one-letter class
+    # containerd 2.1 panics on a one-letter class
+    kind = f"tests{os.getpid()}.example/tun"
+    folder = Path("/var/run/cdi")
     node_of_its_own = {"path": "/dev/own", "hostPath": "/dev/net/tun", "permissions": "rw"}
     edits = {"env": ["OWN=yes"], "deviceNodes": [node_of_its_own]}
     folder.mkdir(exist_ok=True)
@@ -276,7 +281,8 @@ async def test_limits_can_be_changed_while_a_container_runs(node: AnyNode) -> No
 
 
 async def test_cpuset_is_applied_and_can_be_updated(node: AnyNode) -> None:
-    sandbox, pinned = await node.sandbox(), LinuxResources(cpuset_cpus="1")
+    sandbox = await node.sandbox()
+    pinned = LinuxResources(cpuset_cpus="1")
     container = await node.run(sandbox, "sleep 60", "pinned", resources=pinned)
     free = await node.run(sandbox, "sleep 60", "free")
     first = "grep Cpus_allowed_list /proc/1/status | cut -f2"
@@ -361,7 +367,8 @@ async def test_subpath_is_mounted_and_symlinks_cannot_escape_the_volume(node: An
 
 
 async def test_seccomp_profile_and_host_mounts_apply_to_the_container(node: AnyNode, tmp_path: Path) -> None:
-    profile, shared = tmp_path / "mine.json", tmp_path / "shared"
+    profile = tmp_path / "mine.json"
+    shared = tmp_path / "shared"
     refused = {"names": ["mkdir", "mkdirat"], "action": "SCMP_ACT_ERRNO", "errnoRet": 95}
     profile.write_text(json.dumps({"defaultAction": "SCMP_ACT_ALLOW", "syscalls": [refused]}))
     (shared / "later").mkdir(parents=True)
@@ -410,6 +417,7 @@ async def test_sysctls_apply_only_to_the_pod(node: AnyNode) -> None:
     sandbox = await node.sandbox("tuned", sysctls={"net.ipv4.ip_local_port_range": "20000 20100"})
     assert (await node.output(sandbox, show, "tuned")).split() == ["20000", "20100"]
     assert (await node.output(await node.sandbox("other"), show, "other")).split() != ["20000", "20100"]
+    assert Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split() != ["20000", "20100"]
 
 
 async def test_host_port_forwards_to_the_pod(node: AnyNode) -> None:
