@@ -136,8 +136,9 @@ async def test_fifo_at_etc_passwd_does_not_block_container_start(node: Node) -> 
     assert (out, code) == (b"entered\n", 0)
 
 
-@pytest.mark.parametrize("user", ["4294967295", "4294967296"])
+@pytest.mark.parametrize("user", ["4294967295", "4294967296", "0:4294967295"])
 async def test_out_of_range_image_uid_does_not_run_as_root(node: Node, user: str) -> None:
+    """The kernel reads uid 4294967295 as "unchanged"."""
     sandbox = await node.sandbox()
     with pytest.raises(RuntimeServiceError, match="uids and gids must be in range"):
         await node.run(sandbox, "id", security=SecurityContext(run_as_username=user))

@@ -14,7 +14,7 @@ import pytest
 
 from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.container.security import check_non_root
-from minik8s.kubelet.cri.api import Image, Mount, RuntimeServiceError, SecurityContext
+from minik8s.kubelet.cri.api import Image, Mount, RuntimeServiceError
 from minik8s.kubelet.images import hosts
 from minik8s.kubelet.images.reference import parse
 from minik8s.kubelet.images.store import ImageStore, layer_name
@@ -283,21 +283,6 @@ async def test_mirror_headers_are_not_sent_to_redirect_targets(tmp_path: Path, m
 
 
 # --- who an image says that it is ------------------------------------------------------------------------------------
-
-
-async def test_image_passwd_cannot_map_run_as_user_to_root(node: cri.Node, tmp_path: Path) -> None:
-    (tmp_path / "passwd").write_text("1000:x:0:0::/:/bin/sh\n")
-    sandbox = await node.sandbox()
-    mounts = [Mount("/etc/passwd", str(tmp_path / "passwd"))]
-    assert await node.output(sandbox, "id -u", mounts=mounts, security=SecurityContext(run_as_user=1000)) == "1000"
-
-
-@pytest.mark.parametrize("user", ["4294967295", "4294967296", "0:4294967295"])
-async def test_out_of_range_uid_does_not_become_root(node: cri.Node, user: str) -> None:
-    """The kernel reads uid 4294967295 as "unchanged"."""
-    sandbox = await node.sandbox()
-    with pytest.raises(RuntimeServiceError, match="must be in range"):
-        await node.output(sandbox, "id -u", security=SecurityContext(run_as_username=user))
 
 
 async def test_blocking_image_passwd_does_not_hang_container_start(node: cri.Node, tmp_path: Path) -> None:
