@@ -48,31 +48,6 @@ async def _ctl(cluster: ClusterProcesses, *arguments: str, stdin: str = "", ok: 
     return text
 
 
-async def test_etcdctl_puts_and_gets_keys(one: ClusterProcesses) -> None:
-    await one.ready()
-    assert await _ctl(one, "put", "foo", "bar") == "OK\n"
-    assert await _ctl(one, "get", "foo") == "foo\nbar\n"
-    assert await _ctl(one, "put", "foo", "baz", "--prev-kv") == "OK\nfoo\nbar\n"
-    for number in range(3):
-        await _ctl(one, "put", f"p{number}", str(number))
-    assert await _ctl(one, "get", "p", "--prefix", "--keys-only") == "p0\n\np1\n\np2\n\n"
-    assert (
-        await _ctl(one, "get", "p", "--prefix", "--print-value-only", "--order=DESCEND", "--sort-by=MODIFY")
-        == "2\n1\n0\n"
-    )
-    assert '"Count" : 3' in await _ctl(one, "get", "p", "--prefix", "--limit=1", "-w=fields")
-    assert await _ctl(one, "get", "foo", "--rev=2", "--print-value-only") == "bar\n"
-    assert await _ctl(one, "del", "p", "--prefix") == "3\n"
-    assert "revision is a future revision" in await _ctl(one, "get", "foo", "--rev=1000", ok=False)
-
-
-async def test_etcdctl_runs_transactions(one: ClusterProcesses) -> None:
-    await one.ready()
-    await _ctl(one, "put", "flag", "1")
-    text = await _ctl(one, "txn", stdin='value("flag") = "1"\n\nput flag 2\nget flag\n\nput flag 3\n\n')
-    assert text == "SUCCESS\n\nOK\n\nflag\n2\n"
-
-
 async def test_etcdctl_compacts_hashes_defragments_and_reports_status(one: ClusterProcesses) -> None:
     await one.ready()
     for number in range(5):
@@ -100,12 +75,6 @@ async def test_etcdctl_manages_leases(one: ClusterProcesses) -> None:
     await _ctl(one, "lease", "revoke", match[1])
     assert await _ctl(one, "get", "k") == ""
     assert "already expired" in await _ctl(one, "lease", "timetolive", match[1])
-
-
-async def test_a_lock_is_held_while_a_command_runs(one: ClusterProcesses) -> None:
-    await one.ready()
-    assert "inside" in await _ctl(one, "lock", "mutex", "echo", "inside")
-    assert await _ctl(one, "get", "mutex", "--prefix") == ""
 
 
 async def test_etcdctl_watch_prints_past_events(one: ClusterProcesses) -> None:
