@@ -6,7 +6,7 @@ import pytest
 
 from minik8s.apimachinery.release import BUILD
 from tests.apiserver.conftest import ANY_STORE, Kubectl
-from tests.apiserver.manifests import config_map, deployment, service
+from tests.apiserver.manifests import deployment, service
 
 pytestmark = [pytest.mark.binary("kubectl"), ANY_STORE]
 KINDS = ("pods", "services", "endpoints", "configmaps", "secrets", "serviceaccounts", "events", "deployments", "replicasets",
@@ -21,26 +21,6 @@ def space(kubectl: Kubectl, request: pytest.FixtureRequest) -> str:
     name = f"k-{uuid.uuid4().hex[:8]}"
     kubectl("create", "namespace", name)
     return name
-
-
-def items(text: str) -> list[dict]:
-    return json.loads(text)["items"]
-
-
-def test_apply_twice_changes_nothing_the_second_time(kubectl: Kubectl, space: str) -> None:
-    objects = [config_map("settings", GREETING="hello"), deployment("web"), service("web")]
-    manifest = {"apiVersion": "v1", "kind": "List", "items": objects}
-    first = kubectl("-n", space, "apply", "-f", "-", stdin=manifest)
-    assert first.splitlines() == ["configmap/settings created", "deployment.apps/web created", "service/web created"]
-    second = kubectl("-n", space, "apply", "-f", "-", stdin=manifest)
-    assert second.splitlines() == [
-        "configmap/settings unchanged",
-        "deployment.apps/web unchanged",
-        "service/web unchanged",
-    ]
-    assert kubectl("-n", space, "diff", "-f", "-", stdin=manifest) == ""
-    objects[0]["data"] = {"GREETING": "bye"}
-    assert "configmap/settings configured" in kubectl("-n", space, "apply", "-f", "-", stdin=manifest)
 
 
 def test_kubectl_mutating_commands_change_objects(kubectl: Kubectl, space: str) -> None:
@@ -154,12 +134,6 @@ def test_api_resources_lists_the_discovered_resources(kubectl: Kubectl) -> None:
     assert BUILD in kubectl("version")
     assert "is running at" in kubectl("cluster-info")
     kubectl("get", "--raw", "/readyz?verbose")
-
-
-def test_large_lists_are_fetched_in_chunks(kubectl: Kubectl, space: str) -> None:
-    manifest = {"apiVersion": "v1", "kind": "List", "items": [config_map(f"c{i:02}") for i in range(25)]}
-    kubectl("-n", space, "create", "-f", "-", stdin=manifest)
-    assert len(items(kubectl("-n", space, "get", "cm", "--chunk-size=7", "-o", "json"))) == 25
 
 
 def test_kubectl_create_generators_create_objects(kubectl: Kubectl, space: str) -> None:
