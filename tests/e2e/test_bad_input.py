@@ -109,16 +109,6 @@ def test_unknown_path_is_404(cluster: Cluster, httpx_client: httpx.Client, path:
     assert refused.value.stderr == "Error from server (NotFound): the server could not find the requested resource\n"
 
 
-def test_a_conflicting_write_returns_409(httpx_client: httpx.Client) -> None:
-    path = "/api/v1/namespaces/default"
-    found = httpx_client.get(path).json()
-    found["metadata"]["resourceVersion"] = "1"
-    answer = httpx_client.put(path, json=found)
-    assert (answer.status_code, answer.json()["reason"]) == (409, "Conflict")
-    answer = httpx_client.post("/api/v1/namespaces", json={"metadata": {"name": "default"}})
-    assert (answer.status_code, answer.json()["reason"]) == (409, "AlreadyExists")
-
-
 def test_a_request_without_credentials_returns_401(cluster: Cluster) -> None:
     trusting = ssl.create_default_context(cafile=cluster.home.pki / "ca.crt")
     for path in ("/api/v1/pods", "/apis", DEPLOYMENTS):

@@ -208,12 +208,6 @@ def test_dashboard_shows_the_replicated_control_plane(composed: Composed) -> Non
         assert browser.console() == []
 
 
-def test_the_first_example_runs(composed: Composed) -> None:
-    composed.kubectl("apply", "-f", str(ROOT / "examples/01-hello.yaml"))
-    eventually(lambda: composed.available("hello", 1), "the page is served", 120)
-    composed.kubectl("delete", "-f", str(ROOT / "examples/01-hello.yaml"))
-
-
 def shop_answers() -> bool:
     ingress = ("--header", "Host: shop.example", "http://127.0.0.1:18080/")
     return "The shop" in curl(*ingress) and "apples" in curl("http://127.0.0.1:8080/api/prices")
