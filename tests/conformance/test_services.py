@@ -86,3 +86,19 @@ def test_load_balancer_status_is_patched_and_survives_a_patch_of_the_service(clu
     found = cluster.run(services.patch("web", {"metadata": {"labels": {"c": "d"}}}, cluster.namespace))
     assert found["status"]["loadBalancer"]["ingress"] == [{"ip": "192.0.2.1", "ipMode": "VIP"}]
     assert found["metadata"]["annotations"]["a"] == "b"
+
+
+def test_default_service_cidr_can_be_patched_and_updated(shared):
+    cidrs = shared.client.resource("networking.k8s.io/v1", "servicecidrs")
+    found = shared.run(cidrs.patch("kubernetes", {"metadata": {"annotations": {"a": "b"}}}))
+    found["metadata"]["annotations"]["c"] = "d"
+    assert shared.run(cidrs.update(found))["metadata"]["annotations"] == {"a": "b", "c": "d"}
+
+
+def test_ip_address_outside_the_service_range_may_belong_to_any_resource(shared):
+    addresses = shared.client.resource("networking.k8s.io/v1", "ipaddresses")
+    parent = {"group": "other", "resource": "things", "namespace": "a", "name": "b"}
+    for name in ("255.255.255.255", "fe80::1"):
+        shared.run(addresses.create({"metadata": {"name": name}, "spec": {"parentRef": parent}}))
+        assert shared.run(addresses.get(name))["spec"] == {"parentRef": parent}
+        shared.run(addresses.delete(name))

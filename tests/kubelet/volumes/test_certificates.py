@@ -1,6 +1,8 @@
 """The ``clusterTrustBundle`` and ``podCertificate`` projections, with a kubelet that has only a node's permissions."""
 
 import base64
+import contextlib
+import ssl
 import time
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -55,8 +57,9 @@ async def answer(node, pending, outcome, **status):
 async def issue(node, pending):
     """Sign a request for an hour, with a renewal after half of it, and return the certificate."""
     stub = x509.load_der_x509_csr(base64.b64decode(pending["spec"]["stubPKCS10Request"]))
+    subject = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, pending["spec"]["podName"])])
     start = datetime.now(UTC).replace(microsecond=0)
-    builder = x509.CertificateBuilder(NAME, NAME, stub.public_key(), 1, start, start + timedelta(hours=1))
+    builder = x509.CertificateBuilder(NAME, subject, stub.public_key(), 1, start, start + timedelta(hours=1))
     chain = builder.sign(KEY, hashes.SHA256()).public_bytes(serialization.Encoding.PEM).decode()
     times = {"notBefore": 0, "beginRefreshAt": 1800, "notAfter": 3600}
     status = {field: format_time(start.timestamp() + seconds) for field, seconds in times.items()}
@@ -161,6 +164,31 @@ async def test_pod_starts_once_its_certificate_is_issued_and_gets_a_new_key_at_r
     renewed = await issue(node, second)
     await node.until("the new certificate", lambda: (volume / "chain").read_text() == renewed)
     assert (volume / "key").read_text() != key
+
+
+async def test_two_pods_authenticate_each_other_with_their_projected_files(node):
+    name = f"ca-{node.name}"
+    await node.api.resource(API, "clustertrustbundles").create(bundle(certificate(authority=True), name))
+    sources = {"podCertificate": SOURCE}, {"clusterTrustBundle": {"name": name, "path": "ca"}}
+    up, down = ssl.MemoryBIO(), ssl.MemoryBIO()
+    ends = []
+    for pod, protocol, pipes in (
+        ("client", ssl.PROTOCOL_TLS_CLIENT, (down, up)),
+        ("server", ssl.PROTOCOL_TLS_SERVER, (up, down)),
+    ):
+        volume = await projecting(node, *sources, name=pod)
+        await issue(node, await unanswered(node))
+        await node.running(pod)
+        context = ssl.SSLContext(protocol)
+        context.check_hostname = False
+        context.verify_mode = ssl.CERT_REQUIRED
+        context.load_cert_chain(volume / "both")
+        context.load_verify_locations(volume / "ca")
+        ends.append(context.wrap_bio(*pipes, server_side=pod == "server"))
+    for end in ends * 2:
+        with contextlib.suppress(ssl.SSLWantReadError):
+            end.do_handshake()
+    assert [end.getpeercert()["subject"][0][0][1] for end in ends] == ["server", "client"]
 
 
 async def test_deleted_request_is_made_again_and_a_denial_is_final(node):
