@@ -37,6 +37,33 @@ LOCAL = (
     ),
     Command("with", "local.temporary:main", "Run a command against a temporary cluster", flags=None),
     Command("envtest", "envtest.assets:main", "Write a KUBEBUILDER_ASSETS directory for Go test suites", flags=None),
+    Command("operator", "", "Test an operator that is written in any language"),
+    Command(
+        "operator check",
+        "local._operator:check",
+        "Find an operator's bugs with crashes, failed writes, old views and missed events, on temporary clusters",
+        "[-- COMMAND [ARGUMENT...]]",
+        """
+        --setup=[]: manifests or a kustomization to apply before the operator starts; may be repeated
+        --apply=[]: the samples, which are created, updated, deleted and created again; may be repeated
+        --steps='': file with the steps to take instead, after the samples are created
+        --deployment='': the setup's Deployment that is the operator (default: the one with a role binding)
+        --budget=3m30s: time for the faults, after the runs without any
+        --settle=5s: how long nothing must change until the operator counts as done with a step
+        --timeout=70s: how long the operator gets to recover, but at most a third of the budget
+        --jobs=0: runs at a time (default: two for each CPU)
+        --seed=0: decides the order of the fault points, and which writes fail with 500 and which with 503
+        --only=[]: check only this fault point, as a report names it, or none with 'undisturbed'; may be repeated
+        --host-network=false: let COMMAND use this machine's network, one run at a time
+        --json='': file to write the report to as JSON
+        --junit='': file to write the report to as JUnit XML
+        """,
+        """
+        mk8s operator check --setup config/crd --apply config/samples -- ./bin/manager
+        mk8s operator check --setup config/default --apply config/samples -- ./bin/manager   # with webhooks and RBAC
+        mk8s operator check --setup config/default --apply config/samples --junit check.xml  # run the Deployment's image
+        """,
+    ),
     Command("snapshot", "", "Save and restore all API objects of a cluster"),
     Command("snapshot save", "local.snapshot:save", "Save all API objects to a named snapshot", flags=None),
     Command("snapshot restore", "local.snapshot:restore", "Restore all API objects from a snapshot", flags=None),

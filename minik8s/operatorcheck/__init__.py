@@ -1,0 +1,16 @@
+"""Finds bugs in an unmodified operator: the engine of ``mk8s operator check`` and of ``explore_crashes``.
+
+The operator reaches the API server through a proxy, which records its requests and injects one fault in each run. The
+state after each step is compared with that of several undisturbed runs, which also show what varies by itself. The
+faults are those of Sieve (Sun et al., OSDI 2022), plus failed writes. Read in this order:
+
+- pure: :mod:`._checkpoint` (the state after a step), :mod:`._baseline` (the comparison), :mod:`._points` (the faults to
+  try), :mod:`._audit` and :mod:`._rbac` (what undisturbed runs show), :mod:`._report`
+- one run: :mod:`._recorder`, :mod:`._proxy`, :mod:`._injector`, :mod:`._run`
+- the operator: :mod:`._process` in a :mod:`._sandbox`, or :mod:`._pod`
+- the command: :mod:`._steps`, :mod:`._setup`, :mod:`._testbed`, :mod:`._trial`, :mod:`._explorer`
+"""
+
+
+class CheckError(Exception):
+    """The operator cannot be checked. The message is meant for the user."""

@@ -1,0 +1,138 @@
+"""What undisturbed runs show: leftovers, stuck finalizers, writes that change nothing, and requests while idle."""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from minik8s.apimachinery import meta
+from minik8s.operatorcheck._checkpoint import Checkpoint, Ref
+from minik8s.operatorcheck._injector import Request, Trace, WatchKey
+from minik8s.operatorcheck._points import Occurrence
+from minik8s.operatorcheck._report import Finding
+from minik8s.operatorcheck._steps import is_custom
+
+#: Operators often keep these on purpose, because they hold data or are shared.
+_OFTEN_KEPT = ("PersistentVolumeClaim", "PersistentVolume", "Namespace", "CustomResourceDefinition")
+_BUILT_IN_FINALIZERS = ("kubernetes.io/", "batch.kubernetes.io/", "foregroundDeletion", "orphan")
+#: From this many writes, or requests of any kind, a second for one object on, polling is a hot loop.
+_HOT_WRITES, _HOT_REQUESTS = 2.0, 20.0
+#: Fewer requests than this show no rate.
+_FEWEST_HOT = 5
+
+
+class Idle(NamedTuple):
+    """The requests during some seconds in which nothing changed."""
+
+    requests: list[Request]
+    seconds: float
+
+
+@dataclass
+class Observation:
+    """An undisturbed run. Its lists have an entry for each step; ``applied`` accumulates, and ``deleted`` does not."""
+
+    trace: Trace
+    checkpoints: list[Checkpoint] = field(default_factory=list)
+    pauses: list[float] = field(default_factory=list)
+    applied: list[frozenset[Ref]] = field(default_factory=list)
+    deleted: list[frozenset[Ref]] = field(default_factory=list)
+    idle: list[Idle] = field(default_factory=list)
+    watches: frozenset[WatchKey] = frozenset()
+    exits: list[str] = field(default_factory=list)
+    panics: set[str] = field(default_factory=set)
+    output: str = ""
+
+    def add(self, checkpoint: Checkpoint, pause: float, applied: Iterable[Ref], deleted: Iterable[Ref]) -> None:
+        self.checkpoints.append(checkpoint)
+        self.pauses.append(pause)
+        self.applied.append(frozenset(applied))
+        self.deleted.append(frozenset(deleted))
+
+
+def stuck_finalizers(checkpoint: Checkpoint) -> dict[Ref, list[str]]:
+    """Return the objects whose deletion waits for finalizers other than Kubernetes' own, with those finalizers."""
+    waiting = {
+        ref: [name for name in meta.finalizers(version.obj) if not name.startswith(_BUILT_IN_FINALIZERS)]
+        for ref, version in checkpoint.changed.items()
+        if ref in checkpoint.objects and meta.is_deleting(version.obj)
+    }
+    return {ref: names for ref, names in waiting.items() if names}
+
+
+def leftovers(seen: Observation, step: int) -> list[Ref]:
+    """Return what the operator created for the samples and has left behind, if this step deleted the last of them."""
+    objects = seen.checkpoints[step].objects
+    kinds = {ref.kind for ref in seen.deleted[step] & seen.applied[step]}
+    remaining = [ref for ref in seen.applied[step] if ref in objects]
+    if not kinds or any(ref.kind in kinds or is_custom(ref.group) for ref in remaining):
+        return []
+    created = {ref for ref, when in seen.trace.created.items() if 0 < when <= step} - seen.applied[step]
+    left = {ref for ref in created if ref in objects and not meta.is_deleting(objects[ref].obj)}
+    others = {version.uid for ref, version in objects.items() if ref not in left}
+    return sorted(ref for ref in left if others.isdisjoint(o["uid"] for o in meta.owner_references(objects[ref].obj)))
+
+
+def lasting_findings(seen: Observation, step: int, title: str, seconds: float) -> Iterator[Finding]:
+    """Yield the stuck finalizers and leftovers of a step, after which the run has waited for ``seconds``."""
+    if stuck := stuck_finalizers(seen.checkpoints[step]):
+        details = [f"{ref} waits for {', '.join(names)}" for ref, names in sorted(stuck.items())]
+        explanation = f"{seconds:g} s after {title}, without any fault, the operator had not removed these finalizers."
+        yield Finding("stuck-finalizer", "A deletion is stuck on a finalizer", explanation, details)
+    left = leftovers(seen, step)
+    explanation = f"The operator created these, and they still existed {seconds:g} s after {title}."
+    if lost := [str(ref) for ref in left if ref.kind not in _OFTEN_KEPT]:
+        advice = " Give them an owner reference, or delete them under a finalizer."
+        yield Finding("leftover", "Objects are left after deletion", explanation + advice, lost)
+    if kept := [str(ref) for ref in left if ref.kind in _OFTEN_KEPT]:
+        advice = " That is often meant for such kinds."
+        yield Finding("leftover", "Objects are kept after deletion", explanation + advice, kept, is_warning=True)
+
+
+def request_findings(runs: Sequence[Observation], titles: Sequence[str]) -> Iterator[Finding]:
+    """Yield what every one of the runs shows: requests while idle, writes that change nothing, and crashes."""
+    rates = [_idle_rates(seen) for seen in runs]
+    hot = []
+    polled = []
+    for request in sorted(set.intersection(*(set(each) for each in rates))):
+        rate, count, step = min(each[request] for each in rates)
+        is_hot = count >= _FEWEST_HOT and rate >= (_HOT_WRITES if request.is_write else _HOT_REQUESTS)
+        line = f"{_text(request.occurrence)}: {rate:.1f} a second after {titles[step]}"
+        (hot if is_hot else polled).append(line)
+    if hot:
+        explanation = (
+            "The operator repeats these requests although nothing else changes. Common causes are a status with a new "
+            "timestamp in each reconcile, an update that fights a default, and an immediate requeue."
+        )
+        yield Finding("hot-loop", "The operator never comes to rest", explanation, hot)
+    if polled:
+        explanation = "The operator polls or retries although nothing changes. A watch would cost the API server less."
+        yield Finding("idle-requests", "Requests while idle", explanation, polled, is_warning=True)
+    no_ops = Counter(runs[0].trace.no_ops)
+    for seen in runs[1:]:
+        no_ops &= seen.trace.no_ops
+    if no_ops:
+        details = [f"{_text(write)}: {count} in a run" for write, count in no_ops.most_common()]
+        explanation = "These writes left their object as it was. Compare before you write."
+        yield Finding("no-op-write", "Writes that change nothing", explanation, details, is_warning=True)
+    if panics := set.intersection(*(seen.panics for seen in runs)):
+        yield Finding("panic", "The operator panics", "It does so without any fault.", sorted(panics))
+    if all(seen.exits for seen in runs):
+        details = [f"it {ending}" for ending in runs[0].exits]
+        explanation = "It does so without any fault, and was restarted as a Pod would be."
+        yield Finding("exit", "The operator exits", explanation, details, is_warning=True, output=runs[0].output)
+
+
+def _idle_rates(seen: Observation) -> dict[Request, tuple[float, int, int]]:
+    """Return the highest rate of each request while idle, with its count and its step."""
+    rates: dict[Request, tuple[float, int, int]] = {}
+    for step, idle in enumerate(seen.idle):
+        for request, count in Counter(idle.requests).items():
+            rates[request] = max(rates.get(request, (0.0, 0, 0)), (count / max(idle.seconds, 0.1), count, step))
+    return rates
+
+
+def _text(occurrence: Occurrence) -> str:
+    ref = occurrence.ref
+    kind = "/".join(filter(None, (ref.kind, occurrence.subresource)))
+    return f"{occurrence.verb} {ref._replace(kind=kind)}".rstrip("/ ")

@@ -1,0 +1,222 @@
+"""Compares the state after a step with that of undisturbed runs. Whatever differs between those runs is ignored."""
+
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from itertools import takewhile
+from typing import Literal, NamedTuple
+
+from minik8s.operatorcheck._checkpoint import Checkpoint, Ref, Version
+
+_TOKEN = re.compile(r"[^-.]+")
+#: A longer value is shown from shortly before the place where it differs.
+_SHOWN, _CONTEXT = 120, 20
+_SECRET_PATHS = ("data.", "stringData.", "metadata.annotations.kubectl.kubernetes.io/last-applied-configuration")
+_ABSENT = "absent"
+
+#: The values of one path in the objects that share an identity, sorted. Empty if none of them has the path.
+_Values = tuple[str, ...]
+
+
+class Difference(NamedTuple):
+    """One way in which a run went wrong. ``path`` is set for a ``field``, and ``text`` is the whole sentence."""
+
+    what: Literal["missing", "extra", "recreated", "kept", "field", "failure"]
+    kind: str
+    path: str
+    text: str
+
+    @property
+    def can_heal(self) -> bool:
+        """Whether the operator could still put it right."""
+        return self.what not in ("recreated", "failure")
+
+
+class Names:
+    """Learns which parts of object names are random, from the names that several undisturbed runs used."""
+
+    def __init__(self, runs: Sequence[Checkpoint] = ()) -> None:
+        used = [{(ref.kind, version.pattern) for ref, version in run.changed.items()} for run in runs]
+        self._stable = set.intersection(*used) if used else set()
+        tokens = [{token for _, name in names for token in _TOKEN.findall(name)} for names in used]
+        self._tokens = set.intersection(*tokens) if used else set()
+        patterns = [{(kind, self._generalized(name)) for kind, name in names - self._stable} for names in used]
+        self._patterns = set.intersection(*patterns) if used else set()
+
+    def alias(self, kind: str, name: str) -> str:
+        """Return the name with ``*`` for its random parts, if the undisturbed runs had such objects."""
+        if not self._patterns or (kind, name) in self._stable:
+            return name
+        pattern = self._generalized(name)
+        return pattern if (kind, pattern) in self._patterns else name
+
+    def identity(self, ref: Ref) -> Ref:
+        return ref._replace(namespace=self.alias("Namespace", ref.namespace), name=self.alias(ref.kind, ref.name))
+
+    def _generalized(self, name: str) -> str:
+        return _TOKEN.sub(lambda token: token[0] if token[0] in self._tokens else "*", name)
+
+
+@dataclass
+class _Group:
+    """The objects of a checkpoint that share an identity: one with a fixed name, or any number with generated names.
+
+    ``lost`` counts those that existed before the step and do not exist after it.
+    """
+
+    versions: list[Version] = field(default_factory=list)
+    deleted: int = 0
+    lost: int = 0
+    is_changed: bool = False
+    is_written: bool = False
+    is_derived: bool = False
+
+
+class _View:
+    """A checkpoint's objects by identity, which is the same in every run."""
+
+    def __init__(self, checkpoint: Checkpoint, names: Names) -> None:
+        self.checkpoint = checkpoint
+        self.groups: dict[Ref, _Group] = defaultdict(_Group)
+        self._aliases: dict[str, str] = {}
+        self._fields: dict[Ref, dict[str, _Values]] = {}
+        for ref, last in {**checkpoint.objects, **checkpoint.changed}.items():
+            identity = names.identity(ref._replace(name=last.pattern))
+            if "*" in identity.name:
+                self._aliases[ref.name] = identity.name
+            now = checkpoint.objects.get(ref)
+            before = checkpoint.before.get(ref)
+            group = self.groups[identity]
+            group.versions += [now] if now else []
+            group.deleted += checkpoint.deleted[ref]
+            group.lost += before is not None and (now is None or now.uid != before.uid)
+            group.is_changed |= ref in checkpoint.changed
+            group.is_written |= ref in checkpoint.written
+            group.is_derived |= last.is_derived
+
+    def fields(self, identity: Ref) -> dict[str, _Values]:
+        if identity not in self._fields:
+            values = defaultdict(list)
+            for version in self.groups[identity].versions:
+                for path, value in version.fields.items():
+                    if path != "metadata.name":
+                        values[self._renamed(path)].append(self._renamed(value))
+            self._fields[identity] = {path: tuple(sorted(found)) for path, found in values.items()}
+        return self._fields[identity]
+
+    def _renamed(self, text: str) -> str:
+        return self._random_names.sub(lambda name: self._aliases[name[0]], text) if self._aliases else text
+
+    @cached_property
+    def _random_names(self) -> re.Pattern[str]:
+        return re.compile("|".join(map(re.escape, sorted(self._aliases, key=len, reverse=True))))
+
+
+class Baseline:
+    """What undisturbed runs look like after each step. ``runs`` holds the checkpoints of at least one."""
+
+    def __init__(self, runs: Sequence[Sequence[Checkpoint]]) -> None:
+        self.steps = min(map(len, runs))
+        self.names = Names([run[self.steps - 1] for run in runs])
+        self._views = [[_View(run[step], self.names) for run in runs] for step in range(self.steps)]
+
+    def learn(self, step: int, checkpoint: Checkpoint) -> None:
+        """Accept another undisturbed outcome of a step."""
+        self._views[step].append(_View(checkpoint, self.names))
+
+    def differences(self, step: int, checkpoint: Checkpoint, *, saw_all: bool = True) -> list[Difference]:
+        """Return how the checkpoint differs from every undisturbed run.
+
+        ``saw_all`` is false if the operator missed events, and so may rightly have skipped a replacement. An object
+        that a built-in controller derives from another is compared only if the operator writes it.
+        """
+        expected = self._views[step]
+        found = _View(checkpoint, self.names)
+        views = [*expected, found]
+        identities = {identity for view in views for identity, group in view.groups.items() if group.is_changed}
+        differences: list[Difference] = []
+        for identity in sorted(identities):
+            groups = [view.groups[identity] for view in views]
+            if any(group.is_written for group in groups) or not any(group.is_derived for group in groups):
+                differences += _compare(identity, expected, found, saw_all)
+        return differences
+
+
+def _compare(identity: Ref, expected: list[_View], found: _View, saw_all: bool) -> Iterator[Difference]:
+    usual = [view.groups[identity] for view in expected]
+    group = found.groups[identity]
+    counts = [len(each.versions) for each in usual]
+    count = len(group.versions)
+    if count < min(counts):
+        text = f"{identity}: {count} instead of {min(counts)}" if count else f"{identity} is missing"
+        yield Difference("missing", identity.kind, "", text)
+    elif count > max(counts):
+        text = f"{identity}: {count} instead of {max(counts)}" if max(counts) else f"{identity} should not exist"
+        yield Difference("extra", identity.kind, "", text + _blocked_by(group.versions))
+    elif count:
+        if min(counts):
+            yield from _compare_lifetimes(identity, usual, group, saw_all)
+        peers = [view.fields(identity) for view in expected if len(view.groups[identity].versions) == count]
+        if peers:
+            yield from _compare_fields(identity, peers, found.fields(identity))
+
+
+def _blocked_by(versions: Iterable[Version]) -> str:
+    terminating = [version.obj["metadata"] for version in versions if "deletionTimestamp" in version.obj["metadata"]]
+    finalizers = sorted({name for metadata in terminating for name in metadata.get("finalizers") or ()})
+    return f": its deletion waits for the finalizer {', '.join(finalizers)}" if finalizers else ""
+
+
+def _compare_lifetimes(identity: Ref, usual: list[_Group], group: _Group, saw_all: bool) -> Iterator[Difference]:
+    """Compare how often a lasting object was deleted and created. An operator that removes its own duplicate of an
+    object with a generated name has done no harm.
+    """
+    most = max(each.deleted for each in usual)
+    if "*" in identity.name:
+        if group.lost > max(each.lost for each in usual):
+            yield Difference("recreated", identity.kind, "", f"{identity} was deleted and replaced by a new one")
+    elif group.deleted > most:
+        often = f" {group.deleted} times instead of {most}" if most else ""
+        yield Difference("recreated", identity.kind, "", f"{identity} was deleted and created again{often}")
+    if saw_all and group.lost < min(each.lost for each in usual):
+        yield Difference("kept", identity.kind, "", f"{identity} was not replaced, as it is without a fault")
+
+
+def _compare_fields(identity: Ref, peers: list[dict[str, _Values]], found: dict[str, _Values]) -> Iterator[Difference]:
+    random_keys = _parents_of_random_keys(peers)
+    for path in sorted({*peers[0], *found}):
+        expected = peers[0].get(path, ())
+        value = found.get(path, ())
+        varies = any(peer.get(path, ()) != expected for peer in peers)
+        if value == expected or varies or (not expected and path.startswith(random_keys)):
+            continue
+        if identity.kind == "Secret" and path.startswith(_SECRET_PATHS):
+            shown = ["<hidden>" if value else _ABSENT, "<another value>" if expected else _ABSENT]
+        else:
+            shown = _excerpts(", ".join(value) or _ABSENT, ", ".join(expected) or _ABSENT)
+        yield Difference("field", identity.kind, path, f"{identity}: {path} is {shown[0]} instead of {shown[1]}")
+
+
+def _parents_of_random_keys(peers: list[dict[str, _Values]]) -> tuple[str, ...]:
+    """Return the common start of paths of which each undisturbed run has its own: those in a map with random keys."""
+    if len(peers) < 2:
+        return ()
+    own = [sorted(path for path in peer if sum(path in other for other in peers) == 1) for peer in peers]
+    if not all(own):
+        return ()
+    starts = {_common_start(paths) for paths in zip(*own, strict=False)}
+    return tuple(start[: end + 1] for start in starts if (end := max(map(start.rfind, ".[/-="))) > 0)
+
+
+def _common_start(texts: Sequence[str]) -> str:
+    columns = zip(*texts, strict=False)
+    return "".join(column[0] for column in takewhile(lambda column: len(set(column)) == 1, columns))
+
+
+def _excerpts(*texts: str) -> list[str]:
+    if max(map(len, texts)) <= _SHOWN:
+        return list(texts)
+    start = max(0, len(_common_start(texts)) - _CONTEXT)
+    return ["..." * bool(start) + text[start : start + _SHOWN] + "..." * (len(text) > start + _SHOWN) for text in texts]

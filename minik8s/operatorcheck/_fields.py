@@ -1,0 +1,73 @@
+"""Flattens an API object to ``path -> value``, without what differs between any two runs whatever the operator does."""
+
+import re
+from collections.abc import Iterator
+from typing import Any
+
+import orjson
+
+from minik8s.apimachinery.meta import Object
+
+#: Keys whose values depend on timing, or are allocated at random.
+_VOLATILE_KEYS = frozenset((
+    "resourceVersion", "managedFields", "generation", "observedGeneration", "collisionCount",
+    "clusterIP", "clusterIPs", "nodePort", "healthCheckNodePort", "podIP", "podIPs", "hostIP", "hostIPs", "containerID",
+    "deployment.kubernetes.io/revision", "deprecated.daemonset.template.generation",
+    "endpoints.kubernetes.io/last-change-trigger-time", "control-plane.alpha.kubernetes.io/leader",
+))  # fmt: skip
+#: Paths of built-in kinds that record how the cluster's own components got there.
+_HISTORY = {
+    "Node": re.compile(r"status\."),
+    "Pod": re.compile(r"spec\.nodeName|status\.(?!phase$|conditions\[.*\]\.status$)"),
+    "Deployment": re.compile(r"status\.conditions"),
+    "ReplicaSet": re.compile(r"status\.conditions"),
+    "Job": re.compile(r"status\.conditions\[.*\]\.message|status\.uncountedTerminatedPods"),
+    "ControllerRevision": re.compile(r"revision$"),
+}
+_MASKS = {
+    "uid": r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}",
+    "time": r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d{1,9})?(?:Z| ?[+-]\d\d:?\d\d)?",
+    "token": r"(?<=kube-api-access-)[a-z0-9]{5}",
+    "node": r"\bhollow-\d+\b",
+    "address": r"\b(?:24[01]\.\d+|10\.96)\.\d+\.\d+\b|(?<=127\.0\.0\.1:)\d+",
+    "pem": r"(?:-----BEGIN |LS0tLS1CRUdJTi)(?s:.*)",
+}
+_MASK = re.compile("|".join(f"(?P<{name}>{pattern})" for name, pattern in _MASKS.items()))
+#: A list whose items all have a distinct value for one of these keys is compared by that key, in any order.
+_ITEM_KEYS = ("name", "type", "key")
+
+
+def masked(text: str) -> str:
+    """Replace UIDs, timestamps, allocated addresses and certificates by placeholders such as ``<uid>``."""
+    return _MASK.sub(lambda found: f"<{found.lastgroup}>", text)
+
+
+def flatten(obj: Object) -> dict[str, str]:
+    """Return each scalar as JSON, by a path such as ``spec.containers[name=web].image``. Empty containers count as
+    absent, and a list of strings in ``finalizers`` as a set.
+    """
+    history = _HISTORY.get(obj.get("kind", ""))
+    return {path: value for path, value in _walk(obj, "") if not (history and history.match(path))}
+
+
+def _walk(value: Any, path: str) -> Iterator[tuple[str, str]]:
+    if isinstance(value, dict):
+        for key, item in value.items():
+            if key not in _VOLATILE_KEYS:
+                yield from _walk(item, f"{path}.{masked(key)}" if path else key)
+    elif isinstance(value, list):
+        for label, item in zip(_labels(value, path), value, strict=True):
+            yield from _walk(item, f"{path}[{label}]")
+    elif value is not None:
+        yield path, orjson.dumps(masked(value) if isinstance(value, str) else value).decode()
+
+
+def _labels(items: list[Any], path: str) -> list[str]:
+    """Return what identifies each item of a list: its key if it has one, else its index."""
+    if path == "metadata.finalizers":
+        return [str(item) for item in items]
+    for key in _ITEM_KEYS:
+        labels = [masked(f"{key}={item[key]}") for item in items if isinstance(item, dict) and key in item]
+        if len(set(labels)) == len(items):
+            return labels
+    return [str(index) for index in range(len(items))]

@@ -1,0 +1,215 @@
+"""Gives an operator that runs as a process what its Pod would have: credentials, variables, volumes and Services."""
+
+import asyncio
+import contextlib
+import os
+import socket
+from base64 import b64encode
+from collections.abc import Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import orjson
+
+from minik8s.apimachinery import meta
+from minik8s.cluster.home import write
+from minik8s.cluster.parts import Request
+from minik8s.cluster.processes import control
+from minik8s.componentbase import httpstream
+from minik8s.operatorcheck import CheckError
+from minik8s.operatorcheck._checkpoint import Ref, Version
+from minik8s.operatorcheck._process import OperatorProcess
+from minik8s.operatorcheck._run import Observer
+from minik8s.operatorcheck._sandbox import IsolationUnavailable, Root, Sandbox
+from minik8s.operatorcheck._setup import Mount, Setup, client_configs
+
+_TMP = Path("/tmp")
+_CERTIFICATES = _TMP / "k8s-webhook-server/serving-certs"
+_SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
+#: They would lead the operator to another cluster, or through a proxy that does not know ours.
+_NOT_INHERITED = ("KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT", "KUBERNETES_MASTER")
+_LOOPBACK = ("127.0.0.1", "localhost")
+
+
+class Host:
+    """The surroundings of the operator's process on one cluster. The constructor blocks; ``close`` must follow it.
+
+    ``isolation_problem`` says why the operator shares this machine's files and network, if it has to.
+    """
+
+    def __init__(self, setup: Setup, command: Sequence[str], folder: Path, *, own_network: bool) -> None:
+        self._setup = setup
+        self._command = command
+        self._folder = folder
+        self._root: Root | None = Root(folder / "root")
+        self.isolation_problem = ""
+        try:
+            self._sandbox = Sandbox(control.environment(), self._root, own_network=own_network)
+        except IsolationUnavailable as error:
+            self.isolation_problem = str(error)
+            self._root = None
+            self._sandbox = Sandbox(control.environment())
+        self.has_own_network = own_network and self._root is not None
+        self.operator = OperatorProcess(self._sandbox, self._launch, folder)
+        self._servers: list[asyncio.Server] = []
+        self._tasks: set[asyncio.Task[None]] = set()
+        self._mounted: dict[Path, set[Path]] = {}
+        self._url_ports: set[int] = set()
+        self._port_problem = ""
+
+    async def prepare(self, observer: Observer, certificate: Mapping[str, bytes]) -> None:
+        """Write the operator's files and route its Services. The setup has been applied."""
+        self._observer = observer
+        self._credentials = self._issue_credentials()
+        self._mounts = self._setup.mounts()
+        self._write(_SERVICE_ACCOUNT / "namespace", self._setup.operator_namespace.encode())
+        self._write(_SERVICE_ACCOUNT / "token", None)  # of the Pod in which a CI job runs
+        if not any(mount.source and mount.path == _CERTIFICATES for mount in self._mounts):
+            for name, content in certificate.items():
+                self._write(_CERTIFICATES / name, content)
+        for mount in self._mounts:
+            self._sync(mount)
+        for ref, service in self._setup.webhook_services().items():
+            await self._route(ref, service["spec"]["ports"])
+        for ref, version in observer.recorder.objects.items():
+            self._on_change(ref, None, version)
+        observer.recorder.listeners.append(self._on_change)
+
+    def check(self) -> None:
+        """Raise CheckError if a webhook of the operator cannot be reached."""
+        if self._port_problem:
+            raise CheckError(self._port_problem)
+
+    async def close(self) -> None:
+        for server in self._servers:
+            server.close()
+        for task in self._tasks:
+            task.cancel()
+        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await asyncio.to_thread(self._sandbox.close)
+
+    # -- credentials and variables --
+
+    def _issue_credentials(self) -> dict[str, str]:
+        """Return the kubeconfig's user: the service account by name, but allowed everything, so that a missing rule is
+        reported instead of stopping the run.
+        """
+        account = self._setup.account
+        groups = ("system:masters", *(account.groups if account else ()))
+        pki = self._observer.proxy.pki
+        pki.ensure(Request("operator", account.user[:64] if account else "operator", groups, client=True))
+        files = {"client-certificate-data": pki.certificate("operator"), "client-key-data": pki.key("operator")}
+        return {key: b64encode(path.read_bytes()).decode() for key, path in files.items()}
+
+    def _launch(self, url: str) -> tuple[Sequence[str], Mapping[str, str]]:
+        authority = b64encode(self._observer.proxy.authority.read_bytes()).decode()
+        context = {"cluster": "check", "user": "operator", "namespace": self._setup.operator_namespace}
+        kubeconfig = orjson.dumps({
+            "apiVersion": "v1",
+            "kind": "Config",
+            "current-context": "check",
+            "contexts": [{"name": "check", "context": context}],
+            "clusters": [{"name": "check", "cluster": {"server": url, "certificate-authority-data": authority}}],
+            "users": [{"name": "operator", "user": self._credentials}],
+        })  # fmt: skip
+        write(self._folder / "operator.kubeconfig", kubeconfig)
+        if self._root:  # for a client that ignores $KUBECONFIG
+            self._root.write(Path("/", os.path.expanduser("~"), ".kube/config"), kubeconfig)
+        stored = {ref: version.obj for ref, version in self._observer.recorder.objects.items()}
+        variables = {**self._setup.environment(stored), **os.environ}
+        direct = ",".join(filter(None, (variables.get("NO_PROXY") or variables.get("no_proxy"), *_LOOPBACK)))
+        variables |= {
+            "KUBECONFIG": str(self._folder / "operator.kubeconfig"),
+            "TMPDIR": str(_TMP if self._root else self._folder / "tmp"),
+            "NO_PROXY": direct,
+            "no_proxy": direct,
+        }
+        return self._command, {name: value for name, value in variables.items() if name not in _NOT_INHERITED}
+
+    # -- volumes --
+
+    def _write(self, path: Path, content: bytes | None) -> None:
+        """Write or remove a file of the operator. Without a root of its own, it has only those below ``$TMPDIR``."""
+        if self._root:
+            self._root.write(path, content)
+        elif path.is_relative_to(_TMP) and ".." not in path.parts:
+            target = self._folder / "tmp" / path.relative_to(_TMP)
+            target.parent.mkdir(parents=True, exist_ok=True)
+            target.unlink(missing_ok=True) if content is None else write(target, content)
+
+    def _sync(self, mount: Mount) -> None:
+        source = self._observer.recorder.objects.get(mount.source) if mount.source else None
+        files = mount.files(source.obj if source else None)
+        if self._root and not mount.sub_path:
+            self._root.directory(mount.path)
+        for path in self._mounted.get(mount.path, set()) - files.keys():
+            self._write(path, None)
+        for path in sorted(files, reverse=True):  # tls.key before tls.crt, for which a certificate rotator waits
+            self._write(path, files[path])
+        self._mounted[mount.path] = set(files)
+
+    def _on_change(self, ref: Ref, _: Version | None, new: Version | None) -> None:
+        for mount in self._mounts:
+            if mount.source == ref:
+                self._sync(mount)
+        for config in client_configs(new.obj) if new and self.has_own_network else ():
+            url = urlsplit(config.get("url") or "")
+            if url.hostname in _LOOPBACK:
+                self._publish(url.port or 443)
+
+    # -- webhooks --
+
+    async def _route(self, service: Ref, ports: list[meta.Object]) -> None:
+        """Give a Service endpoints that relay to the operator. They go straight into the store, because the API forbids
+        loopback addresses.
+        """
+        relays = []
+        for port in ports:
+            listener = socket.create_server(("127.0.0.1", 0))
+            relays.append({"name": port.get("name", ""), "port": listener.getsockname()[1], "protocol": "TCP"})
+            await self._serve(listener, port["targetPort"])
+        labels = {"endpointslice.kubernetes.io/skip-mirror": "true"}
+        metadata = {"name": service.name, "namespace": service.namespace, "uid": meta.new_uid(), "labels": labels}
+        subsets = [{"addresses": [{"ip": "127.0.0.1"}], "ports": relays}]
+        endpoints = {"kind": "Endpoints", "apiVersion": "v1", "metadata": metadata, "subsets": subsets}
+        await self._observer.recorder.put(f"services/endpoints/{service.namespace}/{service.name}", endpoints)
+
+    def _publish(self, port: int) -> None:
+        """Relay a port of this machine's loopback to the operator's, for a webhook with a URL."""
+        if port in self._url_ports:
+            return
+        self._url_ports.add(port)
+        try:
+            listener = socket.create_server(("127.0.0.1", port))
+        except OSError as error:
+            self._port_problem = (
+                f"a webhook's URL needs port {port} of this machine: {os.strerror(error.errno or 0).lower()}. "
+                "Copies of the operator cannot share it: call the webhook through a Service, or pass --host-network"
+            )
+            return
+        self._keep(asyncio.create_task(self._serve(listener, port)))
+
+    async def _serve(self, listener: socket.socket, port: int) -> None:
+        self._servers.append(await asyncio.start_server(partial(self._accept, port), sock=listener))
+
+    def _accept(self, port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self._keep(asyncio.create_task(self._relay(port, reader, writer)))
+
+    def _keep(self, task: asyncio.Task[None]) -> None:
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+
+    async def _relay(self, port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with contextlib.closing(writer), contextlib.suppress(OSError), self._sandbox.socket() as inner:
+            inner.setblocking(False)
+            await asyncio.get_running_loop().sock_connect(inner, ("127.0.0.1", port))
+            operator_reader, operator_writer = await asyncio.open_connection(sock=inner.dup())
+            with contextlib.closing(operator_writer):
+                await httpstream.until_one_ends(_copy(reader, operator_writer), _copy(operator_reader, writer))
+
+
+async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    while data := await reader.read(1 << 16):
+        writer.write(data)
+        await writer.drain()

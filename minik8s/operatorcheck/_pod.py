@@ -1,0 +1,151 @@
+"""The operator as a Pod from its Deployment's template, on the cluster's only real node."""
+
+import asyncio
+import contextlib
+import copy
+import socket
+import subprocess
+import sys
+import time
+
+from minik8s.apimachinery import meta
+from minik8s.apimachinery.meta import Object
+from minik8s.cluster import ClusterError
+from minik8s.cluster.home import Home
+from minik8s.cluster.lifecycle import images
+from minik8s.cluster.processes import control
+from minik8s.cluster.spec import Spec
+from minik8s.kubeclient import ApiError
+from minik8s.operatorcheck import CheckError
+from minik8s.operatorcheck._checkpoint import Ref
+from minik8s.operatorcheck._run import OPERATOR_LABEL, Observer
+from minik8s.operatorcheck._setup import Setup
+
+_NODE = "node-1"
+_STOP_TIMEOUT = 30.0
+#: Reasons for which a container waits in vain.
+_HOPELESS = frozenset((
+    "ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName", "CreateContainerConfigError",
+    "CreateContainerError", "RunContainerError",
+))  # fmt: skip
+
+
+def load_images(home: Home, setup: Setup) -> None:
+    """Copy the operator's images from docker or podman, if they are there. The kubelet pulls any other. Blocks."""
+    spec = setup.template["spec"]
+    for image in sorted({container["image"] for container in [*spec.get("initContainers", ()), *spec["containers"]]}):
+        try:
+            images._engine_with(image)
+        except ClusterError:
+            continue
+        command = [sys.executable, "-P", "-m", "minik8s", "image", "load", f"--name={home.name}", "--", image]
+        variables = {**control.environment(), "MK8S_HOME": str(home.path.parent)}
+        done = subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
+        if done.returncode:
+            raise CheckError(f"cannot load the image {image}: {done.stderr.strip()}")
+
+
+def pod_of(setup: Setup, name: str, host: str, port: int) -> Object:
+    """Return the operator's Pod, which finds the API server at this address. It has no probes, so that it is an
+    endpoint as soon as it runs, and no resource requests, so that it fits on any machine.
+    """
+    template = copy.deepcopy(setup.template)
+    spec = template["spec"]
+    address = {"KUBERNETES_SERVICE_HOST": host, "KUBERNETES_SERVICE_PORT": str(port)}
+    for container in [*spec.get("initContainers", ()), *spec["containers"]]:
+        for key in ("startupProbe", "readinessProbe", "livenessProbe", "lifecycle", "resources"):
+            container.pop(key, None)
+        container["imagePullPolicy"] = "IfNotPresent"
+        container["env"] = [*(container.get("env") or ()), *({"name": k, "value": v} for k, v in address.items())]
+    for key in ("nodeSelector", "affinity"):
+        spec.pop(key, None)
+    spec |= {"nodeName": _NODE, "restartPolicy": "Never", "terminationGracePeriodSeconds": 0}
+    metadata = template.get("metadata") or {}
+    labels = {**(metadata.get("labels") or {}), OPERATOR_LABEL: "true"}
+    return {
+        "metadata": {**metadata, "name": name, "namespace": setup.operator_namespace, "labels": labels},
+        "spec": spec,
+    }
+
+
+class OperatorPod:
+    """An :class:`._process.Operator` whose every incarnation is a new Pod."""
+
+    def __init__(self, home: Home, observer: Observer, setup: Setup) -> None:
+        self._spec = Spec.load(home)
+        self._observer = observer
+        self._setup = setup
+        self._pods = observer.client.resource("v1", "pods")
+        self._namespace = setup.operator_namespace
+        self._incarnations = 0
+        self._name = ""
+        self._output = ""
+
+    async def prepare(self) -> None:
+        """Keep all other Pods off the real node."""
+        taints = [{"key": OPERATOR_LABEL, "effect": "NoSchedule"}]
+        await self._observer.client.resource("v1", "nodes").patch(_NODE, {"spec": {"taints": taints}})
+
+    def listener(self) -> socket.socket:
+        return socket.create_server(("127.0.0.1" if self._spec.rootless else self._spec.host_address, 0))
+
+    async def start(self, port: int) -> None:
+        self._incarnations += 1
+        self._name = f"operator-under-test-{self._incarnations}"
+        try:
+            await self._pods.create(pod_of(self._setup, self._name, self._spec.machine_address, port))
+        except ApiError as error:
+            raise CheckError(f"cannot create the operator's Pod: {error.message}") from None
+
+    async def stop(self) -> str:
+        if not self._name:
+            return ""
+        ending = self._ending()
+        with contextlib.suppress(ApiError):  # it has not started
+            path = self._pods.path(self._namespace, self._name, "log")
+            log = await self._observer.client.request("GET", path, params={"container": self._setup.container["name"]})
+            self._output += log.content.decode(errors="replace")
+        with contextlib.suppress(ApiError):
+            await self._pods.delete(self._name, self._namespace, grace_period_seconds=0)
+        await self._until_no_endpoint()
+        self._name = ""
+        return ending
+
+    async def _until_no_endpoint(self) -> None:
+        """Wait until no webhook call can go to the Pod, whose address would soon answer nothing."""
+        recorder = self._observer.recorder
+        deadline = time.monotonic() + _STOP_TIMEOUT
+        await recorder.catch_up()
+        while time.monotonic() < deadline and any(
+            address.get("targetRef", {}).get("name") == self._name
+            for ref, version in recorder.objects.items()
+            if ref.kind == "Endpoints"
+            for subset in version.obj.get("subsets") or ()
+            for address in subset.get("addresses") or ()
+        ):
+            await asyncio.sleep(0.02)
+
+    def has_exited(self) -> bool:
+        return bool(self._ending())
+
+    def _ending(self) -> str:
+        """Return how the Pod has ended, or why it cannot start; nothing while it may run."""
+        pod = self._observer.recorder.objects.get(Ref("", "Pod", self._namespace, self._name))
+        status = (pod.obj.get("status") or {}) if pod else {}
+        for container in [*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())]:
+            waiting = container["state"].get("waiting") or {}
+            if waiting.get("reason") in _HOPELESS:
+                return f"could not start ({waiting['reason']}: {waiting.get('message', '')})"
+            if (ended := container["state"].get("terminated")) and container["name"] == self._setup.container["name"]:
+                return f"exited with code {ended['exitCode']}"
+        if pod and status.get("phase") == "Failed":
+            return f"failed as Pod {meta.key(pod.obj)} ({status.get('message') or 'an init container failed'})"
+        return ""
+
+    def pids(self) -> list[int]:
+        return []
+
+    async def take_output(self) -> str:
+        output = self._output
+        self._output = ""
+        return output

@@ -1,0 +1,210 @@
+"""The faults to try, derived from what the operator wrote and saw in undisturbed runs."""
+
+import re
+from collections import Counter
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from dataclasses import dataclass, field
+from random import Random
+from typing import Literal, NamedTuple, cast
+
+from minik8s.operatorcheck._baseline import Names
+from minik8s.operatorcheck._checkpoint import Ref
+
+Fault = Literal["crash", "lost-reply", "error-500", "error-503", "stale", "unseen", "unseen-until-next"]
+ERROR_CODES = {"error-500": 500, "error-503": 503}
+#: Fault -> the class under which reports count it.
+CLASSES: dict[Fault, str] = {
+    "crash": "crash",
+    "lost-reply": "lost-reply",
+    "error-500": "error",
+    "error-503": "error",
+    "stale": "stale",
+    "unseen": "unseen",
+    "unseen-until-next": "unseen",
+}
+_POINT_ID = re.compile(
+    r"(?P<fault>[\w-]+):(?P<step>\d{1,6})(?:-(?P<restart>\d{1,6}))?"
+    r"(?::(?P<verb>\w+):(?P<kind>[^:]+):(?P<name>.*):(?P<nth>\d{1,6}))?"
+)
+
+
+class Action(NamedTuple):
+    """A write or a watch event, named so that it is the same in every run.
+
+    ``verb`` is an API verb or an event type, and ``kind`` includes any subresource: ``Widget/status``. ``name`` includes
+    the namespace unless that is the default one, and has ``*`` for what is random.
+    """
+
+    verb: str
+    kind: str
+    name: str
+    occurrence: int = 1
+
+    def __str__(self) -> str:
+        text = f"{self.verb} {self.kind} {self.name}".rstrip()
+        return text if self.occurrence == 1 else f"{text} #{self.occurrence}"
+
+
+class Occurrence(NamedTuple):
+    """A write or a watch event as it was recorded. ``ref`` has ``prefix*`` for a generated name."""
+
+    verb: str
+    ref: Ref
+    subresource: str = ""
+
+
+class Numbering:
+    """Turns the occurrences of one step into actions, by counting those that are alike."""
+
+    def __init__(self, names: Names, namespace: str) -> None:
+        self._names = names
+        self._namespace = namespace
+        self._counts: Counter[Action] = Counter()
+
+    def peek(self, occurrence: Occurrence) -> Action:
+        """Return the action that this occurrence would be."""
+        ref = self._names.identity(occurrence.ref)
+        kind = "/".join(filter(None, (ref.kind, occurrence.subresource)))
+        name = ref.name if ref.namespace in ("", self._namespace) else f"{ref.namespace}/{ref.name}"
+        first = Action(occurrence.verb, kind, name)
+        return first._replace(occurrence=self._counts[first] + 1)
+
+    def count(self, occurrence: Occurrence) -> Action:
+        action = self.peek(occurrence)
+        self._counts[action._replace(occurrence=1)] += 1
+        return action
+
+
+class Point(NamedTuple):
+    """One fault at one place. Step 0 is the operator's start.
+
+    A ``stale`` point restarts the operator after step ``restart``, onto the view from just before the action, or without
+    an action from the end of ``step``.
+    """
+
+    fault: Fault
+    step: int
+    action: Action | None
+    restart: int = 0
+
+    @property
+    def id(self) -> str:
+        steps = f"{self.step}-{self.restart}" if self.restart else str(self.step)
+        return ":".join([self.fault, steps, *map(str, self.action or ())])
+
+    @classmethod
+    def parse(cls, text: str) -> "Point":
+        """Return the point with this ``id``. Raises ValueError."""
+        found = _POINT_ID.fullmatch(text)
+        if not found or found["fault"] not in CLASSES:
+            raise ValueError(text)
+        is_stale = found["fault"] == "stale"
+        if is_stale != bool(found["restart"]) or not (is_stale or found["verb"]):
+            raise ValueError(text)
+        action = Action(found["verb"], found["kind"], found["name"], int(found["nth"])) if found["verb"] else None
+        return cls(cast(Fault, found["fault"]), int(found["step"]), action, int(found["restart"] or 0))
+
+    def describe(self, titles: Sequence[str]) -> str:
+        """Explain the fault in a sentence. ``titles`` name the steps, starting with step 0."""
+        step = titles[self.step]
+        if self.fault == "stale":
+            view = f"just before its '{self.action}' in {step}" if self.action else f"the end of {step}"
+            return f"After {titles[self.restart]} the operator restarted, and first saw the cluster as of {view}."
+        if self.fault == "unseen-until-next":
+            return f"The operator's watch showed neither '{self.action}' in {step} nor the next step, and then expired."
+        what = {
+            "crash": f"the operator was killed after '{self.action}', and restarted",
+            "lost-reply": f"'{self.action}' was applied, but answered with 504",
+            "unseen": f"the operator's watch expired instead of showing '{self.action}'",
+        }
+        if self.fault in ERROR_CODES:
+            return f"In {step}, '{self.action}' failed with {ERROR_CODES[self.fault]}."
+        return f"In {step}, {what[self.fault]}."
+
+
+@dataclass
+class StepTrace:
+    """The operator's writes that changed something during one step, and the watch events that it was sent."""
+
+    writes: list[Occurrence] = field(default_factory=list)
+    events: list[Occurrence] = field(default_factory=list)
+
+
+def common_actions(runs: Sequence[Sequence[Occurrence]], names: Names, namespace: str) -> list[Action]:
+    """Return the actions of one step that occur in most runs, in the order of their first appearance."""
+    counts: Counter[Action] = Counter()
+    for occurrences in runs:
+        counts.update(map(Numbering(names, namespace).count, occurrences))
+    return [action for action, count in counts.items() if 2 * count > len(runs)]
+
+
+class StepActions(NamedTuple):
+    """The common actions of one step. ``recreated`` names the kinds that it deletes and the next step applies again."""
+
+    writes: list[Action]
+    events: list[Action]
+    recreated: frozenset[str] = frozenset()
+
+
+#: A hot loop makes endless writes and events. Those after this many alike are no fault points.
+_MAX_OCCURRENCE = 10
+
+
+def all_points(steps: Sequence[StepActions], *, stale: bool) -> list[Point]:
+    """Return every point. ``stale`` says whether the operator ever accepts an old view."""
+    points = [point for number, step in enumerate(steps) for point in _points_of(number, step)]
+    if stale:
+        points += _stale_points(steps)
+    return [point for point in points if not point.action or point.action.occurrence <= _MAX_OCCURRENCE]
+
+
+def _points_of(number: int, step: StepActions) -> Iterator[Point]:
+    for write in step.writes:
+        yield Point("crash", number, write)
+        yield Point("lost-reply", number, write)
+        yield from (Point(fault, number, write) for fault in ERROR_CODES)
+    for event in step.events if number else ():
+        yield Point("unseen", number, event)
+        if event.verb == "DELETED" and event.kind in step.recreated:
+            yield Point("unseen-until-next", number, event)
+
+
+def _stale_points(steps: Sequence[StepActions]) -> Iterator[Point]:
+    """An old view does harm if it makes the operator repeat a decision, above all a deletion, that no longer holds."""
+    last = len(steps) - 1
+    for number in range(1, last):
+        writes = steps[number].writes
+        views = [write for write in writes if write is writes[0] or write.verb.startswith("delete")]
+        for restart in sorted({number + 1, last}):
+            yield from (Point("stale", number, view, restart) for view in [*views, None])
+
+
+def schedule(points: Sequence[Point], seed: int) -> list[Point]:
+    """Return the points in the order to try them, so that a short budget covers the most different ones.
+
+    The classes of faults take turns. Within a class, each verb and kind comes once before any comes twice. The seed
+    decides the rest, and whether a write fails with 500 or with 503.
+    """
+    random = Random(seed)
+    by_place = {(_likeness(point), point[1:]): point for point in _shuffled(points, random)}
+    ordered = _in_turns(_shuffled(list(by_place.values()), random), lambda point: (_likeness(point), point.step))
+    ordered = _in_turns(ordered, _likeness)
+    return _in_turns(ordered, lambda point: CLASSES[point.fault])
+
+
+def _shuffled(points: Sequence[Point], random: Random) -> list[Point]:
+    return random.sample(points, len(points))
+
+
+def _likeness(point: Point) -> Hashable:
+    return "error" if point.fault in ERROR_CODES else point.fault, point.action and point.action[:2]
+
+
+def _in_turns(points: list[Point], key: Callable[[Point], Hashable]) -> list[Point]:
+    """Reorder the points so that the first with each key comes before any second one, and so on."""
+    counts: Counter[Hashable] = Counter()
+    turn = {}
+    for point in points:
+        counts[key(point)] += 1
+        turn[point] = counts[key(point)]
+    return sorted(points, key=turn.__getitem__)

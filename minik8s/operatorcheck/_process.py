@@ -1,0 +1,90 @@
+"""The operator as a process on this machine."""
+
+import os
+import socket
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import Protocol
+
+from minik8s.cluster.processes import pidfile
+from minik8s.operatorcheck._sandbox import Sandbox
+
+#: Returns the command and its environment, given the proxy's URL.
+Launch = Callable[[str], tuple[Sequence[str], Mapping[str, str]]]
+
+
+class Operator(Protocol):
+    """The program under test. Each incarnation gets a listener of its own, and only a run calls these methods."""
+
+    def listener(self) -> socket.socket:
+        """Return a bound socket that the next incarnation can reach."""
+
+    async def start(self, port: int) -> None:
+        """Start an incarnation that uses the proxy on this port."""
+
+    async def stop(self) -> str:
+        """Kill the incarnation, if there is one, and return how it ended."""
+
+    def has_exited(self) -> bool: ...
+
+    def pids(self) -> list[int]:
+        """Return the processes whose use of the CPU shows that the operator is busy."""
+
+    async def take_output(self) -> str:
+        """Return the output since the last call."""
+
+
+class OperatorProcess:
+    """An :class:`Operator` that runs in a sandbox, with its output in a file in ``folder``."""
+
+    def __init__(self, sandbox: Sandbox, launch: Launch, folder: Path) -> None:
+        self._sandbox = sandbox
+        self._launch = launch
+        self._output = folder / "operator.log"
+        self._output.touch()
+        self._pid = 0
+
+    def listener(self) -> socket.socket:
+        listener = self._sandbox.socket()
+        listener.bind(("127.0.0.1", 0))
+        return listener
+
+    async def start(self, port: int) -> None:
+        self._pid = self._sandbox.start(*self._launch(f"https://127.0.0.1:{port}"), self._output)
+
+    async def stop(self) -> str:
+        self._pid = 0
+        code = self._sandbox.kill() or 0
+        return f"exited with code {code}" if code >= 0 else f"was killed by signal {-code}"
+
+    def has_exited(self) -> bool:
+        return bool(self._pid) and not pidfile.start_time(self._pid)
+
+    def pids(self) -> list[int]:
+        return _with_descendants(self._pid) if self._pid else []
+
+    async def take_output(self) -> str:
+        text = self._output.read_text(errors="replace")
+        os.truncate(self._output, 0)
+        return text
+
+
+def _with_descendants(pid: int) -> list[int]:
+    """Return a process and those that its main thread started, as a wrapper script does."""
+    try:
+        children = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
+    except OSError:
+        children = []
+    return [pid, *(found for child in children for found in _with_descendants(int(child)))]
+
+
+def is_runnable(pid: int) -> bool:
+    """Return whether any thread of a process is running, waiting for a CPU, or waiting for the disk."""
+    try:
+        for thread in os.listdir(f"/proc/{pid}/task"):
+            with open(f"/proc/{pid}/task/{thread}/stat", "rb", buffering=0) as file:
+                if file.read(128).rpartition(b") ")[2][:1] in (b"R", b"D"):
+                    return True
+    except OSError:
+        pass  # it has just ended
+    return False

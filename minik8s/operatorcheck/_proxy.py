@@ -1,0 +1,192 @@
+"""The HTTPS proxy between the operator and the API server. A handler sees each request, and may answer it itself.
+
+The proxy grants nothing: it forwards a bearer token as it is, and for a client certificate of the cluster's CA it
+presents one with the same subject. It asks for JSON and no compression, so that the handler can read the replies.
+"""
+
+import asyncio
+import contextlib
+import socket
+import ssl
+from collections.abc import AsyncGenerator, Awaitable, Callable
+from pathlib import Path
+from typing import Any
+
+from minik8s.cluster.certs.certificates import Pki
+from minik8s.cluster.home import Home
+from minik8s.cluster.parts import Request
+from minik8s.cluster.spec import Spec
+from minik8s.componentbase import httpstream
+from minik8s.componentbase.httpstream import Connection, HttpError, Location, StreamedResponse
+from minik8s.operatorcheck._calls import Call, Reply
+
+Forward = Callable[[Call], Awaitable[Reply]]
+Handler = Callable[[Call, Forward], Awaitable[Reply]]
+
+_HOP_BY_HOP = frozenset(("content-length", "transfer-encoding", "accept-encoding", "expect", "keep-alive"))
+
+
+class Proxy:
+    """Serves one incarnation of the operator at a time. ``folder`` receives the certificates that it issues."""
+
+    def __init__(self, home: Home, folder: Path) -> None:
+        spec = Spec.load(home)
+        authority = Pki(home.pki)
+        authority.authority("ca", "kubernetes")
+        self.pki = authority.below(str(folder))
+        self.authority = authority.certificate("ca")
+        self._port = spec.port("apiserver-0")
+        self._upstreams: dict[tuple[str, ...], _Upstream] = {}
+        self._listener: socket.socket | None = None
+        self._server: asyncio.Server | None = None
+        self._connections: set[asyncio.Task[None]] = set()
+        self.pki.ensure(Request("proxy", "proxy", sans=("127.0.0.1", "localhost", spec.machine_address), server=True))
+        self._tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        self._tls.load_cert_chain(self.pki.certificate("proxy"), self.pki.key("proxy"))
+        self._tls.load_verify_locations(self.authority)
+        self._tls.verify_mode = ssl.CERT_OPTIONAL
+
+    async def open(self, listener: socket.socket, handler: Handler) -> None:
+        """Serve on a bound socket until ``disconnect``."""
+
+        def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+            if self._listener is not listener:  # the handshake outlasted its incarnation
+                writer.transport.abort()
+                return
+            task = asyncio.create_task(self._serve(reader, writer, handler))
+            self._connections.add(task)
+            task.add_done_callback(self._connections.discard)
+
+        self._listener = listener
+        self._server = await asyncio.start_server(accept, sock=listener, ssl=self._tls)
+
+    def disconnect(self) -> None:
+        """Stop listening and break all connections. From now on no request of this incarnation is forwarded."""
+        self._listener = None
+        if self._server:
+            self._server.close()
+            self._server = None
+        for task in self._connections:
+            task.cancel()
+
+    async def close(self) -> None:
+        self.disconnect()
+        await asyncio.gather(*self._connections, return_exceptions=True)
+        for upstream in self._upstreams.values():
+            upstream.close()
+
+    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, handler: Handler) -> None:
+        try:
+            subject = _subject(writer.get_extra_info("peercert"))
+            upstream = self._upstream(subject)
+            while True:
+                call = await _read_call(reader, writer, subject[0] if subject else "")
+                if call.header("upgrade"):
+                    await upstream.tunnel(call, handler, reader, writer)
+                    return
+                reply = await handler(call, upstream.forward)
+                writer.write(reply.head + reply.body)
+                if reply.stream:
+                    await httpstream.until_one_ends(_write_chunks(reply.stream, writer), _until_closed(reader))
+                    return
+                if call.header("connection").lower() == "close":
+                    return
+        except (OSError, EOFError, ValueError, asyncio.LimitOverrunError, HttpError):
+            pass  # either side has gone or is not speaking HTTP; the operator sees a broken connection
+        finally:
+            writer.close()
+
+    def _upstream(self, subject: tuple[str, ...]) -> "_Upstream":
+        if subject not in self._upstreams:
+            tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            tls.load_verify_locations(self.authority)
+            if subject:
+                name = f"client-{len(self._upstreams)}"
+                self.pki.ensure(Request(name, subject[0], subject[1:], client=True))
+                tls.load_cert_chain(self.pki.certificate(name), self.pki.key(name))
+            self._upstreams[subject] = _Upstream(Location("127.0.0.1", self._port, tls))
+        return self._upstreams[subject]
+
+
+class _Upstream:
+    """The connections to the API server for one client identity."""
+
+    def __init__(self, location: Location) -> None:
+        self._location = location
+        self._idle: list[Connection] = []
+
+    async def forward(self, call: Call) -> Reply:
+        answer = await self._exchange(call)
+        headers = tuple(pair for pair in answer.listed if pair[0] != "connection")
+        if call.is_stream and answer.status == 200:
+            return Reply(answer.status, headers, stream=answer.body())
+        answer.keep = answer.headers.get("connection") != "close"
+        try:
+            body = b"".join([chunk async for chunk in answer.body()])
+        except BaseException:
+            answer.close()
+            raise
+        if answer.keep:
+            self._idle.append((answer.reader, answer.writer))
+        return Reply(answer.status, headers, body)
+
+    async def tunnel(
+        self, call: Call, handler: Handler, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
+        """Serve a request that upgrades its connection, as exec does. The handler only learns that it was made."""
+
+        async def accepted(_: Call) -> Reply:
+            return Reply(101)
+
+        await handler(call, accepted)
+        await httpstream.splice(await self._exchange(call), reader, writer)
+
+    async def _exchange(self, call: Call) -> StreamedResponse:
+        while self._idle and self._idle[-1][0].at_eof():
+            self._idle.pop()[1].close()
+        connection = self._idle.pop() if self._idle else await httpstream.connect(self._location)
+        return await httpstream.exchange(connection, call.method, call.target, call.headers, call.body)
+
+    def close(self) -> None:
+        for _, writer in self._idle:
+            writer.transport.abort()
+
+
+def _subject(certificate: dict[str, Any] | None) -> tuple[str, ...]:
+    """Return the common name and the organizations of a verified client certificate; nothing without one."""
+    pairs = [pair for part in (certificate or {}).get("subject", ()) for pair in part]
+    names = [value for key, value in pairs if key == "commonName"]
+    return (names[0], *(value for key, value in pairs if key == "organizationName")) if names else ()
+
+
+async def _read_call(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, user: str) -> Call:
+    request_line, *lines = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1").split("\r\n")
+    method, target, _ = request_line.split(" ")
+    pairs = [(name.lower(), value.strip()) for name, _, value in (line.partition(":") for line in lines if line)]
+    given = dict(pairs)
+    if given.get("expect", "").lower() == "100-continue":
+        writer.write(b"HTTP/1.1 100 Continue\r\n\r\n")
+    chunked = "transfer-encoding" in given
+    body = b"".join([part async for part in httpstream.read_body(reader, chunked, int(given.get("content-length", 0)))])
+    if chunked:
+        await reader.readuntil(b"\r\n")
+    headers = [(name, _as_json(value) if name == "accept" else value) for name, value in pairs]
+    return Call(method, target, [pair for pair in headers if pair[0] not in _HOP_BY_HOP], body, user)
+
+
+def _as_json(accept: str) -> str:
+    return accept.replace("application/vnd.kubernetes.protobuf", "application/json")
+
+
+async def _write_chunks(stream: AsyncGenerator[bytes, None], writer: asyncio.StreamWriter) -> None:
+    async with contextlib.aclosing(stream):
+        async for chunk in stream:
+            if writer.is_closing():
+                return
+            writer.write(b"%x\r\n%b\r\n" % (len(chunk), chunk))
+            await writer.drain()
+    writer.write(b"0\r\n\r\n")
+
+
+async def _until_closed(reader: asyncio.StreamReader) -> None:
+    await reader.read(1)

@@ -1,0 +1,306 @@
+"""One run of the operator: starts and restarts it, and tells when it and the cluster have come to rest."""
+
+import asyncio
+import contextlib
+import re
+import time
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from minik8s.apimachinery import meta
+from minik8s.cluster.home import Home
+from minik8s.cluster.processes import pidfile
+from minik8s.kubeclient import ApiError, Client, discovery
+from minik8s.operatorcheck import CheckError
+from minik8s.operatorcheck._baseline import Names
+from minik8s.operatorcheck._calls import Call, Reply
+from minik8s.operatorcheck._checkpoint import Checkpoint, Ref, Version
+from minik8s.operatorcheck._injector import Hooks, Injector, Request, WatchKey
+from minik8s.operatorcheck._points import Point
+from minik8s.operatorcheck._process import Operator, is_runnable
+from minik8s.operatorcheck._proxy import Forward, Proxy
+from minik8s.operatorcheck._recorder import Recorder
+
+#: The label of the operator's own Pod, which is not part of the state.
+OPERATOR_LABEL = "minik8s.io/operator-under-test"
+#: Seconds of quiet after which a state that is as expected is accepted.
+BRIEF_QUIET = 0.3
+_TICK = 0.05
+#: While a process is runnable or waits for a reply, quiet time passes this much slower. So load only delays a run.
+_BUSY_SLOWDOWN = 10
+#: An object that changes more often than this in a step is in a loop, and its changes are no sign of progress.
+_MAX_CHANGES = 25
+#: Seconds for the operator's first request, for a Pod to start or stop, and beyond the quiet time for a step.
+_START_TIMEOUT, _POD_TIMEOUT, _STEP_TIMEOUT = 120.0, 15.0, 120.0
+_OUTPUT_SHOWN = 2000
+_GO_PANIC = re.compile(r"(?i)panic\b.{0,200}?((?:runtime error|interface conversion): [^\"\n]+)")
+
+
+class OperatorFailed(CheckError):
+    """The operator keeps exiting or never connects."""
+
+
+class Observer:
+    """What all runs on one cluster share: the recorder, the proxy and the served kinds."""
+
+    def __init__(self, home: Home, client: Client, folder: Path) -> None:
+        self.client = client
+        self.recorder = Recorder(home)
+        self.proxy = Proxy(home, folder)
+        self.resources: list[discovery.ApiResource] = []
+        self._home = home
+        self._kinds: dict[tuple[str, str], str] = {}
+
+    async def start(self) -> None:
+        await self.recorder.start()
+        await self.discover()
+
+    async def discover(self) -> None:
+        self.resources = await discovery.served(self.client)
+        self._kinds |= {(resource.group, resource.plural): resource.kind for resource in self.resources}
+
+    def kind(self, call: Call) -> str:
+        """Return the kind that a request is for, or its plural if no such resource is served."""
+        if (call.group, call.plural) not in self._kinds:
+            name = f"{call.plural}.{call.group}"
+            if found := self.recorder.objects.get(Ref("apiextensions.k8s.io", "CustomResourceDefinition", "", name)):
+                return str(found.obj["spec"]["names"]["kind"])
+        return self._kinds.get((call.group, call.plural), call.plural)
+
+    def component_pids(self) -> list[int]:
+        records = (pidfile.load(self._home.run / f"{name}.pid") for name in self._home.processes_recorded())
+        return [record.pid for record in records if record]
+
+    async def close(self) -> None:
+        await self.proxy.close()
+        await self.recorder.close()
+
+
+@dataclass(frozen=True)
+class RunOptions:
+    """``watches`` are those that the operator has open once it has started. It may exit ``max_exits`` times and is then
+    restarted, as in a Pod. ``namespace`` and ``names`` say how actions are named, and ``client`` whose writes count.
+    """
+
+    namespace: str
+    names: Names = field(default_factory=Names)
+    watches: frozenset[WatchKey] = frozenset()
+    max_exits: int = 0
+    client: str = ""
+
+
+class Run:
+    """A run with at most one fault. ``start`` begins step 0, and ``stop`` must follow.
+
+    ``longest_pause`` is the longest quiet in this step after which work went on. ``idle_requests`` are the requests in
+    the last ``idle_seconds`` of the latest full wait.
+    """
+
+    def __init__(self, observer: Observer, operator: Operator, point: Point | None, options: RunOptions) -> None:
+        self._observer = observer
+        self._recorder = observer.recorder
+        self._operator = operator
+        self._options = options
+        hooks = Hooks(self.note_progress, self._crash)
+        numbering = (options.names, options.namespace)
+        self.injector = Injector(self._recorder, observer.kind, numbering, point, hooks, options.client)
+        self.exits: list[str] = []
+        self.output = ""
+        self.longest_pause = 0.0
+        self.idle_requests: list[Request] = []
+        self.idle_seconds = 0.0
+        self._quiet = 0.0
+        self._started_at = 0.0
+        self._has_crashed = False
+        self._lifecycle = asyncio.Lock()
+        self._supervisor: asyncio.Task[None] | None = None
+        self._pids = observer.component_pids()
+        self._before = self._objects()
+        # What a namespace that is already being deleted loses is no work of the operator.
+        self._dying = {
+            ref.name for ref, ns in self._before.items() if ref.kind == "Namespace" and meta.is_deleting(ns.obj)
+        }
+        self._changed: dict[Ref, Version] = {}
+        self._deleted: Counter[Ref] = Counter()
+        self._changes: Counter[Ref] = Counter()
+        self._unsettled_pods: dict[Ref, float] = {}
+
+    # -- the operator's life --
+
+    async def start(self) -> None:
+        self._recorder.listeners.append(self._on_change)
+        await self._launch()
+        self._supervisor = asyncio.create_task(self._supervise())
+
+    async def stop(self) -> None:
+        self._recorder.listeners.remove(self._on_change)
+        if self._supervisor:
+            self._supervisor.cancel()
+            await asyncio.gather(self._supervisor, return_exceptions=True)
+        await self._kill()
+
+    async def restart(self) -> None:
+        async with self._lifecycle:
+            await self._kill()
+            await self._launch()
+
+    async def _launch(self) -> None:
+        self._has_crashed = False
+        self.injector.restarted()
+        self.injector.awaited = set(self._options.watches)
+        self._started_at = time.monotonic()
+        listener = self._operator.listener()
+        port = listener.getsockname()[1]
+        await self._observer.proxy.open(listener, self._handle)
+        await self._operator.start(port)
+        self.note_progress()
+
+    async def _kill(self) -> str:
+        """Kill the operator, and delete its Leases so that its successor need not wait for them to expire."""
+        self.injector.is_connected = False
+        self._observer.proxy.disconnect()
+        ending = await self._operator.stop()
+        self.output += await self._operator.take_output()
+        for namespace, name in sorted(self.injector.trace.leases):
+            with contextlib.suppress(ApiError):
+                await self._observer.client.resource("coordination.k8s.io/v1", "leases").delete(name, namespace)
+        return ending
+
+    async def _handle(self, call: Call, forward: Forward) -> Reply:
+        if self._has_crashed:
+            await asyncio.Future()  # until the supervisor disconnects it
+        return await self.injector.handle(call, forward)
+
+    def _crash(self) -> None:
+        self._has_crashed = True
+
+    async def _supervise(self) -> None:
+        while True:
+            await asyncio.sleep(_TICK)
+            async with self._lifecycle:
+                if self._has_crashed:
+                    await self._kill()
+                    await self._launch()
+                elif self._operator.has_exited():
+                    self.exits.append(await self._kill())
+                    if len(self.exits) > self._options.max_exits:
+                        often = f" {len(self.exits)} times" if self._options.max_exits else ""
+                        raise self._failure(f"the operator {self.exits[-1]}{often}")
+                    await self._launch()
+                elif not self.injector.is_connected and time.monotonic() > self._started_at + _START_TIMEOUT:
+                    await self._kill()
+                    raise self._failure(
+                        f"the operator sent no request within {_START_TIMEOUT:g} s. It must find the API server through "
+                        "$KUBECONFIG, or in a Pod through $KUBERNETES_SERVICE_HOST and $KUBERNETES_SERVICE_PORT"
+                    )
+
+    def _failure(self, what: str) -> OperatorFailed:
+        return OperatorFailed(f"{what}\nIts output ends with:\n{self.output[-_OUTPUT_SHOWN:].rstrip()}")
+
+    def check_running(self) -> None:
+        """Raise OperatorFailed if the operator has been given up."""
+        if self._supervisor and self._supervisor.done():
+            self._supervisor.result()
+
+    async def output_tail(self) -> str:
+        self.output += await self._operator.take_output()
+        return self.output[-_OUTPUT_SHOWN:].rstrip()
+
+    @property
+    def panics(self) -> set[str]:
+        """The Go runtime errors in the output so far, whether or not the operator recovered from them."""
+        return set(_GO_PANIC.findall(self.output))
+
+    # -- steps --
+
+    def begin_step(self) -> None:
+        self.injector.begin_step()
+        self._before = self._objects()
+        self._deleted = Counter()
+        self._changes = Counter()
+        self._quiet = 0.0
+        self.longest_pause = 0.0
+
+    def checkpoint(self) -> Checkpoint:
+        written = frozenset(self.injector.trace.written)
+        return Checkpoint(self._objects(), self._before, dict(self._changed), Counter(self._deleted), written)
+
+    def _objects(self) -> dict[Ref, Version]:
+        return {ref: version for ref, version in self._recorder.objects.items() if not _is_operator(ref, version)}
+
+    def _on_change(self, ref: Ref, old: Version | None, new: Version | None) -> None:
+        last = new or old
+        assert last is not None
+        if _is_operator(ref, last) or (ref.name if ref.kind == "Namespace" else ref.namespace) in self._dying:
+            return
+        self._changed[ref] = last
+        self._deleted[ref] += new is None
+        self._unsettled_pods.pop(ref, None)
+        if new and ref[:2] == ("", "Pod") and _is_starting_or_stopping(new):
+            self._unsettled_pods[ref] = time.monotonic() + _POD_TIMEOUT
+        if self._changes[ref] < _MAX_CHANGES and not (old and new and old.fields == new.fields):
+            self._changes[ref] += 1
+            self.note_progress()
+
+    def note_progress(self) -> None:
+        self.longest_pause = max(self.longest_pause, self._quiet)
+        self._quiet = 0.0
+
+    # -- waiting --
+
+    async def rest(self, seconds: float, is_done: Callable[[Checkpoint], bool] | None = None) -> Checkpoint:
+        """Wait until nothing has happened for ``seconds``, and return the state. Raises OperatorFailed.
+
+        Return after a brief quiet already if the operator has its watches open and ``is_done`` accepts the state.
+        """
+        last = time.monotonic()
+        deadline = last + seconds + _STEP_TIMEOUT
+        judged = -1
+        idle_since = last
+        self.idle_requests = []
+        while True:
+            self.injector.requests.clear()
+            await asyncio.sleep(_TICK)
+            self.check_running()
+            now = time.monotonic()
+            self._advance(now - last)
+            last = now
+            if self._quiet < seconds / 2:
+                idle_since = now
+                self.idle_requests = []
+            else:
+                self.idle_requests += self.injector.requests
+            self.idle_seconds = now - idle_since
+            may_be_done = self._quiet >= min(BRIEF_QUIET, seconds) and not self.injector.awaited
+            if is_done and may_be_done and judged != self._recorder.revision:
+                judged = self._recorder.revision
+                if is_done(checkpoint := self.checkpoint()):
+                    return checkpoint
+            pods_are_settled = all(now > until for until in self._unsettled_pods.values())
+            if (self._quiet >= seconds and pods_are_settled) or now > deadline:
+                await self._recorder.catch_up()
+                if self._quiet >= seconds or now > deadline:
+                    return self.checkpoint()
+
+    def _advance(self, elapsed: float) -> None:
+        """Count the elapsed time as quiet, unless something is at work or may be kept from it by the machine's load."""
+        if self._has_crashed or not self.injector.is_connected:
+            self._quiet = 0.0
+            return
+        is_looping = bool(self.injector.requests)
+        is_busy = self.injector.in_flight or any(map(is_runnable, [*self._operator.pids(), *self._pids]))
+        self._quiet += min(elapsed, 2 * _TICK) / (_BUSY_SLOWDOWN if is_busy and not is_looping else 1)
+
+
+def _is_operator(ref: Ref, version: Version) -> bool:
+    return ref.kind == "Pod" and OPERATOR_LABEL in meta.labels(version.obj)
+
+
+def _is_starting_or_stopping(pod: Version) -> bool:
+    """Return whether a Pod's kubelet is about to change it."""
+    has_ended = (pod.obj.get("status") or {}).get("phase") in ("Succeeded", "Failed")
+    if has_ended or not (pod.obj.get("spec") or {}).get("nodeName"):
+        return False
+    return meta.is_deleting(pod.obj) or not meta.condition_is_true(pod.obj, "ContainersReady")

@@ -1,0 +1,216 @@
+"""Runs the operator in network and mount namespaces of its own, so that copies of it can use the same ports and paths.
+
+A helper process holds the namespaces, starts the operator, and creates sockets in them for its parent. When the parent
+goes, in whatever way, the helper kills the operator.
+
+    python -m minik8s.operatorcheck._sandbox DESCRIPTOR [ROOT [network]]
+
+The operator's root directory is a plain directory of symbolic links into the machine's, which is mounted below it in
+the new namespace only. So files can be added at any path without touching the machine.
+"""
+
+import contextlib
+import ctypes
+import json
+import os
+import signal
+import socket
+import subprocess
+import sys
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from minik8s.componentbase.rtnetlink import Rtnetlink
+from minik8s.operatorcheck import CheckError
+
+_MACHINE = ".machine"
+_NEWNS, _NEWUSER, _NEWNET = 0x20000, 0x10000000, 0x40000000
+_BIND, _REC, _SLAVE = 1 << 12, 1 << 14, 1 << 19
+_LOOPBACK_INDEX = 1
+_MAX_MESSAGE = 1 << 20
+
+
+class IsolationUnavailable(CheckError):
+    """This machine does not let the user create namespaces."""
+
+
+class Root:
+    """The operator's root directory. Paths are absolute, as the operator sees them."""
+
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        folder.mkdir()
+        self._link_entries(Path("/"))
+        (folder / _MACHINE).mkdir()
+
+    def directory(self, path: Path) -> Path:
+        """Make a directory private to the operator, keeping the machine's entries in it. Return where it is stored."""
+        for parent in reversed(path.parents):  # a link on the way, such as /var/run, must resolve in the new root
+            self._make_private(parent.resolve())
+        return self._make_private(path.resolve())
+
+    def write(self, path: Path, content: bytes | None) -> None:
+        """Replace a file that only the operator sees. None removes it."""
+        target = self.directory(path.parent) / path.name
+        if content is None:
+            target.unlink(missing_ok=True)
+        elif target.is_symlink() or not target.exists() or target.read_bytes() != content:
+            partial = self.folder / ".partial"
+            partial.write_bytes(content)
+            partial.replace(target)
+
+    def _make_private(self, real: Path) -> Path:
+        for path in [*reversed(real.parents), real]:
+            stored = self._stored(path)
+            if stored.is_symlink():
+                stored.unlink()
+            if not stored.exists():
+                stored.mkdir()
+                self._link_entries(path)
+        return self._stored(real)
+
+    def _stored(self, path: Path) -> Path:
+        return self.folder / path.relative_to("/")
+
+    def _link_entries(self, directory: Path) -> None:
+        with (
+            contextlib.suppress(FileNotFoundError, PermissionError, NotADirectoryError),
+            os.scandir(directory) as found,
+        ):
+            for entry in found:
+                with contextlib.suppress(FileNotFoundError):  # removed meanwhile
+                    target = os.readlink(entry.path) if entry.is_symlink() else f"/{_MACHINE}{entry.path}"
+                    self._stored(Path(entry.path)).symlink_to(target)
+
+
+class Sandbox:
+    """The parent's side of the helper. Without a ``root`` the operator shares the machine's files and network.
+
+    Raises IsolationUnavailable. The methods block, but only the constructor for longer than a moment.
+    """
+
+    def __init__(self, environment: Mapping[str, str], root: Root | None = None, *, own_network: bool = False) -> None:
+        self._channel, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
+        command = [sys.executable, "-P", "-m", __name__, str(theirs.fileno())]
+        command += [str(root.folder)] if root else []
+        command += ["network"] if own_network else []
+        with theirs:
+            self._helper = subprocess.Popen(
+                command, env=environment, stdin=subprocess.DEVNULL, pass_fds=[theirs.fileno()], start_new_session=True
+            )
+        if problem := self._ask("problem")[0]:
+            self.close()
+            raise IsolationUnavailable(problem)
+
+    def socket(self) -> socket.socket:
+        """Return a new TCP socket in the operator's network."""
+        return socket.socket(fileno=self._ask("socket")[1][0])
+
+    def start(self, command: Sequence[str], environment: Mapping[str, str], output: Path) -> int:
+        """Start the operator in a process group of its own, appending its output to a file. Return its pid."""
+        answer = self._ask("start", list(command), dict(environment), str(output))[0]
+        if isinstance(answer, str):
+            raise CheckError(f"cannot start {command[0]}: {answer}")
+        return int(answer)
+
+    def kill(self) -> int | None:
+        """Kill the operator's process group, and return the operator's exit code; None if there is no operator."""
+        code: int | None = self._ask("kill")[0]
+        return code
+
+    def close(self) -> None:
+        self._channel.close()
+        self._helper.wait()
+
+    def _ask(self, *request: object) -> tuple[Any, list[int]]:
+        with contextlib.suppress(ConnectionError):
+            self._channel.send(json.dumps(request).encode())
+            answer, descriptors, _, _ = socket.recv_fds(self._channel, _MAX_MESSAGE, 1, socket.MSG_CMSG_CLOEXEC)
+            if answer:
+                return json.loads(answer), descriptors
+        raise CheckError("the helper process that runs the operator has ended")
+
+
+# -- the helper --
+
+
+def _isolate(root: str, own_network: bool) -> None:
+    libc = ctypes.CDLL(None, use_errno=True)
+
+    def check(result: int) -> None:
+        if result:
+            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+
+    folder = os.getcwd()
+    user = os.geteuid()
+    group = os.getegid()
+    spaces = _NEWNS | (_NEWNET if own_network else 0)
+    if libc.unshare(spaces):
+        check(libc.unshare(spaces | _NEWUSER))
+        for name, text in (("setgroups", "deny"), ("uid_map", f"{user} {user} 1"), ("gid_map", f"{group} {group} 1")):
+            Path("/proc/self", name).write_text(text)
+    check(libc.mount(b"", b"/", None, _REC | _SLAVE, None))  # the next mount must never show outside
+    check(libc.mount(b"/", os.fsencode(f"{root}/{_MACHINE}"), None, _BIND | _REC, None))
+    if own_network:
+        with Rtnetlink() as netlink:
+            netlink.set_up(_LOOPBACK_INDEX)
+        with contextlib.suppress(OSError):  # only a webhook server on port 443 needs it
+            Path("/proc/sys/net/ipv4/ip_unprivileged_port_start").write_text("0")
+    os.chroot(root)
+    os.chdir(folder)
+
+
+class _Helper:
+    def __init__(self) -> None:
+        self._process: subprocess.Popen[bytes] | None = None
+
+    def start(self, command: list[str], environment: dict[str, str], output: str) -> int | str:
+        try:
+            with open(output, "ab") as file:
+                self._process = subprocess.Popen(
+                    command, env=environment, stdout=file, stderr=file, start_new_session=True
+                )
+        except OSError as error:
+            return str(error.strerror).lower()
+        return self._process.pid
+
+    def kill(self) -> int | None:
+        if self._process is None:
+            return None
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(self._process.pid, signal.SIGKILL)
+        code = self._process.wait()
+        self._process = None
+        return code
+
+    def serve(self, channel: socket.socket, problem: str) -> None:
+        while message := channel.recv(_MAX_MESSAGE):
+            verb, *arguments = json.loads(message)
+            if verb == "socket":
+                with socket.socket() as made:
+                    socket.send_fds(channel, [b"null"], [made.fileno()])
+            else:
+                answer = problem if verb == "problem" else getattr(self, verb)(*arguments)
+                channel.send(json.dumps(answer).encode())
+
+
+def main(descriptor: str, root: str = "", network: str = "") -> None:
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, lambda *_: sys.exit(1))
+    problem = ""
+    try:
+        if root:
+            _isolate(root, bool(network))
+    except OSError as error:
+        problem = f"cannot create namespaces: {str(error.strerror).lower()}"
+    helper = _Helper()
+    try:
+        with contextlib.suppress(ConnectionError), socket.socket(fileno=int(descriptor)) as channel:
+            helper.serve(channel, problem)
+    finally:
+        helper.kill()
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,195 @@
+"""Temporary clusters with the setup applied, on which the operator runs again and again."""
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator, Callable, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import TypeVar
+
+from minik8s.cluster import temporary
+from minik8s.cluster.lifecycle import snapshots
+from minik8s.cluster.lifecycle.progress import Progress
+from minik8s.cluster.lifecycle.up import UpOptions
+from minik8s.cluster.parts import Request
+from minik8s.kubeclient import Client, Config
+from minik8s.operatorcheck import CheckError, _pod
+from minik8s.operatorcheck._host import Host
+from minik8s.operatorcheck._process import Operator, is_runnable
+from minik8s.operatorcheck._run import Observer
+from minik8s.operatorcheck._setup import Setup
+from minik8s.operatorcheck._steps import Step, StepRefused, User, applying
+
+_HOLLOW_NODES = 3
+#: How often a restore is repeated while controllers still react to it, and how many looks a pause between them takes.
+_RESTORES, _LOOKS = 20, 200
+_T = TypeVar("_T")
+
+
+@dataclass(frozen=True)
+class Plan:
+    """What to check. Without a ``command`` the operator is the setup's Deployment.
+
+    ``settle`` is the quiet, in seconds, after which the operator counts as done with a step.
+    """
+
+    setup: Setup
+    steps: Sequence[Step]
+    command: Sequence[str] = ()
+    namespace: str = "default"
+    settle: float = 5.0
+    host_network: bool = False
+
+    @property
+    def titles(self) -> list[str]:
+        return ["its start", *(f"step {number} ({step.name})" for number, step in enumerate(self.steps, 1))]
+
+
+class Testbed:
+    """One cluster and its operator. ``close`` must follow ``start``, even if that fails."""
+
+    __test__ = False  # not for pytest to collect
+
+    def __init__(self, plan: Plan) -> None:
+        self._plan = plan
+        self._cleanup = contextlib.AsyncExitStack()
+        self.host: Host | None = None
+        self.operator: Operator
+
+    async def start_cluster(self) -> None:
+        hollow = {"nodes": str(_HOLLOW_NODES), "taint": "false"}
+        options = UpOptions(nodes=0 if self._plan.command else 1, settings={"hollow": hollow})
+
+        def start() -> None:
+            self._cluster = temporary.start(options, Progress(quiet=True))
+            self._cleanup.push_async_callback(_to_the_end, self._cluster.stop)
+
+        await _to_the_end(start)
+
+    async def set_up(self) -> None:
+        """Apply the setup, prepare the operator's surroundings, and remember this state for ``reset``."""
+        plan = self._plan
+        home = self._cluster.home
+        folder = self._cluster.kept.folder / "operator"
+        folder.mkdir()
+        client = Client(Config.from_kubeconfig(str(home.kubeconfig)), user_agent="mk8s-operator-check")
+        await self._cleanup.enter_async_context(client)
+        self.observer = Observer(home, client, folder)
+        self._cleanup.push_async_callback(self.observer.close)
+        await self.observer.start()
+        self.user = User(self.observer, plan.namespace, plan.settle)
+        certificate = self._serving_certificate()
+        try:
+            for change in applying(plan.setup.to_apply(certificate, relayed=bool(plan.command))):
+                await User(self.observer, plan.namespace, 0).perform(change)
+        except StepRefused as error:
+            raise CheckError(f"in the setup, {error}") from None
+        await self._calm()
+        if plan.command:
+
+            def isolate() -> None:
+                self.host = Host(plan.setup, plan.command, folder, own_network=not plan.host_network)
+                self._cleanup.push_async_callback(self.host.close)
+
+            await _to_the_end(isolate)
+            assert self.host
+            await self.host.prepare(self.observer, certificate)
+            self.operator = self.host.operator
+        else:
+            await _to_the_end(partial(_pod.load_images, home, plan.setup))
+            self.operator = pod = _pod.OperatorPod(home, self.observer, plan.setup)
+            await pod.prepare()
+        await self._calm()
+        await self.observer.discover()
+        self._snapshot = await snapshots.take(self.observer.recorder.store)
+
+    def _serving_certificate(self) -> dict[str, bytes]:
+        services = [f"{ref.name}.{ref.namespace}.svc" for ref in self._plan.setup.webhook_services()]
+        names = ("localhost", "127.0.0.1", *services, *(f"{name}.cluster.local" for name in services))
+        proxy = self.observer.proxy
+        proxy.pki.ensure(Request("webhook", "webhook", sans=names, server=True))
+        files = {"tls.crt": proxy.pki.certificate("webhook"), "tls.key": proxy.pki.key("webhook")}
+        return {name: path.read_bytes() for name, path in {**files, "ca.crt": proxy.authority}.items()}
+
+    async def reset(self) -> None:
+        """Return to the state after the setup. The operator has stopped."""
+        for _ in range(_RESTORES):
+            await snapshots.restore(self.observer.recorder.store, self._snapshot)
+            await self.observer.recorder.catch_up()
+            restored = dict(self.observer.recorder.objects)
+            await self._calm()
+            if self.observer.recorder.objects == restored:
+                return
+
+    async def _calm(self) -> None:
+        """Wait until the cluster's components have nothing to do, three looks in a row."""
+        pids = self.observer.component_pids()
+        idle = 0
+        for _ in range(_LOOKS):
+            await asyncio.sleep(0.03)
+            idle = 0 if any(map(is_runnable, pids)) else idle + 1
+            if idle == 3:
+                break
+        await self.observer.recorder.catch_up()
+
+    async def close(self) -> None:
+        await self._cleanup.aclose()
+
+
+class Pool:
+    """Lends testbeds, and starts another while all are in use, up to ``size``. ``warn`` gets what the user should know."""
+
+    def __init__(self, plan: Plan, size: int, warn: Callable[[str], None]) -> None:
+        self._plan = plan
+        self._warn = warn
+        self._size = 1 if plan.host_network else size
+        self._all: list[Testbed] = []
+        self._idle: list[Testbed] = []
+        self._places = asyncio.Semaphore(1)
+        self._starting = asyncio.Lock()
+
+    @contextlib.asynccontextmanager
+    async def testbed(self) -> AsyncIterator[Testbed]:
+        """Yield a testbed in the state after the setup."""
+        async with self._places:
+            if self._idle:
+                bed = self._idle.pop()
+                await bed.reset()
+            else:
+                bed = await self._start()
+            try:
+                yield bed
+            finally:
+                self._idle.append(bed)
+
+    async def _start(self) -> Testbed:
+        bed = Testbed(self._plan)
+        self._all.append(bed)
+        async with self._starting:  # ``up`` keeps the ports that it reserves in a global
+            await bed.start_cluster()
+        await bed.set_up()
+        if len(self._all) == 1:  # the first shows that the setup is valid, and whether copies can run side by side
+            if bed.host and bed.host.isolation_problem:
+                self._size = 1
+                self._warn(
+                    f"{bed.host.isolation_problem}. So one copy of the operator runs at a time, on this machine's ports, "
+                    "and without its Deployment's volumes"
+                )
+            for _ in range(self._size - 1):
+                self._places.release()
+        return bed
+
+    async def close(self) -> None:
+        results = await asyncio.gather(*(bed.close() for bed in self._all), return_exceptions=True)
+        for error in filter(None, results):
+            self._warn(f"cleaning up failed: {error}")
+
+
+async def _to_the_end(work: Callable[[], _T]) -> _T:
+    """Run blocking work in a thread. A cancellation waits for it, so that what it makes can be removed."""
+    future = asyncio.ensure_future(asyncio.to_thread(work))
+    try:
+        return await asyncio.shield(future)
+    except asyncio.CancelledError:
+        await asyncio.gather(future, return_exceptions=True)
+        raise
