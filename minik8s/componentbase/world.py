@@ -139,6 +139,7 @@ def current_world() -> World:
     return _current.get()
 
 
+#: The name in earlier releases.
 here = current_world
 
 

@@ -113,7 +113,7 @@ class Process(World):
         self.sockets: dict[Socket | Listener, None] = {}
         self.signal_handlers: dict[int, Callable[[], None]] = {}
         self._locals = {}
-        self.waiting = _Listeners()  # type: ignore[assignment]
+        self.clock_listeners = _Listeners()  # type: ignore[assignment]
         self._context = Context()
         self._context.run(OWNER.set, self)
         self._context.run(enter, self)
