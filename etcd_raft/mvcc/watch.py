@@ -105,14 +105,14 @@ class WatchHub:
         for watchers in self._by_key.values():
             yield from watchers
 
-    def reset(self, seen: int) -> None:
+    def reset(self, previous_revision: int) -> None:
         """Make all synced watchers catch up from the store's history, after a snapshot replaced the state.
 
-        ``seen`` is the store's revision before the snapshot. They resume with the revision after it.
+        They resume after ``previous_revision``, the store's revision before the snapshot.
         """
         for watcher in list(self.synced()):
             self._unsync(watcher)
-            watcher.next = max(watcher.next, seen + 1)
+            watcher.next = max(watcher.next, previous_revision + 1)
             self.behind[watcher] = None
 
     def _sync(self, watcher: Watcher) -> None:

@@ -42,21 +42,23 @@ def gateways(
     return next_hops
 
 
-def changes(wanted: dict[Network, Address], present: list[Route], own: set[Address]) -> tuple[list[Route], list[Route]]:
+def changes(
+    desired: dict[Network, Address], present: list[Route], own: set[Address]
+) -> tuple[list[Route], list[Route]]:
     """Return the routes ``(to add, to delete)``, given all ``present`` routes and this node's ``own`` addresses."""
     installed = {route.network: route for route in present if route.protocol == PROTOCOL}
-    desired = {
+    remote = {
         network: gateway
-        for network, gateway in wanted.items()
+        for network, gateway in desired.items()
         # Never route a network that contains a local address, whatever another Node claims.
         if gateway not in own and not any(address in network for address in own)
     }
     to_add = [
         Route(network, gateway, 0, PROTOCOL)
-        for network, gateway in desired.items()
+        for network, gateway in remote.items()
         if network not in installed or installed[network].gateway != gateway
     ]
-    to_delete = [route for network, route in installed.items() if network not in desired]
+    to_delete = [route for network, route in installed.items() if network not in remote]
     return to_add, to_delete
 
 
