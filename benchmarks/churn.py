@@ -8,10 +8,12 @@ failing and OOM-killed pods, a Job, a Service, an Ingress, a NetworkPolicy and a
 exec and a watch. The first half of the run warms caches; growth is a least-squares fit over the second. Remaining
 growth is a leak or a distant bound: events, for one, are kept and cached for an hour.
 
-With ``--settle`` the report is each process's size when idle, when the load ends, and each minute afterwards.
+With ``--settle`` the loads of ``features`` run too, and the report is each process's size when idle, when the load
+ends, and each minute afterwards.
 """
 
 import argparse
+import asyncio
 import os
 import statistics
 import subprocess
@@ -20,6 +22,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from benchmarks import features
 from minik8s.cluster.processes import pidfile
 from minik8s.cluster.processes.health import memory
 from minik8s.testing import Cluster
@@ -185,7 +188,10 @@ def settle(load_seconds: float, minutes: int) -> None:
             )
 
         report("idle")
-        end, rounds = time.monotonic() + load_seconds, 0
+        features.use_features(cluster)
+        asyncio.run(features.burst(cluster))
+        end = time.monotonic() + load_seconds
+        rounds = 0
         while time.monotonic() < end:
             live_and_die(cluster, rounds)
             rounds += 1
