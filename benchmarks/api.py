@@ -1,12 +1,18 @@
 """Benchmarks our API server and store beside a real kube-apiserver and etcd, in one run and with one client.
 
-    micromamba create -p /tmp/k8s -c conda-forge kubernetes-server etcd
-    PATH=/tmp/k8s/bin:$PATH python -m benchmarks.api [--store etcd_raft etcd] [--seconds 2] [--runs 5] [--only REGEX] [--json]
+    micromamba create -p /tmp/k8s -c conda-forge kubernetes-server go
+    export PATH=/tmp/k8s/bin:$PATH
+    python -m benchmarks.api [--store etcd_raft etcd] [--seconds 2] [--runs 5] [--only REGEX] [--json]
 
-The load generator is ``load.c`` (compiled at start; needs gcc and OpenSSL's headers), which uses TLS, HTTP/1.1, keep-alive
-and a bearer token. Each side holds 6,100 pods of 3 KB. The sides take turns within each row, and a ratio is the median of
-the turns' ratios. ``us`` is the CPU time of API server + store per operation (per event for watches), which other load on
-the machine changes less than the rates.
+The first rows go through client-go with its defaults (``clientgo/``), which is what users see: it decodes every
+response. It is built at start, which needs Go and its module proxy, unless ``--client`` names the binary.
+
+The other rows show the servers alone. Their load generator is ``load.c`` (compiled at start; needs gcc and OpenSSL's
+headers), which sends JSON over TLS and HTTP/1.1, and decodes nothing.
+
+Each side holds 6,100 pods of 3 KB. The sides take turns within each row, and a ratio is the median of the turns' ratios.
+``us`` is the CPU time of API server + store per operation (per event for watches), which other load on the machine
+changes less than the rates.
 """
 
 import argparse
@@ -67,6 +73,23 @@ POD: dict[str, Any] = {
     },
 }
 
+_WIDGET_SPEC = {
+    "type": "object",
+    "properties": {"replicas": {"type": "integer"}, "revision": {"type": "string"}},
+    "x-kubernetes-validations": [{"rule": "self.replicas >= 0"}],
+}
+_WIDGET_SCHEMA = {"openAPIV3Schema": {"type": "object", "properties": {"spec": _WIDGET_SPEC}}}
+#: The custom kind that ``clientgo`` writes.
+_WIDGETS = {
+    "metadata": {"name": "widgets.example.com"},
+    "spec": {
+        "group": "example.com",
+        "scope": "Namespaced",
+        "names": {"plural": "widgets", "kind": "Widget"},
+        "versions": [{"name": "v1", "served": True, "storage": True, "schema": _WIDGET_SCHEMA}],
+    },
+}
+
 
 class KubeApiServer(ApiServer):
     """A real kube-apiserver with the same certificates and tokens as ours."""
@@ -92,8 +115,28 @@ class WatchClosed(Exception):
 class Bench:
     """Runs workloads against one API server and its store."""
 
-    def __init__(self, load: Path, server: ApiServer, seconds: float) -> None:
-        self._load, self._server, self._seconds = load, server, seconds
+    def __init__(self, load: Path, server: ApiServer, seconds: float, client: Path | None = None) -> None:
+        self._load = load
+        self._server = server
+        self._seconds = seconds
+        self._client = client
+
+    def client_go(self, workload: str, namespace: str, in_flight: int = 1, *, once: bool = False) -> Figures:
+        """Run a workload of ``clientgo``. With ``once``, measure one operation without a warm-up."""
+        pod_file = self._server.folder / "pod.json"
+        pod_file.write_text(pod(""))
+        command = [
+            self._client, "-kubeconfig", self._server.kubeconfig, "-namespace", namespace, "-in-flight", in_flight,
+            "-seconds", 0 if once else self._seconds, "-pod", pod_file,
+            "-pids", f"{pid_of(self._server)},{pid_of(self._server.store)}", workload,
+        ]  # fmt: skip
+        done = subprocess.run(list(map(str, command)), capture_output=True, text=True, check=False)
+        if done.returncode:
+            raise SystemExit(f"clientgo {workload}: {done.stderr}")
+        found: dict[str, Any] = json.loads(done.stdout)
+        for name, seconds in zip(("server_us", "store_us", "client_us"), found.pop("cpu"), strict=True):
+            found[name] = seconds / found["count"] * 1e6
+        return found
 
     def call(self, mode: str, *arguments: object) -> Figures:
         command = [self._load, mode, self._server.port, TOKEN, *arguments]
@@ -209,8 +252,27 @@ _LISTS = {
     "LIST 5,000 pods, resourceVersion=0": ("l5000", "?resourceVersion=0"),
     "LIST, first page of 500": ("l5000", "?limit=500"),
 }
+_CLIENT_GO = "client-go: "
+#: Ours encodes an object as protobuf when it is first asked for, so this row cannot be repeated.
+_FIRST_SYNC = _CLIENT_GO + "first sync of 5,000 pods"
+_CLIENT_REQUESTS = {
+    "get pod": ("get", "l100"),
+    "create pod": ("create", "bench"),
+    "update pod": ("update", "bench"),
+    "create custom": ("create-custom", "bench"),
+    "apply custom": ("apply-custom", "bench"),
+}
 #: Row name -> a function that runs the workload once.
 WORKLOADS: dict[str, Callable[[Bench], Figures]] = {
+    _FIRST_SYNC: methodcaller("client_go", "informer", "l5000", once=True),
+    _CLIENT_GO + "informer syncs 5,000 pods": methodcaller("client_go", "informer", "l5000"),
+    _CLIENT_GO + "list 1,000 pods": methodcaller("client_go", "list", "l1000"),
+    _CLIENT_GO + "start 50 informers": methodcaller("client_go", "operator", "l100"),
+    **{
+        f"{_CLIENT_GO}{name}, {n} in flight": methodcaller("client_go", *request, n)
+        for name, request in _CLIENT_REQUESTS.items()
+        for n in (1, 32)
+    },
     **{name: methodcaller("http", 1, "GET", _PODS % where) for name, where in _LISTS.items()},
     **{
         f"{name}, {n} in flight": methodcaller("http", n, *request)
@@ -256,7 +318,9 @@ def started(stack: ExitStack, side: str, load: Path, flags: argparse.Namespace) 
         stack.callback(process.stop)
         process.start()
     say(flags, f"filling {side}")
-    bench = Bench(load, server, flags.seconds)
+    bench = Bench(load, server, flags.seconds, flags.client)
+    if flags.client:  # before the pods, because kube-apiserver delays a new kind's first creates
+        bench.fill("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", json.dumps(_WIDGETS), 1)
     for name in NAMESPACES:
         bench.fill("/api/v1/namespaces", json.dumps({"metadata": {"name": name}}), 1)
     for name, count in PODS.items():
@@ -278,7 +342,9 @@ def cell(side: str, found: Figures) -> str:
     ratio = f" x{found['ratio']:5.2f}" if "ratio" in found and side != "real" else ""
     closed = f" (closed a watch in {found['repeated']:.0f} runs, which were repeated)" if found.get("repeated") else ""
     cpu = f"{found['server_us']:.0f} + {found['store_us']:.0f}"
-    return f"{side} {found['rate']:6.0f}/s{ratio}, p50 {found['p50']:6.2f} ms, {cpu:>12} us{closed}"
+    if "client_us" in found:
+        cpu += f" (client {found['client_us']:.0f})"
+    return f"{side} {found['rate']:7.1f}/s{ratio}, p50 {found['p50']:6.2f} ms, {cpu:>12} us{closed}"
 
 
 def say(flags: argparse.Namespace, text: str) -> None:
@@ -293,6 +359,15 @@ def compiled(folder: Path) -> Path:
     return program
 
 
+def built_client(folder: Path) -> Path:
+    """Build ``clientgo`` in a copy of its source, which keeps ``go.sum`` out of the checkout."""
+    source = shutil.copytree(Path(__file__).with_name("clientgo"), folder / "clientgo")
+    for command in (["go", "mod", "tidy"], ["go", "build", "-o", "clientgo"]):
+        if subprocess.run(command, cwd=source, check=False).returncode:
+            raise SystemExit(f"`{' '.join(command)}` failed; pass a built clientgo with --client, or --no-client")
+    return source / "clientgo"
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(prog="benchmarks.api", description=__doc__.partition("\n")[0])
     parser.add_argument("--store", nargs="*", choices=("etcd_raft", "etcd"), default=["etcd_raft"], help="our server's")
@@ -301,8 +376,18 @@ def main() -> int:
     parser.add_argument("--runs", type=int, default=5)
     parser.add_argument("--only", default="", help="a regular expression for the start of the rows' names")
     parser.add_argument("--flag", action="append", default=[], help="a flag for our API server")
+    parser.add_argument("--client", type=Path, help="the binary of benchmarks/clientgo (default: build it)")
+    parser.add_argument("--no-client", action="store_true", help="leave out the rows that go through client-go")
     parser.add_argument("--json", action="store_true")
     flags = parser.parse_args()
+    workloads = {
+        name: workload
+        for name, workload in WORKLOADS.items()
+        if re.match(flags.only, name) and not (flags.no_client and name.startswith(_CLIENT_GO))
+    }
+    must_build = flags.client is None and any(name.startswith(_CLIENT_GO) for name in workloads)
+    if must_build and not shutil.which("go"):
+        parser.error("the client-go rows need go on the PATH (conda-forge: go), or --client; or pass --no-client")
     if not flags.alone and not (shutil.which("kube-apiserver") and shutil.which("etcd")):
         parser.error(
             "kube-apiserver and etcd must be on the PATH (conda-forge: kubernetes-server, etcd), or pass --alone"
@@ -310,18 +395,21 @@ def main() -> int:
     sides = [*flags.store, *([] if flags.alone else ["real"])]
     results: dict[str, dict[str, Figures]] = {side: {} for side in sides}
     with ExitStack() as stack:
-        load = compiled(Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="api-load-"))))
+        programs = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="api-load-")))
+        load = compiled(programs)
+        if must_build:
+            flags.client = built_client(programs)
         running = {side: started(stack, side, load, flags) for side in sides}
-        for name, workload in WORKLOADS.items():
-            if re.match(flags.only, name):
-                try:
-                    row = compare({side: bench for side, (bench, _) in running.items()}, workload, flags.runs)
-                except WatchClosed as error:
-                    print(f"{name:35}not measured: {error}", file=sys.stderr)
-                    continue
-                say(flags, f"{name:35}" + " | ".join(cell(side, found) for side, found in row.items()))
-                for side, found in row.items():
-                    results[side][name] = found
+        benches = {side: bench for side, (bench, _) in running.items()}
+        for name, workload in workloads.items():
+            try:
+                row = compare(benches, workload, 1 if name == _FIRST_SYNC else flags.runs)
+            except WatchClosed as error:
+                print(f"{name:40}not measured: {error}", file=sys.stderr)
+                continue
+            say(flags, f"{name:40}" + " | ".join(cell(side, found) for side, found in row.items()))
+            for side, found in row.items():
+                results[side][name] = found
         for side in () if flags.only else flags.store:
             for name, value, unit in fixed(*running[side]):
                 results[side][name] = {"value": value}
