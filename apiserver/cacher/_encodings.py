@@ -5,6 +5,8 @@ from collections.abc import Callable
 
 #: An encoding that nobody has asked for is released after one to two of these periods.
 PERIOD_SECONDS = 90.0
+#: The responses to writes whose encoding waits for their watch events.
+_OFFERED = 64
 
 
 class Encodings:
@@ -16,6 +18,7 @@ class Encodings:
     def __init__(self) -> None:
         self._current: dict[bytes, bytes] = {}
         self._previous: dict[bytes, bytes] = {}  # not asked for in the current period
+        self._offered: dict[bytes, bytes] = {}
         self._timer: asyncio.TimerHandle | None = None
 
     def __len__(self) -> int:
@@ -25,15 +28,19 @@ class Encodings:
         """Return the encoding of ``body``, and keep it. ``encode`` is called if there is none yet."""
         encoded = self._current.get(body)
         if encoded is None:
-            encoded = self._previous.pop(body, None) or encode(body)
+            encoded = self._previous.pop(body, None) or self._offered.pop(body, None) or encode(body)
             self._current[body] = encoded
             if self._timer is None:
                 self._begin_period()
         return encoded
 
-    def peek(self, body: bytes) -> bytes | None:
-        """Return the encoding of ``body`` if there is one, without keeping it longer."""
-        return self._current.get(body) or self._previous.get(body)
+    def offer(self, body: bytes, encoded: bytes) -> None:
+        """Hold the encoding of an object that was just written, for a moment, in case ``get`` asks for it."""
+        self._offered[body] = encoded
+        if len(self._offered) > _OFFERED:
+            del self._offered[next(iter(self._offered))]
+        if self._timer is None:
+            self._begin_period()
 
     def discard(self, body: bytes) -> None:
         """Release the encoding of an object that has changed or gone."""
@@ -46,6 +53,7 @@ class Encodings:
     def _end_period(self) -> None:
         self._previous = self._current
         self._current = {}
+        self._offered = {}
         self._timer = None
         if self._previous:
             self._begin_period()

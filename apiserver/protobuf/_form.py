@@ -42,11 +42,17 @@ class ProtobufForm:
     def following(self) -> "ProtobufForm":
         return self
 
-    def object(self, body: bytes, *, keep: bool = True) -> bytes:
-        """Return one object's protobuf body. Without ``keep``, a new encoding is not cached."""
-        if keep:
-            return self._envelope + self._encodings.get(body, self._encode)
-        return self._envelope + (self._encodings.peek(body) or self._encode(body))
+    def object(self, body: bytes) -> bytes:
+        return self._envelope + self._encodings.get(body, self._encode)
+
+    def write_result(self, obj: Object) -> bytes:
+        """Encode the object, in its storage version, that answers a write."""
+        item = encode_item(self._message, self._endpoint.to_served(obj))
+        if self._encodings:  # others read this form, so a watch event is likely to follow
+            codec = self._endpoint.codec
+            revision = int(obj["metadata"].get("resourceVersion") or 0)
+            self._encodings.offer(codec.body(codec.encode(obj), revision), item)
+        return self._envelope + item
 
     async def list(self, bodies: Sequence[bytes], metadata: Object) -> Pieces:
         items: list[bytes] = []
@@ -59,7 +65,8 @@ class ProtobufForm:
 
     def event(self, event_type: str, body: bytes) -> bytes:
         try:
-            return encode_event(event_type, self.object(body, keep=event_type != "DELETED"))
+            item = self._encode(body) if event_type == "DELETED" else self._encodings.get(body, self._encode)
+            return encode_event(event_type, self._envelope + item)
         except (AttributeError, TypeError, ValueError):
             # Only a value written past the API can have a wrong type. It must not stop the watch cache, which calls.
             log.exception("a stored %s cannot be encoded as protobuf", self._endpoint.resource.kind)

@@ -48,11 +48,24 @@ async def test_revision_is_encoded_once_for_all_watches_gets_and_lists(encoded):
     assert encoded == ["a"]
 
 
+async def test_response_to_a_write_and_its_watch_event_share_one_encoding(encoded):
+    pods = Pods(1)
+    watcher = pods.watch("", None, form_of(pods), None)
+    await watcher.take(0)
+    pod = {"metadata": {"name": "a", "resourceVersion": "9"}, "spec": {"nodeName": "n"}}
+    response = decode_body(form_of(pods).write_result(pod))
+    pods.put("ns/a", pods.codec.encode(pod), 9)
+    assert decode_event(await watcher.take(0)) == ("ADDED", response)
+    assert encoded == ["p00000", "a"]
+
+
 async def test_nothing_is_encoded_unless_a_client_asks(encoded):
     pods = Pods(1)
     form_of(pods).object(pods.entries()[0].body)
     pods.write("ns/other")
     assert encoded == ["p00000"]
+    form_of(pods).write_result({"metadata": {"name": "a", "resourceVersion": "9"}})
+    assert kept(pods) == 1
 
 
 async def test_change_and_deletion_release_the_old_encoding():
