@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator
+from functools import lru_cache
 from typing import Any
 
 import orjson
@@ -37,6 +38,7 @@ _MASK = re.compile("|".join(f"(?P<{name}>{pattern})" for name, pattern in _MASKS
 _ITEM_KEYS = ("name", "type", "key")
 
 
+@lru_cache(maxsize=4096)
 def masked(text: str) -> str:
     """Replace UIDs, timestamps, allocated addresses and certificates by placeholders such as ``<uid>``."""
     return _MASK.sub(lambda found: f"<{found.lastgroup}>", text)

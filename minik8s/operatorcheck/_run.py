@@ -28,6 +28,7 @@ OPERATOR_LABEL = "minik8s.io/operator-under-test"
 #: Seconds of quiet after which a state that is as expected is accepted.
 BRIEF_QUIET = 0.3
 _TICK = 0.05
+_CALM_LOOKS = 200
 #: While a process is runnable or waits for a reply, quiet time passes this much slower. So load only delays a run.
 _BUSY_SLOWDOWN = 10
 #: An object that changes more often than this in a step is in a loop, and its changes are no sign of progress.
@@ -73,6 +74,17 @@ class Observer:
         records = (pidfile.load(self._home.run / f"{name}.pid") for name in self._home.processes_recorded())
         return [record.pid for record in records if record]
 
+    async def calm(self) -> None:
+        """Wait until the cluster's components have nothing to do, but only for some seconds."""
+        pids = self.component_pids()
+        idle = 0
+        for _ in range(_CALM_LOOKS):
+            await asyncio.sleep(0.03)
+            idle = 0 if any(map(is_runnable, pids)) else idle + 1
+            if idle == 3:
+                break
+        await self.recorder.catch_up()
+
     async def close(self) -> None:
         await self.proxy.close()
         await self.recorder.close()
@@ -103,7 +115,7 @@ class Run:
         self._recorder = observer.recorder
         self._operator = operator
         self._options = options
-        hooks = Hooks(self.note_progress, self._crash)
+        hooks = Hooks(self._note_progress, self._crash)
         numbering = (options.names, options.namespace)
         self.injector = Injector(self._recorder, observer.kind, numbering, point, hooks, options.client)
         self.exits: list[str] = []
@@ -155,7 +167,7 @@ class Run:
         port = listener.getsockname()[1]
         await self._observer.proxy.open(listener, self._handle)
         await self._operator.start(port)
-        self.note_progress()
+        self._note_progress()
 
     async def _kill(self) -> str:
         """Kill the operator, and delete its Leases so that its successor need not wait for them to expire."""
@@ -242,9 +254,9 @@ class Run:
             self._unsettled_pods[ref] = time.monotonic() + _POD_TIMEOUT
         if self._changes[ref] < _MAX_CHANGES and not (old and new and old.fields == new.fields):
             self._changes[ref] += 1
-            self.note_progress()
+            self._note_progress()
 
-    def note_progress(self) -> None:
+    def _note_progress(self) -> None:
         self.longest_pause = max(self.longest_pause, self._quiet)
         self._quiet = 0.0
 
@@ -255,6 +267,8 @@ class Run:
 
         Return after a brief quiet already if the operator has its watches open and ``is_done`` accepts the state.
         """
+        await self._recorder.catch_up()
+        self._quiet = 0.0
         last = time.monotonic()
         deadline = last + seconds + _STEP_TIMEOUT
         judged = -1

@@ -15,14 +15,14 @@ from minik8s.cluster.parts import Request
 from minik8s.kubeclient import Client, Config
 from minik8s.operatorcheck import CheckError, _pod
 from minik8s.operatorcheck._host import Host
-from minik8s.operatorcheck._process import Operator, is_runnable
+from minik8s.operatorcheck._process import Operator
 from minik8s.operatorcheck._run import Observer
 from minik8s.operatorcheck._setup import Setup
 from minik8s.operatorcheck._steps import Step, StepRefused, User, applying
 
 _HOLLOW_NODES = 3
-#: How often a restore is repeated while controllers still react to it, and how many looks a pause between them takes.
-_RESTORES, _LOOKS = 20, 200
+#: How often a restore is repeated while controllers still react to it.
+_RESTORES = 20
 _T = TypeVar("_T")
 
 
@@ -84,7 +84,7 @@ class Testbed:
                 await User(self.observer, plan.namespace, 0).perform(change)
         except StepRefused as error:
             raise CheckError(f"in the setup, {error}") from None
-        await self._calm()
+        await self.observer.calm()
         if plan.command:
 
             def isolate() -> None:
@@ -99,7 +99,7 @@ class Testbed:
             await _to_the_end(partial(_pod.load_images, home, plan.setup))
             self.operator = pod = _pod.OperatorPod(home, self.observer, plan.setup)
             await pod.prepare()
-        await self._calm()
+        await self.observer.calm()
         await self.observer.discover()
         self._snapshot = await snapshots.take(self.observer.recorder.store)
 
@@ -117,20 +117,9 @@ class Testbed:
             await snapshots.restore(self.observer.recorder.store, self._snapshot)
             await self.observer.recorder.catch_up()
             restored = dict(self.observer.recorder.objects)
-            await self._calm()
+            await self.observer.calm()
             if self.observer.recorder.objects == restored:
                 return
-
-    async def _calm(self) -> None:
-        """Wait until the cluster's components have nothing to do, three looks in a row."""
-        pids = self.observer.component_pids()
-        idle = 0
-        for _ in range(_LOOKS):
-            await asyncio.sleep(0.03)
-            idle = 0 if any(map(is_runnable, pids)) else idle + 1
-            if idle == 3:
-                break
-        await self.observer.recorder.catch_up()
 
     async def close(self) -> None:
         await self._cleanup.aclose()

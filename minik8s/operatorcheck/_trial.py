@@ -102,8 +102,6 @@ class Trial:
             for change in self._plan.steps[step - 1].changes:
                 ref = await self._bed.user.perform(change, self._check)
                 (self._deleted if change.verb == "delete" else self._applied).add(ref)
-            await self._bed.observer.recorder.catch_up()
-            self._run.note_progress()
 
     async def _reach(self, step: int, seconds: float = 0.0) -> Checkpoint:
         """Wait until the state is the expected one, or else nothing has happened for the usual quiet or ``seconds``."""
@@ -137,6 +135,7 @@ class Trial:
                     elif self._is_stuck(checkpoint):
                         await self._run.rest(timeout, lambda later: not self._is_stuck(later))
                         checkpoint = await self._reach(step)
+                        self._run.longest_pause += self._plan.settle  # the pause began in the first wait
                 except StepRefused as error:
                     raise CheckError(await self._refusal(step, error)) from None
                 except OperatorFailed as error:
@@ -224,7 +223,6 @@ class Trial:
         if injector.struck and is_first and self._deleted.isdisjoint(checkpoint.objects):
             return True
         injector.released.set()
-        self._run.note_progress()
         return False
 
     async def _travel_back(self, step: int, point: Point, patience: float) -> Checkpoint | None:
@@ -240,5 +238,4 @@ class Trial:
         await self._run.rest(min(_STALE_QUIET, self._plan.settle))
         injector.is_stale = False
         injector.released.set()
-        self._run.note_progress()
         return await self._judge(step, patience)

@@ -1,38 +1,42 @@
-"""Crash-point exploration: kills an operator after each of its writes in turn, and compares the end states."""
+"""Crash-point exploration: kills an operator after each of its writes in turn, and compares the end states.
+
+The runs and the comparison are those of ``mk8s operator check``: see :mod:`minik8s.operatorcheck`.
+"""
 
 import contextlib
 import difflib
-import os
 import pprint
-import signal
-import subprocess
 import sys
 import tempfile
-import threading
 import time
-from collections.abc import Callable, Mapping
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import IO, Any, NamedTuple, Protocol
+from functools import partial
+from pathlib import Path
+from typing import Any, NamedTuple, Protocol
 
-from minik8s.apimachinery.meta import Object
-from minik8s.cluster.home import Home
+from minik8s.cluster.home import Home, write
 from minik8s.cluster.lifecycle.snapshots import Snapshot
+from minik8s.cluster.processes import control
 from minik8s.kubeclient import Client
-from minik8s.testing import endstate
-from minik8s.testing._secrets import concealed
-from minik8s.testing.objects import NotInTime
+from minik8s.operatorcheck._baseline import Baseline, Names
+from minik8s.operatorcheck._checkpoint import Checkpoint
+from minik8s.operatorcheck._points import Action, Occurrence, Point, common_actions
+from minik8s.operatorcheck._process import OperatorProcess
+from minik8s.operatorcheck._run import Observer, OperatorFailed, Run, RunOptions
+from minik8s.operatorcheck._sandbox import Sandbox
 
-_POLL_SECONDS = 0.05
-#: The least time that an operator gets to start and become idle.
-_IDLE_TIMEOUT = 60.0
-_OUTPUT_BYTES, _DIFF_LINES = 2000, 80
+#: Undisturbed runs before the first crash, and further ones before a difference is reported.
+_FIRST_RUNS, _FURTHER_RUNS = 3, 2
+_DIFF_LINES = 80
+_MAX_KUBECONFIG_BYTES = 1 << 20
 
 
 class ExploredCluster(Protocol):
     """The part of :class:`testing.cluster.Cluster` that fault injection uses."""
 
     client: Client
+    namespace: str
 
     @property
     def home(self) -> Home: ...
@@ -42,16 +46,11 @@ class ExploredCluster(Protocol):
     def restore(self, snapshot: Snapshot) -> int: ...
 
 
-class _Rule(Protocol):
-    @property
-    def fired(self) -> int: ...
-    def release(self) -> None: ...
-
-
 class CrashPoint(NamedTuple):
-    """One run in which the operator was to be killed after write ``number``.
+    """One run in which the operator was to be killed after write ``number`` of the undisturbed runs.
 
-    ``write`` describes that write, and is empty if the run made fewer. ``problem`` is empty if the end state was right.
+    ``write`` names that write by verb, kind, name and occurrence, and is empty if this run did not make it. ``problem``
+    is empty if the end state was right.
     """
 
     number: int
@@ -59,42 +58,29 @@ class CrashPoint(NamedTuple):
     problem: str
 
 
-class _Operator:
-    """The operator's process, in a process group of its own so that a kill reaches its children."""
+@dataclass
+class _Attempt:
+    """How one run ended: with a ``failure``, or in a state."""
 
-    def __init__(self, command: list[str], environment: Mapping[str, str], output: IO[bytes]) -> None:
-        self._command, self._environment, self._output = command, environment, output
-        self.start()
-
-    def start(self) -> None:
-        self._process = subprocess.Popen(
-            self._command, env=self._environment, stdin=subprocess.DEVNULL, stdout=self._output, stderr=self._output,
-            start_new_session=True,
-        )  # fmt: skip
-
-    def kill(self) -> None:
-        with contextlib.suppress(ProcessLookupError):
-            os.killpg(self._process.pid, signal.SIGKILL)
-        self._process.wait()
-
-    def check_running(self) -> None:
-        if (code := self._process.poll()) is not None:
-            raise AssertionError(f"the operator exited with code {code}")
+    writes: list[Occurrence]
+    failure: str = ""
+    checkpoint: Checkpoint | None = None
+    state: str = ""
+    was_killed: bool = False
 
 
 @dataclass
 class Explorer:
     """Runs one exploration; see :meth:`testing.faults.Faults.explore_crashes`.
 
-    ``run`` runs a coroutine, ``call`` sends a request to ``/debug/faults``, ``clear`` resets the injector, and ``hang``
-    adds the rule that freezes the operator after its nth write.
+    ``run`` runs a coroutine, and ``clear`` resets the API server's fault injector. ``call`` and ``hang`` are unused.
     """
 
     cluster: ExploredCluster
     run: Callable[[Any], Any]
     call: Callable[..., list[Any]]
     clear: Callable[[], None]
-    hang: Callable[[int], _Rule]
+    hang: Callable[[int], object]
     client: str
     settle: float
     timeout: float
@@ -105,118 +91,163 @@ class Explorer:
         env: Mapping[str, str],
         scenario: Callable[[], object],
         state: Callable[[], object] | None,
-        only: int | None,
+        only: str | int | None,
     ) -> list[CrashPoint]:
         """Run the scenario undisturbed and then once for each crash point, and restore the cluster afterwards."""
         __tracebackhide__ = True
-        self._command, self._environment = command, {**self.cluster.environment, **env}
-        self._scenario, self._state, self._snapshot = scenario, state, self.cluster.snapshot()
-        self._collections: set[tuple[str, str, str]] = set()
-        self._expected: str | None = None
-        self._restarting = threading.Lock()
-        if problem := self._attempt(None).problem:
-            raise AssertionError(f"without any crash, {problem}")
-        count = len(self._writes)
-        if not count:
-            raise AssertionError("the operator wrote nothing: check `client`, and that the scenario waits for its work")
-        if only is not None and not 1 <= only <= count:
-            raise ValueError(f"write={only}, but the operator makes {count} writes")
-        points = []
-        for number in range(1, count + 1) if only is None else (only,):
-            points.append(point := self._attempt(number))
-            outcome = "WRONG" if point.problem else "ok"
-            print(f"crash point {number} of {count}, {point.write or 'not reached'}: {outcome}", file=sys.stderr)
+        self._scenario = scenario
+        self._state = state
+        self._baseline: Baseline | None = None
+        self._snapshot = self.cluster.snapshot()
+        with self._operator_behind_proxy(command, {**self.cluster.environment, **env}):
+            writes = self._learn()
+            attempts = {number: self._crash(number, writes) for number in _chosen(writes, only)}
+            if not state and any(not each.failure and self._problem(each) for each in attempts.values()):
+                self._learn_more()
+        points = [
+            CrashPoint(number, str(writes[number - 1]) if attempt.was_killed else "", self._problem(attempt))
+            for number, attempt in attempts.items()
+        ]
         if wrong := [point for point in points if point.problem]:
-            reports = (
-                f"Killed after write {number}, {write or 'which it did not make'}: {problem}\nTo repeat: pass write={number}"
-                for number, write, problem in wrong
-            )
+            reports = (_report(point, writes[point.number - 1]) for point in wrong)
             raise AssertionError(f"{len(wrong)} of {len(points)} crash points end wrong.\n\n" + "\n\n".join(reports))
         return points
 
-    def _attempt(self, number: int | None) -> CrashPoint:
-        """Run the scenario once, killing the operator after that write. Without one, record the expected state."""
-        self.clear()
-        rule = self.hang(number) if number else None
-        problem, done, self._requests_at_start = "", threading.Event(), 0
-        with tempfile.TemporaryFile() as output, ThreadPoolExecutor(1) as thread:
-            operator = _Operator(self._command, self._environment, output)
-            crash = thread.submit(self._crash_when_frozen, operator, rule, done) if rule else None
+    @contextlib.contextmanager
+    def _operator_behind_proxy(self, command: list[str], environment: Mapping[str, str]) -> Iterator[None]:
+        with tempfile.TemporaryDirectory() as name, contextlib.closing(Sandbox(control.environment())) as sandbox:
+            folder = Path(name)
+
+            def launch(url: str) -> tuple[list[str], dict[str, str]]:
+                redirect = partial(_redirected, self.cluster.client.config.server, url, folder)
+                return list(map(redirect, command)), {key: redirect(value) for key, value in environment.items()}
+
+            self._operator = OperatorProcess(sandbox, launch, folder)
+            self._observer = Observer(self.cluster.home, self.cluster.client, folder)
             try:
-                self._scenario()
-                problem = self._compare_when_idle(operator)
-            except Exception as error:
-                output.seek(max(0, output.seek(0, os.SEEK_END) - _OUTPUT_BYTES))
-                problem = f"the scenario failed: {error}\nThe operator's output ends with:\n{output.read().decode(errors='replace')}"
+                self.run(self._observer.start())
+                yield
             finally:
-                done.set()
-                thread.shutdown()
-                operator.kill()
-                self._writes = self._operator_writes(self.call("GET"))
-                self.clear()
-                self.cluster.restore(self._snapshot)
-        if not (number and crash and crash.result()):
-            return CrashPoint(number or 0, "", problem)
-        last = self._writes[number - 1]
-        return CrashPoint(number, f"{last['verb']} {last['kind']} {last['name']}".strip(), problem)
+                self.run(self._observer.close())
 
-    def _crash_when_frozen(self, operator: _Operator, rule: _Rule, done: threading.Event) -> bool:
-        """Wait until the fault rule blocks the operator's requests, then kill and restart the operator. Return False if
-        the run ends first.
-        """
-        while not rule.fired:
-            if done.wait(_POLL_SECONDS):
-                return False
-        with self._restarting:
-            operator.kill()
-            self._requests_at_start = sum(status["requests"] for status in self.call("GET"))
-            rule.release()
-            operator.start()
-        return True
+    # -- undisturbed runs --
 
-    def _compare_when_idle(self, operator: _Operator) -> str:
-        """Wait until the operator is idle in the expected state. Return the differences if the timeout comes first."""
-        began, seen, since, difference = time.monotonic(), -1, 0.0, ""
-        while time.monotonic() < began + (self.timeout if difference else max(self.timeout, _IDLE_TIMEOUT)):
-            with self._restarting:
-                operator.check_running()
-                statuses = self.call("GET")
-                requests = sum(status["requests"] for status in statuses)
-                frozen = any(each["fired"] for status in statuses for each in status["rules"].values())
-                starting = frozen or requests == self._requests_at_start
-            if starting or requests != seen:
-                seen, since = requests, time.monotonic()
-            elif time.monotonic() - since >= self.settle:
-                found = self._read_state(statuses)
-                self._expected = found if self._expected is None else self._expected
-                if found == self._expected:
-                    return ""
-                difference = _diff(self._expected, found)
-            time.sleep(_POLL_SECONDS)
-        if not difference:
-            raise NotInTime(
-                f"the operator was never idle for settle={self.settle:g} s within {max(self.timeout, _IDLE_TIMEOUT):g} s"
-            )
-        return f"the end state differs\n{difference}"
+    def _learn(self) -> list[Action]:
+        """Learn the expected state, and return the operator's writes."""
+        __tracebackhide__ = True
+        attempts = [self._undisturbed() for _ in range(_FIRST_RUNS - bool(self._state))]
+        self._expected = attempts[0].state
+        self._baseline = Baseline([[attempt.checkpoint] for attempt in attempts if attempt.checkpoint])
+        writes = common_actions([each.writes for each in attempts], self._baseline.names, self.cluster.namespace)
+        if not writes:
+            raise AssertionError("the operator wrote nothing: check `client`, and that the scenario waits for its work")
+        return writes
 
-    def _operator_writes(self, statuses: list[Any]) -> list[Object]:
-        writes = sorted((write for status in statuses for write in status["writes"]), key=lambda w: w["seconds"])
-        return [write for write in writes if write["user"] == self.client or write["agent"].startswith(self.client)]
+    def _learn_more(self) -> None:
+        """Rule out that a difference is chance, or comes by itself with time."""
+        assert self._baseline
+        for number in range(_FURTHER_RUNS):
+            checkpoint = self._undisturbed(linger=number == 0).checkpoint
+            assert checkpoint
+            self._baseline.learn(0, checkpoint)
 
-    def _read_state(self, statuses: list[Any]) -> str:
-        if self._state is not None:
-            return pprint.pformat(self._state(), width=60)
-        if self._expected is None:
-            writes = self._operator_writes(statuses)
-            self._collections = {(write["apiVersion"], write["plural"], write["namespace"]) for write in writes}
-        objects: list[Object] = []
-        for api_version, plural, namespace in sorted(self._collections):
-            scope = None if plural == "namespaces" else namespace or None
-            listed = self.run(self.cluster.client.resource(api_version, plural).list(scope))
-            objects += ({"kind": listed["kind"].removesuffix("List"), **item} for item in listed["items"])
-        return endstate.render(map(concealed, objects))
+    def _undisturbed(self, *, linger: bool = False) -> _Attempt:
+        __tracebackhide__ = True
+        attempt = self._attempt(None, self.timeout if linger else 0.0)
+        if attempt.failure:
+            raise AssertionError(f"without any crash, {attempt.failure}")
+        return attempt
+
+    # -- one run --
+
+    def _crash(self, number: int, writes: list[Action]) -> _Attempt:
+        attempt = self._attempt(Point("crash", 0, writes[number - 1]), 0.0)
+        if not attempt.was_killed and attempt.checkpoint and self._baseline:
+            self._baseline.learn(0, attempt.checkpoint)
+        outcome = "ok" if attempt.was_killed else "not reached"
+        outcome = "WRONG" if self._problem(attempt) else outcome
+        print(f"crash point {number} of {len(writes)}, {writes[number - 1]}: {outcome}", file=sys.stderr)
+        return attempt
+
+    def _attempt(self, point: Point | None, quiet: float) -> _Attempt:
+        self.clear()
+        self.run(self._observer.calm())
+        names = self._baseline.names if self._baseline else Names()
+        options = RunOptions(self.cluster.namespace, names, client=self.client)
+        run: Run = self.run(self._new_run(point, options))
+        attempt = _Attempt(run.injector.trace.steps[0].writes)
+        try:
+            self.run(run.start())
+            self._scenario()
+            self._observe(run, attempt, max(self.settle, quiet))
+            if point:
+                self._await_recovery(run, attempt)
+        except Exception as error:
+            attempt.failure = self._failure(run, error)
+        finally:
+            self.run(run.stop())
+            self.clear()
+            self.cluster.restore(self._snapshot)
+        attempt.was_killed = run.injector.struck
+        return attempt
+
+    async def _new_run(self, point: Point | None, options: RunOptions) -> Run:
+        """Create a run on the loop's thread, where the recorder changes."""
+        return Run(self._observer, self._operator, point, options)
+
+    def _observe(self, run: Run, attempt: _Attempt, quiet: float) -> None:
+        attempt.checkpoint = self.run(run.rest(quiet))
+        if self._state:
+            attempt.state = pprint.pformat(self._state(), width=60)
+
+    def _await_recovery(self, run: Run, attempt: _Attempt) -> None:
+        deadline = time.monotonic() + self.timeout
+        while self._problem(attempt) and time.monotonic() < deadline:
+            self._observe(run, attempt, self.settle)
+
+    def _failure(self, run: Run, error: Exception) -> str:
+        try:
+            run.check_running()
+        except OperatorFailed as cause:
+            return str(cause)
+        return f"the scenario failed: {error}\nThe operator's output ends with:\n{self.run(run.output_tail())}"
+
+    def _problem(self, attempt: _Attempt) -> str:
+        assert self._baseline
+        if attempt.failure or attempt.checkpoint is None:
+            return attempt.failure
+        if self._state:
+            pair = (self._expected.splitlines(), attempt.state.splitlines())
+            lines = list(difflib.unified_diff(*pair, "without a crash", "with it", lineterm=""))
+        else:
+            lines = [f"- {difference.text}" for difference in self._baseline.differences(0, attempt.checkpoint)]
+        return "\n".join(["the end state differs", *lines[:_DIFF_LINES]]) if lines else ""
 
 
-def _diff(expected: str, found: str) -> str:
-    lines = difflib.unified_diff(expected.splitlines(), found.splitlines(), "without a crash", "with it", lineterm="")
-    return "\n".join(list(lines)[:_DIFF_LINES])
+def _chosen(writes: list[Action], only: str | int | None) -> list[int]:
+    """Return the numbers of the writes to crash after. Raises ValueError if the operator makes no such write."""
+    numbers = [number for number, action in enumerate(writes, 1) if only in (None, number, str(action))]
+    if not numbers:
+        raise ValueError(f"write={only!r}, but the operator makes {len(writes)} writes: {', '.join(map(str, writes))}")
+    return numbers
+
+
+def _report(point: CrashPoint, action: Action) -> str:
+    if point.write:
+        what = f"Killed after write {point.number}, {action}"
+    else:
+        what = f"Without any crash, in a run that never came to '{action}'"
+    return f"{what}: {point.problem}\nTo repeat: pass write={str(action)!r}"
+
+
+def _redirected(server: str, proxy: str, folder: Path, word: str) -> str:
+    """Return an argument or a variable that leads to the proxy, if it is the server's URL or names a kubeconfig for it."""
+    flag, equals, path = word.rpartition("=") if word.startswith("-") else ("", "", word)
+    with contextlib.suppress(OSError, ValueError):
+        file = Path(path)
+        content = file.read_bytes() if file.is_file() and file.stat().st_size < _MAX_KUBECONFIG_BYTES else b""
+        if server.encode() in content and b"clusters" in content:
+            copy = folder / f"{file.stat().st_ino}-{file.name}"
+            write(copy, content.replace(server.encode(), proxy.encode()))
+            return f"{flag}{equals}{copy}"
+    return word.replace(server, proxy)

@@ -123,7 +123,7 @@ class Faults:
         scenario: Callable[[], object],
         *,
         state: Callable[[], object] | None = None,
-        write: int | None = None,
+        write: str | int | None = None,
         client: str = "",
         env: Mapping[str, str] | None = None,
         settle: float = 1.0,
@@ -132,13 +132,14 @@ class Faults:
         """Check that an operator reaches the same end state whichever of its writes it is killed after.
 
         ``command`` starts the operator, with ``env`` added to its environment. ``scenario`` creates its work and waits
-        until that is done. A first run counts the operator's writes. Then for each of them, or only for number ``write``,
-        the cluster is restored and the scenario repeated: the operator is killed after that write, before it learns the
-        result, and started again. A run ends when the operator has sent no request for ``settle`` seconds.
+        until that is done. A few undisturbed runs list the operator's writes, and show what varies by itself. Then for
+        each write, or only for ``write`` (``"create Deployment web"``, or its number), the cluster is restored and the
+        scenario repeated: the operator is killed after that write, before it learns the result, and started again. A
+        run ends when nothing has happened for ``settle`` seconds.
 
-        ``state`` returns what to compare. The default is the objects of the kinds that the operator wrote, in the
-        namespaces where it wrote, without UIDs, versions, timestamps and random names. Returns the crash points. Raises
-        AssertionError with the differences if a run has not reached the first one's state after ``timeout`` seconds.
+        ``state`` returns what to compare. The default is the objects of all kinds, and how often each was deleted.
+        Returns the crash points. Raises AssertionError with the differences if a run has not reached the undisturbed
+        state after ``timeout`` seconds.
         """
         __tracebackhide__ = True
 

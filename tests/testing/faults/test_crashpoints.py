@@ -25,7 +25,7 @@ def explore(cluster, namespace):
 
 @on_cluster
 def test_an_idempotent_operator_passes_every_crash_point_and_the_cluster_is_restored(cluster, explore):
-    assert explore() == [(1, "create ConfigMap", ""), (2, "patch ConfigMap a", "")]
+    assert explore() == [(1, "create ConfigMap a-copy", ""), (2, "patch ConfigMap a", "")]
     assert [found["metadata"]["name"] for found in cluster.list("configmaps")] == ["kube-root-ca.crt"]
 
 
@@ -35,8 +35,24 @@ def test_a_duplicate_after_a_crash_is_reported_with_its_write_and_a_diff(explore
         explore("--generate", timeout=0)
     report = str(failure.value)
     assert report.startswith("1 of 2 crash points end wrong.\n\nKilled after write 1, create ConfigMap")
-    assert "+  name: a-copy*" in report
-    assert report.endswith("To repeat: pass write=1")
+    assert "/a-copy*: 2 instead of 1" in report
+    assert report.endswith("To repeat: pass write='create ConfigMap a-copy*'")
+
+
+@on_cluster
+def test_a_write_is_chosen_by_name_and_a_run_that_fails_before_it_is_not_called_a_crash(cluster, namespace):
+    runs = []
+
+    def scenario():
+        runs.append(1)
+        assert len(runs) <= 3, "out of patience"
+        cluster.apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a", "labels": {"source": "x"}}})
+        cluster.wait_for("configmap/a", lambda found: found["metadata"]["labels"]["copied"], 120)
+
+    with pytest.raises(AssertionError, match="1 of 1 crash points") as failure:
+        cluster.faults.explore_crashes([*COPIER, namespace], scenario, settle=0.1, write="patch ConfigMap a")
+    assert "Without any crash, in a run that never came to 'patch ConfigMap a'" in str(failure.value)
+    assert "Killed" not in str(failure.value)
 
 
 @on_cluster
