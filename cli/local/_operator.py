@@ -42,6 +42,7 @@ _CLUSTER_FLAGS = ("kubeconfig", "context", "cluster", "cluster-name", "server")
 
 async def check(session: Session, options: OperatorCheckOptions) -> int:
     """The exit code is 1 if there are findings, 2 if the operator could not be checked, and 130 after an interruption."""
+    explorer = None
     try:
         plan = _plan(options)
         limits = _limits(options, len(plan.steps))
@@ -56,6 +57,9 @@ async def check(session: Session, options: OperatorCheckOptions) -> int:
         explorer = Explorer(plan, limits, display)
         uvloop.run(_run(explorer, progress))
     except (CliError, CheckError, ClusterError, ReadError, ApiError, TransportError) as error:
+        if explorer and explorer.result.steps:  # keep what was found before the failure
+            explorer.result.is_interrupted = True
+            _finish(explorer.result, options)
         print_error("error: " + "\n".join(map(printable, str(error).expandtabs().splitlines())))
         if isinstance(error, UsageError):
             print_error("See 'mk8s operator check -h' for help and examples")

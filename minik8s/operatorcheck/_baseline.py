@@ -190,10 +190,12 @@ def _compare_fields(identity: Ref, peers: list[dict[str, _Values]], found: dict[
         expected = peers[0].get(path, ())
         value = found.get(path, ())
         varies = any(peer.get(path, ()) != expected for peer in peers)
-        if value == expected or varies or (not expected and path.startswith(random_keys)):
+        is_lost = not value and all(path in peer for peer in peers)
+        if value == expected or (varies and not is_lost) or (not expected and path.startswith(random_keys)):
             continue
         if identity.kind == "Secret" and path.startswith(_SECRET_PATHS):
-            shown = ["<hidden>" if value else _ABSENT, "<another value>" if expected else _ABSENT]
+            shown = ["<hidden>" if each else _ABSENT for each in (value, expected)]
+            shown[1] = "<another value>" if value and expected else shown[1]
         else:
             shown = _excerpts(", ".join(value) or _ABSENT, ", ".join(expected) or _ABSENT)
         yield Difference("field", identity.kind, path, f"{identity}: {path} is {shown[0]} instead of {shown[1]}")

@@ -71,7 +71,6 @@ class Explorer:
         self._findings: dict[_Signature, Finding] = {}
         self._first_of_kind: dict[_Signature, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._cleared: set[_Signature] = set()
-        self._run_seconds = 0.0
         self._expectation: Expectation | None = None
 
     async def run(self) -> None:
@@ -90,6 +89,8 @@ class Explorer:
             self.result.is_interrupted = True
             raise
         finally:
+            order = {point.id: number for number, point in enumerate(self.result.points)}
+            self.result.findings.sort(key=lambda finding: order.get(finding.only, -1))
             self.result.seconds = time.monotonic() - began
             self._display.status("removing the clusters")
             await self._pool.close()
@@ -105,9 +106,7 @@ class Explorer:
         observations = [task.result() for task in tasks]
         self._expectation = Expectation(observations)
         self._display.status("running the steps once more, to learn what varies")
-        began = time.monotonic()
         observations.append(await self._observe(self._expectation.baseline.steps - 1))
-        self._run_seconds = time.monotonic() - began
         self._expectation = Expectation(observations)
         self.result.steps = list(self._step_lines())
         writes = sum(len(step.writes) for step in observations[0].trace.steps)
@@ -241,25 +240,24 @@ class Explorer:
         limits = self._limits
         self.result.points = dict.fromkeys(points, "not run")
         if limits.only is not None:
-            for point in points:
-                self._display.status(f"repeating {point.id}")
-                await self._confirm(point, None)
+            self._display.status("running the chosen fault points")
+            jobs = asyncio.Semaphore(limits.jobs)
+            await asyncio.gather(*(self._tasks.create_task(self._confirm_in(jobs, point, None)) for point in points))
             return
         queue = deque(points)
-        reserve = min(limits.patience + 2 * (self._run_seconds + self._plan.settle), limits.budget / 2)
         self._deadline = time.monotonic() + limits.budget
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(limits.budget), asyncio.TaskGroup() as self._confirmations:
                 for _ in range(limits.jobs):
-                    self._confirmations.create_task(self._work(queue, self._deadline - reserve))
+                    self._confirmations.create_task(self._work(queue))
         for key, control in self._controls.items():
             if key not in self._audit_controls:
                 control.cancel()
         if "not run" in self.result.points.values():
             self.result.notes.append("the budget ran out: raise --budget, or try other points with another --seed")
 
-    async def _work(self, queue: deque[Point], until: float) -> None:
-        while queue and time.monotonic() < until:
+    async def _work(self, queue: deque[Point]) -> None:
+        while queue:
             point = queue.popleft()
             self._show_progress()
             outcome = await self._disturb(point, 0.0, attempts=2)
@@ -303,17 +301,15 @@ class Explorer:
                 finding.also.append(point.id)
                 self._settle(point, "failed")
             elif signature not in self._cleared:
-                async with self._waiting:
-                    await self._confirm(point, suspect)
+                await self._confirm_in(self._waiting, point, suspect)
                 self._cleared.add(signature)
             else:
-                self._confirmations.create_task(self._confirm_later(suspect))
+                self._confirmations.create_task(self._confirm_in(self._waiting, point, suspect))
         self._show_progress()
 
-    async def _confirm_later(self, suspect: Outcome) -> None:
-        async with self._waiting:
-            await self._confirm(suspect.point, suspect)
-        self._show_progress()
+    async def _confirm_in(self, places: asyncio.Semaphore, point: Point, suspect: Outcome | None) -> None:
+        async with places:
+            await self._confirm(point, suspect)
 
     async def _confirm(self, point: Point, suspect: Outcome | None) -> None:
         """Run a point patiently, and give the verdict. ``suspect`` is its earlier run, if there was one."""

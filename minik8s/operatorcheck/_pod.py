@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import copy
+import shutil
 import socket
 import subprocess
 import sys
@@ -10,7 +11,6 @@ import time
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.cluster import ClusterError
 from minik8s.cluster.home import Home
 from minik8s.cluster.lifecycle import images
 from minik8s.cluster.processes import control
@@ -33,16 +33,21 @@ _HOPELESS = frozenset((
 def load_images(home: Home, setup: Setup) -> None:
     """Copy the operator's images from docker or podman, if they are there. The kubelet pulls any other. Blocks."""
     spec = setup.template["spec"]
-    for image in sorted({container["image"] for container in [*spec.get("initContainers", ()), *spec["containers"]]}):
-        try:
-            images._engine_with(image)
-        except ClusterError:
+    for image in sorted(
+        {container["image"] for container in [*(spec.get("initContainers") or ()), *spec["containers"]]}
+    ):
+        if image.startswith("mk8s.local/") or not _is_in_an_engine(image):
             continue
         command = [sys.executable, "-P", "-m", "minik8s", "image", "load", f"--name={home.name}", "--", image]
         variables = {**control.environment(), "MK8S_HOME": str(home.path.parent)}
         done = subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
         if done.returncode:
             raise CheckError(f"cannot load the image {image}: {done.stderr.strip()}")
+
+
+def _is_in_an_engine(image: str) -> bool:
+    commands = ([engine, "image", "inspect", "--", image] for engine in images.ENGINES if shutil.which(engine))
+    return any(subprocess.run(command, capture_output=True, check=False).returncode == 0 for command in commands)
 
 
 def pod_of(setup: Setup, name: str, host: str, port: int) -> Object:
@@ -52,7 +57,7 @@ def pod_of(setup: Setup, name: str, host: str, port: int) -> Object:
     template = copy.deepcopy(setup.template)
     spec = template["spec"]
     address = {"KUBERNETES_SERVICE_HOST": host, "KUBERNETES_SERVICE_PORT": str(port)}
-    for container in [*spec.get("initContainers", ()), *spec["containers"]]:
+    for container in [*(spec.get("initContainers") or ()), *spec["containers"]]:
         for key in ("startupProbe", "readinessProbe", "livenessProbe", "lifecycle", "resources"):
             container.pop(key, None)
         container["imagePullPolicy"] = "IfNotPresent"

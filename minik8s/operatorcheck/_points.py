@@ -187,13 +187,19 @@ def schedule(points: Sequence[Point], seed: int) -> list[Point]:
     """
     random = Random(seed)
     by_place = {(_likeness(point), point[1:]): point for point in _shuffled(points, random)}
-    ordered = _in_turns(_shuffled(list(by_place.values()), random), lambda point: (_likeness(point), point.step))
+    ordered = sorted(_shuffled(list(by_place.values()), random), key=_is_unpromising)
+    ordered = _in_turns(ordered, lambda point: (_likeness(point), point.step))
     ordered = _in_turns(ordered, _likeness)
     return _in_turns(ordered, lambda point: CLASSES[point.fault])
 
 
 def _shuffled(points: Sequence[Point], random: Random) -> list[Point]:
     return random.sample(points, len(points))
+
+
+def _is_unpromising(point: Point) -> bool:
+    """Return whether a point is in the operator's start, which is mostly library code, or hides no deletion."""
+    return point.step == 0 or (point.action is not None and point.action.verb in ("ADDED", "MODIFIED"))
 
 
 def _likeness(point: Point) -> Hashable:

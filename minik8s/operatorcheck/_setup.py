@@ -4,11 +4,12 @@ import copy
 from base64 import b64decode, b64encode
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import RESOURCES
+from minik8s.componentbase.shapes import Shape, mismatch
 from minik8s.operatorcheck import CheckError
 from minik8s.operatorcheck._checkpoint import Ref
 from minik8s.operatorcheck._rbac import Account, bound_accounts
@@ -19,6 +20,30 @@ _WEBHOOK_PORT = 9443
 _ADD_ON_GROUPS = ("cert-manager.io", "monitoring.coreos.com")
 _WEBHOOK_KINDS = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
 _NAMESPACED = frozenset((resource.api_version, resource.kind) for resource in RESOURCES if resource.namespaced)
+
+_CLIENT_CONFIG = {"clientConfig": {"caBundle": str, "service": {"name": str, "namespace": str}}}
+_POD = {
+    "containers": [{"name": str, "image": str, "ports": [{"containerPort": int}], "env": [dict]}],
+    "initContainers": [{"image": str}],
+    "volumes": [{"secret": {"secretName": str}}],
+}
+_TEMPLATE = {"metadata": {"labels": dict, "annotations": dict}, "spec": _POD}
+_RBAC = "rbac.authorization.k8s.io"
+#: The fields that this module reads, by group and kind.
+_SHAPES: dict[tuple[str, ...], Shape] = {
+    ("apps", "Deployment"): {"spec": {"template": _TEMPLATE}},
+    ("", "Service"): {"spec": {"selector": dict, "ports": [{"port": int}]}},
+    ("apiextensions.k8s.io", "CustomResourceDefinition"): {
+        "spec": {"group": str, "conversion": {"webhook": _CLIENT_CONFIG}}
+    },
+    ("cert-manager.io", "Certificate"): {"spec": {"secretName": str}},
+    **{("admissionregistration.k8s.io", kind): {"webhooks": [_CLIENT_CONFIG]} for kind in _WEBHOOK_KINDS},
+    **{(_RBAC, kind): {"subjects": [{"name": str}]} for kind in ("RoleBinding", "ClusterRoleBinding")},
+}
+_REQUIRED = (
+    "spec", "template", "containers", "name", "namespace", "image", "containerPort", "port", "secretName", "group",
+    "clientConfig",
+)  # fmt: skip
 
 
 class Mount(NamedTuple):
@@ -48,6 +73,8 @@ class Setup:
     """
 
     def __init__(self, objects: Sequence[Object], namespace: str, name: str = "") -> None:
+        for obj in objects:
+            _check_shape(obj)
         defined = {obj["spec"]["group"] for obj in objects if obj["kind"] == "CustomResourceDefinition"}
         absent = set(_ADD_ON_GROUPS) - defined
         self.skipped = [obj for obj in objects if Ref.of(obj).group in absent]
@@ -113,7 +140,8 @@ class Setup:
     def _with_port_numbers(self, service: Object) -> Object:
         named = {port.get("name"): port["containerPort"] for port in self.container.get("ports") or ()}
         service = copy.deepcopy(service)
-        for port in service["spec"].setdefault("ports", []):
+        service["spec"]["ports"] = service["spec"].get("ports") or []
+        for port in service["spec"]["ports"]:
             target = port.get("targetPort") or port["port"]
             port["targetPort"] = named.get(target, _WEBHOOK_PORT) if isinstance(target, str) else target
         return service
@@ -188,8 +216,27 @@ class Setup:
                 yield Ref("", "Secret", meta.namespace(obj) or self._namespace, obj["spec"]["secretName"])
         if any(next(client_configs(obj), None) for obj in self.objects):
             for volume in self.template["spec"].get("volumes") or ():
-                if "secret" in volume and not volume["secret"].get("optional"):
+                if volume.get("secret") and not volume["secret"].get("optional"):
                     yield Ref("", "Secret", self.operator_namespace, volume["secret"]["secretName"])
+
+
+def _check_shape(obj: Object) -> None:
+    """Raise CheckError unless an object has the fields that are read before the API server has validated it."""
+    shape = _SHAPES.get(Ref.of(obj)[:2], {})
+    if problem := mismatch(obj, shape) or next(_missing(obj, shape, ""), ""):
+        raise CheckError(f"in the setup, {obj['kind']} {meta.name(obj)}: {problem}")
+
+
+def _missing(value: Any, shape: Shape, path: str) -> Iterator[str]:
+    if isinstance(shape, list):
+        for index, item in enumerate(value):
+            yield from _missing(item, shape[0], f"{path}[{index}]")
+    elif isinstance(shape, dict):
+        for key, inner in shape.items():
+            if value.get(key):
+                yield from _missing(value[key], inner, f"{path}.{key}")
+            elif key in _REQUIRED:
+                yield f"{path}.{key} is required".removeprefix(".")
 
 
 def client_configs(obj: Object) -> Iterator[Object]:

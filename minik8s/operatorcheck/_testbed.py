@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TypeVar
 
-from minik8s.cluster import temporary
+from minik8s.cluster import ClusterError, temporary
 from minik8s.cluster.lifecycle import snapshots
 from minik8s.cluster.lifecycle.progress import Progress
 from minik8s.cluster.lifecycle.up import UpOptions
@@ -140,16 +140,26 @@ class Pool:
     @contextlib.asynccontextmanager
     async def testbed(self) -> AsyncIterator[Testbed]:
         """Yield a testbed in the state after the setup."""
-        async with self._places:
-            if self._idle:
-                bed = self._idle.pop()
-                await bed.reset()
-            else:
-                bed = await self._start()
+        bed = await self._acquire()
+        try:
+            await bed.reset()
+            yield bed
+        finally:
+            self._idle.append(bed)
+            self._places.release()
+
+    async def _acquire(self) -> Testbed:
+        while True:
+            await self._places.acquire()
             try:
-                yield bed
-            finally:
-                self._idle.append(bed)
+                return self._idle.pop() if self._idle else await self._start()
+            except ClusterError as error:  # its place stays taken
+                if len(self._all) == 1:
+                    raise
+                self._warn(f"going on with fewer clusters, since another did not start: {error}")
+            except asyncio.CancelledError:
+                self._places.release()
+                raise
 
     async def _start(self) -> Testbed:
         bed = Testbed(self._plan)

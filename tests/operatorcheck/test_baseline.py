@@ -1,0 +1,123 @@
+"""The comparison ignores what varies between undisturbed runs, and nothing else."""
+
+import uuid
+from collections import Counter
+
+import pytest
+
+from minik8s.operatorcheck._baseline import Baseline
+from minik8s.operatorcheck._checkpoint import Checkpoint, Ref, Version
+
+
+def obj(kind, name, metadata=(), **content):
+    metadata = {"name": name, "namespace": "ns", "uid": str(uuid.uuid4()), **dict(metadata)}
+    return {"apiVersion": "v1", "kind": kind, "metadata": metadata, **content}
+
+
+def state(*objects, before=(), deleted=(), written=()):
+    def by_ref(found):
+        return {Ref.of(each): Version(each) for each in found}
+
+    now = by_ref(objects)
+    counts = Counter(map(Ref.of, deleted))
+    return Checkpoint(now, by_ref(before), by_ref(deleted) | now, counts, frozenset(map(Ref.of, written)))
+
+
+def differences(undisturbed, found, **how):
+    return [each.text for each in Baseline([[run] for run in undisturbed]).differences(0, found, **how)]
+
+
+def test_a_pod_on_another_node_with_another_token_volume_is_the_same():
+    def pod(node, suffix, image="a"):
+        spec = {"nodeName": node, "volumes": [{"name": f"kube-api-access-{suffix}"}], "containers": [{"image": image}]}
+        return state(obj("Pod", "p", spec=spec, status={"hostIP": node, "phase": "Running", "startTime": suffix}))
+
+    usual = [pod("one", "xxxxx")] * 3
+    assert differences(usual, pod("two", "zzzzz")) == []
+    assert differences(usual, pod("one", "xxxxx", "b")) == ['Pod ns/p: spec.containers[0].image is "b" instead of "a"']
+
+
+def test_a_password_is_ignored_and_another_value_of_its_secret_is_reported_but_never_shown():
+    def secret(password, user="YQ=="):
+        return state(obj("Secret", "s", data={"password": password, "user": user}))
+
+    usual = [secret("MQ=="), secret("Mg==")]
+    assert differences(usual, secret("Mw==")) == []
+    assert differences(usual, secret("Mw==", "Yg==")) == [
+        "Secret ns/s: data.user is <hidden> instead of <another value>"
+    ]
+
+
+def test_a_varying_value_must_still_be_there():
+    usual = [state(obj("Secret", "s", data={"password": value})) for value in ("MQ==", "Mg==")]
+    assert differences(usual, state(obj("Secret", "s"))) == ["Secret ns/s: data.password is absent instead of <hidden>"]
+
+
+@pytest.mark.parametrize("metadata", [{"generateName": "w-"}, {}], ids=["generated", "made up by the operator"])
+def test_random_names_are_counted_and_masked_wherever_they_occur(metadata):
+    def workers(*suffixes):
+        made = [obj("ConfigMap", f"w-{suffix}", metadata) for suffix in suffixes]
+        return state(*made, obj("Widget", "a", status={"first": f"see w-{suffixes[0]}"}))
+
+    usual = [workers("aaaaa", "bbbbb"), workers("ccccc", "ddddd")]
+    assert differences(usual, workers("eeeee", "fffff")) == []
+    assert differences(usual, workers("eeeee", "fffff", "ggggg")) == ["ConfigMap ns/w-*: 3 instead of 2"]
+
+
+def test_random_keys_of_a_map_are_ignored():
+    def notes(key, **more):
+        return state(obj("Widget", "a", status={"tokens": {key: 1}, **more}))
+
+    usual = [notes("abc"), notes("xyz")]
+    assert differences(usual, notes("qrs")) == []
+    assert differences(usual, notes("qrs", error="x")) == ['Widget ns/a: status.error is "x" instead of absent']
+
+
+def test_conditions_and_finalizers_may_come_in_any_order():
+    def widget(order):
+        conditions = [{"type": name, "status": name} for name in order]
+        return state(obj("Widget", "a", {"finalizers": list(order)}, status={"conditions": conditions}))
+
+    assert differences([widget("ab")], widget("ba")) == []
+
+
+def test_a_missing_and_a_leaked_object_of_any_kind_are_reported():
+    found = differences([state(obj("Secret", "data"))], state(obj("Service", "leak")))
+    assert found == ["Secret ns/data is missing", "Service ns/leak should not exist"]
+
+
+def test_a_lasting_object_must_not_be_recreated_but_a_helper_and_a_duplicate_may():
+    claim = obj("PersistentVolumeClaim", "data")
+    helper = obj("Pod", "helper")
+    first, second = (obj("ConfigMap", f"c-{suffix}", {"generateName": "c-"}) for suffix in ("aaaaa", "bbbbb"))
+    usual = [state(claim, first, deleted=[helper])]
+    assert differences(usual, state(claim, first, deleted=[helper, helper, second])) == []
+    assert differences(usual, state(claim, first, deleted=[claim])) == [
+        "PersistentVolumeClaim ns/data was deleted and created again"
+    ]
+
+
+def test_a_skipped_replacement_is_wrong_unless_the_operator_missed_events():
+    old = obj("Pod", "p")
+    usual = [state(obj("Pod", "p"), before=[old], deleted=[old])]
+    assert differences(usual, state(old, before=[old])) == ["Pod ns/p was not replaced, as it is without a fault"]
+    assert differences(usual, state(old, before=[old]), saw_all=False) == []
+
+
+def test_what_a_built_in_controller_derives_counts_only_if_the_operator_writes_it():
+    owner = {"ownerReferences": [{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "s", "controller": True}]}
+    pod = obj("Pod", "s-0", owner)
+    assert differences([state(pod)], state(pod, deleted=[pod])) == []
+    assert differences([state(pod)], state(pod, deleted=[pod], written=[pod])) == [
+        "Pod ns/s-0 was deleted and created again"
+    ]
+
+
+def test_a_later_undisturbed_run_can_clear_a_difference():
+    def coin(side):
+        return state(obj("Widget", "a", status={"coin": side}))
+
+    baseline = Baseline([[coin("heads")]] * 3)
+    assert baseline.differences(0, coin("tails"))
+    baseline.learn(0, coin("tails"))
+    assert not baseline.differences(0, coin("tails"))

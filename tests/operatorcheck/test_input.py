@@ -1,0 +1,120 @@
+"""Bad flags, manifests and step files are refused before a cluster starts; good ones become the right steps."""
+
+import pytest
+
+from minik8s.cli.__main__ import main
+from minik8s.cli.local._stepfile import read_steps
+from minik8s.operatorcheck._sandbox import Root
+from minik8s.operatorcheck._steps import Target, default_steps, edits
+
+WIDGET = "{apiVersion: x.io/v1, kind: Widget, metadata: {name: a}}"
+
+
+@pytest.fixture
+def refusal(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("minik8s.cli.local._operator.Explorer", None)
+    monkeypatch.setattr("gc.freeze", lambda: None)
+    (tmp_path / "a.yaml").write_text(f"---\n{WIDGET}")
+
+    def run(line, text=""):
+        (tmp_path / "f.yaml").write_text(text)
+        assert main(["operator", "check", *line.split()]) == 2
+        return capsys.readouterr().err
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ("", "f.yaml: a step file is a mapping"),
+        ("- delete: a/b", "f.yaml: a step file is a mapping"),
+        ("step: []", "f.yaml:1: step: unknown field; did you mean steps?"),
+        ("steps: []", "must be a list of at least one step"),
+        ("steps:\n- delet: a/b", "f.yaml:2: steps[0].delet: unknown field; did you mean delete?"),
+        ("steps:\n- delete: a/b\n  apply: a.yaml", "exactly one of apply, patch and delete"),
+        ("steps:\n- delete: a/b\n  delete: a/c", "f.yaml:3: duplicate key"),
+        ("steps:\n- delete: a/b\n- delete: a b", "f.yaml:3: steps[1].delete: must be KIND/NAME"),
+        ("steps:\n- patch: a/b", "steps[0].with: must be a merge patch"),
+        ("steps:\n- apply: gone.yaml", 'gone.yaml" does not exist'),
+        ("steps:\n- apply: {kind: A}", "an object needs apiVersion and kind"),
+        ("steps:\n- delete: a/b\n---\nsteps: []", "a second document"),
+        ("steps: [", "f.yaml"),
+    ],
+)
+def test_a_bad_step_file_is_explained(refusal, text, message):
+    assert message in refusal("--steps f.yaml -- true", text)
+
+
+@pytest.mark.parametrize(
+    ("line", "message"),
+    [
+        ("-- true", "name the samples with --apply"),
+        ("--apply a.yaml", "name the operator"),
+        ("--apply a.yaml true", "the operator's command goes after --"),
+        ("--apply a.yaml -- ./nothing", "./nothing: there is no such command"),
+        ("--apply f.yaml -- true", "f.yaml holds no objects"),
+        ("--apply a.yaml --only 13 -- true", "use a fault point from a report"),
+        ("--apply a.yaml --only stale:1-9 -- true", "there are only 4 steps"),
+        ("--apply a.yaml --budget 0s -- true", "--budget must be more than 0s"),
+        ("--apply a.yaml --json ./a.yaml -- true", "named twice"),
+        ("--apply a.yaml --junit no/x.xml -- true", "cannot write a report to no/x.xml"),
+        ("--apply a.yaml --deployment x -- true", "the setup has no Deployment x"),
+        ("--apply a.yaml --context prod -- true", "starts clusters of its own"),
+    ],
+)
+def test_bad_flags_are_explained(refusal, line, message):
+    assert message in refusal(line)
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ("{apiVersion: apps/v1, kind: Deployment, metadata: {name: a}}", "Deployment a"),
+        ("{apiVersion: v1, kind: Service, metadata: {name: a}, spec: [1]}", "Service a"),
+        ("{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: {name: a}}", "Definition a"),
+    ],
+)
+def test_a_malformed_setup_object_is_named(refusal, text, message):
+    assert message in refusal("--setup f.yaml --apply a.yaml -- true", f"---\n{text}")
+
+
+def test_a_step_file_names_objects_and_files_beside_it(tmp_path):
+    (tmp_path / "a.yaml").write_text(f"---\n{WIDGET}")
+    (tmp_path / "s.yaml").write_text("steps:\n- apply: a.yaml\n- {delete: [wg/a, wg/b], namespace: n1, name: clean up}")
+    apply, delete = read_steps(str(tmp_path / "s.yaml"))
+    assert apply.changes[0].target == Target("Widget", "a", "", "x.io/v1")
+    assert delete.name == "clean up"
+    assert [change.target for change in delete.changes] == [Target("wg", "a", "n1"), Target("wg", "b", "n1")]
+
+
+def test_the_default_steps_leave_what_supports_a_custom_resource():
+    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s"}}
+    widget = {"apiVersion": "x.io/v1", "kind": "Widget", "metadata": {"name": "a"}}
+    steps = [[str(change.target) for change in step.changes] for step in default_steps([secret, widget])]
+    assert steps == [["secret/s", "widget/a"], ["widget/a"], ["widget/a"], ["widget/a"]]
+
+
+def test_an_update_prefers_replicas_then_an_image_then_text_and_spares_references():
+    spec = {"secretName": "s", "message": "hi", "pods": [{"image": "r:5/a", "size": 2}], "replicas": 1, "port": 80}
+    assert [(edit["path"], edit["value"]) for edit in edits({"kind": "Widget", "spec": spec})] == [
+        ("/spec/replicas", 2),
+        ("/spec/pods/0/size", 3),
+        ("/spec/pods/0/image", "r:5/a:updated"),
+        ("/spec/message", "hi-updated"),
+        ("/metadata/labels/minik8s.io~1updated", "true"),
+    ]
+
+
+def test_a_file_in_the_operators_root_never_changes_the_machines(tmp_path):
+    machine = tmp_path / "machine"
+    (machine / "real").mkdir(parents=True)
+    (machine / "real/file").write_text("the machine's")
+    (machine / "link").symlink_to(machine / "real")
+    (machine / "real/alias").symlink_to(machine / "real/file")
+    root = Root(tmp_path / "root")
+    root.write(machine / "link/alias", b"the operator's")
+    root.write(machine / "link/file", None)
+    assert (machine / "real/file").read_text() == "the machine's"
+    assert (root.directory(machine / "real") / "alias").read_text() == "the operator's"

@@ -1,0 +1,61 @@
+"""Fault points have names that hold from run to run, and are tried in an order that suits any budget."""
+
+import pytest
+
+from minik8s.operatorcheck._baseline import Names
+from minik8s.operatorcheck._checkpoint import Ref
+from minik8s.operatorcheck._points import (
+    CLASSES,
+    Action,
+    Occurrence,
+    Point,
+    StepActions,
+    all_points,
+    common_actions,
+    schedule,
+)
+
+CREATE = Action("create", "ClusterRole", "system:a")
+DELETE = Action("delete", "Secret", "other/a")
+STEPS = [
+    StepActions([], []),
+    StepActions([CREATE, *(Action("patch", "Widget/status", "a", n) for n in range(1, 30))], []),
+    StepActions([DELETE], [Action("DELETED", "Widget", "a")], frozenset({"Widget"})),
+    StepActions([CREATE], []),
+]
+POINTS = all_points(STEPS, stale=True)
+
+
+def test_a_write_keeps_its_name_when_the_order_changes_and_a_rare_one_is_left_out():
+    a = Occurrence("patch", Ref("", "Pod", "default", "a"), "status")
+    b = Occurrence("create", Ref("", "Secret", "other", "b"))
+    rare = Occurrence("delete", Ref("", "Pod", "default", "a"))
+    actions = common_actions([[a, b, a], [b, a, rare, a], [a, a, b]], Names(), "default")
+    assert list(map(str, actions)) == ["patch Pod/status a", "create Secret other/b", "patch Pod/status a #2"]
+
+
+def test_every_point_is_read_back_from_its_id():
+    assert {point.fault for point in POINTS} == set(CLASSES)
+    assert [Point.parse(point.id) for point in POINTS] == POINTS
+
+
+@pytest.mark.parametrize("text", ["", "13", "crash:1", "boom:1:create:Pod:a:1", "stale:1", "crash:1-2:create:Pod:a:1"])
+def test_a_malformed_id_is_refused(text):
+    with pytest.raises(ValueError):
+        Point.parse(text)
+
+
+def test_the_classes_take_turns_and_each_write_fails_with_one_code():
+    order = schedule(POINTS, 0)
+    assert {CLASSES[point.fault] for point in order[:5]} == set(CLASSES.values())
+    failing = [point[1:] for point in order if CLASSES[point.fault] == "error"]
+    assert sorted(failing) == sorted(point[1:] for point in POINTS if point.fault == "crash")
+
+
+def test_a_repeated_write_does_not_crowd_out_the_others():
+    crashes = [point.action.kind for point in schedule(POINTS, 0) if point.fault == "crash"]
+    assert sorted(crashes[:3]) == ["ClusterRole", "Secret", "Widget/status"]
+
+
+def test_the_seed_decides_the_order():
+    assert schedule(POINTS, 1) == schedule(POINTS, 1) != schedule(POINTS, 2)

@@ -1,0 +1,150 @@
+"""A small operator that starts quickly, in the manner of a Go one: a cache from a list at resourceVersion 0, a fixed port
+for its webhook, and retries. Its arguments name the bugs to have.
+
+Each Widget gets a ConfigMap with its replicas, a Secret with a password, a ConfigMap with a generated name, and a
+record in another namespace, which no owner reference can clean up.
+"""
+
+import asyncio
+import contextlib
+import json
+import os
+import secrets
+import ssl
+import sys
+import tempfile
+import time
+
+from minik8s.kubeclient import ApiError, Client, Config
+
+BUGS = set(sys.argv[1:])
+FINALIZER = "example.com/secret"
+RECORDS = "widgets-system"
+
+
+@contextlib.contextmanager
+def ignoring(*codes):
+    try:
+        yield
+    except ApiError as error:
+        if error.code not in codes:
+            raise
+
+
+class Operator:
+    def __init__(self, client):
+        self.widgets = client.resource("example.com/v1", "widgets")
+        self.maps = client.resource("v1", "configmaps")
+        self.secrets = client.resource("v1", "secrets")
+
+    async def run(self):
+        version = "0"
+        while True:
+            listed = await self.widgets.list(resource_version=version)
+            version = ""
+            for widget in listed["items"]:
+                await retrying(self.reconcile, widget)
+            if "edge-triggered" not in BUGS:
+                await retrying(self.prune_records)
+            with ignoring(410):
+                async for event in self.widgets.watch(resource_version=listed["metadata"]["resourceVersion"]):
+                    if event.type == "DELETED":
+                        await retrying(self.prune_records)
+                    elif event.type != "BOOKMARK":
+                        await retrying(self.reconcile, event.object)
+
+    async def prune_records(self):
+        live = {widget["metadata"]["name"] for widget in (await self.widgets.list())["items"]}
+        for record in (await self.maps.list(RECORDS, label_selector="record"))["items"]:
+            if record["metadata"]["name"] not in live and "leak" not in BUGS:
+                await self.maps.delete(record["metadata"]["name"], RECORDS)
+
+    async def reconcile(self, widget):
+        name = widget["metadata"]["name"]
+        if "trusts-its-cache" not in BUGS or "deletionTimestamp" not in widget["metadata"]:
+            widget = await self.widgets.get(name, "default")
+        if "deletionTimestamp" in widget["metadata"]:
+            with ignoring(404):
+                await self.secrets.delete(name, "default")
+            if "stuck" not in BUGS:
+                await self.set_finalizers(widget, [])
+            return
+        if not widget["metadata"].get("finalizers"):
+            await self.set_finalizers(widget, [FINALIZER])
+        await self.create_children(widget)
+        status = {"replicas": widget["spec"]["replicas"]}
+        if "hot-loop" in BUGS:
+            status["checked"] = time.strftime("%FT%T") + f".{time.time_ns() % 10**9:09}Z"
+        if widget.get("status") != status:
+            with ignoring(*[500, 503] * ("drops-errors" in BUGS)):
+                await self.widgets.patch(name, {"status": status}, "default", subresource="status")
+
+    async def set_finalizers(self, widget, finalizers):
+        metadata = {"finalizers": finalizers, "uid": widget["metadata"]["uid"]}
+        with ignoring(409, 422):
+            await self.widgets.patch(widget["metadata"]["name"], {"metadata": metadata}, "default")
+
+    async def create_children(self, widget):
+        name = widget["metadata"]["name"]
+        owner = {"apiVersion": "example.com/v1", "kind": "Widget", "name": name, "uid": widget["metadata"]["uid"]}
+        with ignoring(409):
+            await self.secrets.create(
+                {"metadata": {"name": name}, "stringData": {"key": secrets.token_hex()}}, "default"
+            )
+        with ignoring(409):
+            await self.maps.create({"metadata": {"name": name, "labels": {"record": ""}}}, RECORDS)
+        if not (await self.maps.list("default", label_selector=f"token={name}"))["items"]:
+            token = {"metadata": {"generateName": "token-", "labels": {"token": name}, "ownerReferences": [owner]}}
+            if "repeats-blindly" in BUGS:
+                await retrying(self.maps.create, token, "default")
+            else:
+                await self.maps.create(token, "default")
+        data = {"replicas": str(widget["spec"]["replicas"])}
+        with ignoring(409):
+            await self.maps.create({"metadata": {"name": name, "ownerReferences": [owner]}}, "default")
+            data["initialized"] = "yes"
+        if "not-crash-safe" not in BUGS:
+            data["initialized"] = "yes"
+        await self.maps.patch(name, {"data": data}, "default")
+
+
+async def retrying(function, *arguments):
+    while True:
+        try:
+            with ignoring(404):
+                await function(*arguments)
+            return
+        except ApiError as error:
+            if error.code < 500:
+                raise
+        await asyncio.sleep(0.01)
+
+
+async def default_replicas(reader, writer):
+    """Serve a mutating webhook that gives a new Widget one replica."""
+    head = (await reader.readuntil(b"\r\n\r\n")).lower()
+    review = json.loads(await reader.readexactly(int(head.partition(b"content-length:")[2].split()[0])))
+    patch = "W3sib3AiOiJhZGQiLCJwYXRoIjoiL3NwZWMvcmVwbGljYXMiLCJ2YWx1ZSI6MX1d"  # add /spec/replicas 1
+    review["response"] = {
+        "uid": review.pop("request")["uid"],
+        "allowed": True,
+        "patchType": "JSONPatch",
+        "patch": patch,
+    }
+    body = json.dumps(review).encode()
+    writer.write(b"HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: %d\r\n\r\n%b" % (len(body), body))
+    writer.close()
+
+
+async def main():
+    if os.environ.get("WEBHOOK") == "on":
+        folder = f"{tempfile.gettempdir()}/k8s-webhook-server/serving-certs"
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(f"{folder}/tls.crt", f"{folder}/tls.key")
+        await asyncio.start_server(default_replicas, "0.0.0.0", 9443, ssl=tls)
+    async with Client(Config.load(), user_agent="widgets") as client:
+        await Operator(client).run()
+
+
+if __name__ == "__main__":
+    asyncio.run(main())
