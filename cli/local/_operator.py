@@ -23,8 +23,9 @@ from minik8s.componentbase.printable import printable
 from minik8s.componentbase.reader import ReadError
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.operatorcheck import CheckError, _report
-from minik8s.operatorcheck._explorer import Display, Explorer, Limits
+from minik8s.operatorcheck._explorer import Explorer
 from minik8s.operatorcheck._points import Point
+from minik8s.operatorcheck._search import Display, Limits
 from minik8s.operatorcheck._setup import Setup
 from minik8s.operatorcheck._steps import Step, applying, default_steps
 from minik8s.operatorcheck._testbed import Plan

@@ -7,8 +7,8 @@ faults are those of Sieve (Sun et al., OSDI 2022), plus failed writes. Read in t
 - pure: :mod:`._checkpoint` (the state after a step), :mod:`._baseline` (the comparison), :mod:`._points` (the faults to
   try), :mod:`._audit` and :mod:`._rbac` (what undisturbed runs show), :mod:`._report`
 - one run: :mod:`._recorder`, :mod:`._proxy`, :mod:`._injector`, :mod:`._run`
-- the operator: :mod:`._process` in a :mod:`._sandbox`, or :mod:`._pod`
-- the command: :mod:`._steps`, :mod:`._setup`, :mod:`._testbed`, :mod:`._trial`, :mod:`._explorer`
+- the operator: :mod:`._process` in a :mod:`._sandbox` that :mod:`._host` furnishes, or :mod:`._pod`
+- the command: :mod:`._steps`, :mod:`._setup`, :mod:`._testbed`, :mod:`._trial`, :mod:`._search`, :mod:`._explorer`
 """
 
 

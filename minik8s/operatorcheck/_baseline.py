@@ -21,7 +21,7 @@ _Values = tuple[str, ...]
 
 
 class Difference(NamedTuple):
-    """One way in which a run went wrong. ``path`` is set for a ``field``, and ``text`` is the whole sentence."""
+    """One way in which a run went wrong. ``path`` is a ``field``'s path or else the object's name, and ``text`` is the whole sentence."""
 
     what: Literal["missing", "extra", "recreated", "kept", "field", "failure"]
     kind: str
@@ -151,10 +151,10 @@ def _compare(identity: Ref, expected: list[_View], found: _View, saw_all: bool) 
     count = len(group.versions)
     if count < min(counts):
         text = f"{identity}: {count} instead of {min(counts)}" if count else f"{identity} is missing"
-        yield Difference("missing", identity.kind, "", text)
+        yield Difference("missing", identity.kind, identity.name, text)
     elif count > max(counts):
         text = f"{identity}: {count} instead of {max(counts)}" if max(counts) else f"{identity} should not exist"
-        yield Difference("extra", identity.kind, "", text + _blocked_by(group.versions))
+        yield Difference("extra", identity.kind, identity.name, text + _blocked_by(group.versions))
     elif count:
         if min(counts):
             yield from _compare_lifetimes(identity, usual, group, saw_all)
@@ -176,12 +176,14 @@ def _compare_lifetimes(identity: Ref, usual: list[_Group], group: _Group, saw_al
     most = max(each.deleted for each in usual)
     if "*" in identity.name:
         if group.lost > max(each.lost for each in usual):
-            yield Difference("recreated", identity.kind, "", f"{identity} was deleted and replaced by a new one")
+            yield Difference(
+                "recreated", identity.kind, identity.name, f"{identity} was deleted and replaced by a new one"
+            )
     elif group.deleted > most:
         often = f" {group.deleted} times instead of {most}" if most else ""
-        yield Difference("recreated", identity.kind, "", f"{identity} was deleted and created again{often}")
+        yield Difference("recreated", identity.kind, identity.name, f"{identity} was deleted and created again{often}")
     if saw_all and group.lost < min(each.lost for each in usual):
-        yield Difference("kept", identity.kind, "", f"{identity} was not replaced, as it is without a fault")
+        yield Difference("kept", identity.kind, identity.name, f"{identity} was not replaced, as it is without a fault")
 
 
 def _compare_fields(identity: Ref, peers: list[dict[str, _Values]], found: dict[str, _Values]) -> Iterator[Difference]:

@@ -182,24 +182,24 @@ def _stale_points(steps: Sequence[StepActions]) -> Iterator[Point]:
 def schedule(points: Sequence[Point], seed: int) -> list[Point]:
     """Return the points in the order to try them, so that a short budget covers the most different ones.
 
-    The classes of faults take turns. Within a class, each verb and kind comes once before any comes twice. The seed
-    decides the rest, and whether a write fails with 500 or with 503.
+    The classes of faults take turns. Within a class, each verb and kind comes once before any comes twice. The
+    operator's start, which is mostly library code, comes last. The seed decides the rest, and whether a write fails with 500 or with 503.
     """
     random = Random(seed)
     by_place = {(_likeness(point), point[1:]): point for point in _shuffled(points, random)}
-    ordered = sorted(_shuffled(list(by_place.values()), random), key=_is_unpromising)
+    ordered = sorted(_shuffled(list(by_place.values()), random), key=_hides_no_deletion)
     ordered = _in_turns(ordered, lambda point: (_likeness(point), point.step))
-    ordered = _in_turns(ordered, _likeness)
-    return _in_turns(ordered, lambda point: CLASSES[point.fault])
+    ordered = _in_turns(ordered, lambda point: (_likeness(point), point.step == 0))
+    ordered = _in_turns(ordered, lambda point: (CLASSES[point.fault], point.step == 0))
+    return sorted(ordered, key=lambda point: point.step == 0)
 
 
 def _shuffled(points: Sequence[Point], random: Random) -> list[Point]:
     return random.sample(points, len(points))
 
 
-def _is_unpromising(point: Point) -> bool:
-    """Return whether a point is in the operator's start, which is mostly library code, or hides no deletion."""
-    return point.step == 0 or (point.action is not None and point.action.verb in ("ADDED", "MODIFIED"))
+def _hides_no_deletion(point: Point) -> bool:
+    return point.action is not None and point.action.verb in ("ADDED", "MODIFIED")
 
 
 def _likeness(point: Point) -> Hashable:

@@ -78,7 +78,23 @@ def _with_descendants(pid: int) -> list[int]:
     return [pid, *(found for child in children for found in _with_descendants(int(child)))]
 
 
-def is_runnable(pid: int) -> bool:
+class Rounds:
+    """Tells when each of some processes has been seen asleep, and so has done all the work that it had.
+
+    On a loaded machine they are hardly ever asleep at the same time, since even a timer keeps one waiting for a CPU.
+    """
+
+    def __init__(self, pids: Callable[[], list[int]]) -> None:
+        self._pids = pids
+        self._awake: list[int] = []
+
+    def look(self) -> bool:
+        """Return whether this look completes a round. The next one then starts another."""
+        self._awake = list(filter(_is_runnable, self._awake or self._pids()))
+        return not self._awake
+
+
+def _is_runnable(pid: int) -> bool:
     """Return whether any thread of a process is running, waiting for a CPU, or waiting for the disk."""
     try:
         for thread in os.listdir(f"/proc/{pid}/task"):

@@ -19,7 +19,7 @@ from minik8s.operatorcheck._calls import Call, Reply
 from minik8s.operatorcheck._checkpoint import Checkpoint, Ref, Version
 from minik8s.operatorcheck._injector import Hooks, Injector, Request, WatchKey
 from minik8s.operatorcheck._points import Point
-from minik8s.operatorcheck._process import Operator, is_runnable
+from minik8s.operatorcheck._process import Operator, Rounds
 from minik8s.operatorcheck._proxy import Forward, Proxy
 from minik8s.operatorcheck._recorder import Recorder
 
@@ -28,9 +28,10 @@ OPERATOR_LABEL = "minik8s.io/operator-under-test"
 #: Seconds of quiet after which a state that is as expected is accepted.
 BRIEF_QUIET = 0.3
 _TICK = 0.05
-_CALM_LOOKS = 200
-#: While a process is runnable or waits for a reply, quiet time passes this much slower. So load only delays a run.
-_BUSY_SLOWDOWN = 10
+_CALM_ROUNDS, _CALM_LOOKS = 3, 200
+#: Quiet time passes in rounds in which every process is seen asleep, so that load only delays a run. A round counts for
+#: at most the first of these seconds, and ends after the second in any case.
+_ROUND_WORTH, _LONGEST_ROUND = 0.15, 1.5
 #: An object that changes more often than this in a step is in a loop, and its changes are no sign of progress.
 _MAX_CHANGES = 25
 #: Seconds for the operator's first request, for a Pod to start or stop, and beyond the quiet time for a step.
@@ -76,12 +77,12 @@ class Observer:
 
     async def calm(self) -> None:
         """Wait until the cluster's components have nothing to do, but only for some seconds."""
-        pids = self.component_pids()
-        idle = 0
+        rounds = Rounds(self.component_pids().copy)
+        completed = 0
         for _ in range(_CALM_LOOKS):
             await asyncio.sleep(0.03)
-            idle = 0 if any(map(is_runnable, pids)) else idle + 1
-            if idle == 3:
+            completed += rounds.look()
+            if completed == _CALM_ROUNDS:
                 break
         await self.recorder.catch_up()
 
@@ -128,7 +129,9 @@ class Run:
         self._has_crashed = False
         self._lifecycle = asyncio.Lock()
         self._supervisor: asyncio.Task[None] | None = None
-        self._pids = observer.component_pids()
+        components = observer.component_pids()
+        self._rounds = Rounds(lambda: [*operator.pids(), *components])
+        self._round_seconds = 0.0
         self._before = self._objects()
         # What a namespace that is already being deleted loses is no work of the operator.
         self._dying = {
@@ -258,6 +261,7 @@ class Run:
 
     def _note_progress(self) -> None:
         self.longest_pause = max(self.longest_pause, self._quiet)
+        self._round_seconds = 0.0
         self._quiet = 0.0
 
     # -- waiting --
@@ -303,9 +307,12 @@ class Run:
         if self._has_crashed or not self.injector.is_connected:
             self._quiet = 0.0
             return
+        self._round_seconds += elapsed
         is_looping = bool(self.injector.requests)
-        is_busy = self.injector.in_flight or any(map(is_runnable, [*self._operator.pids(), *self._pids]))
-        self._quiet += min(elapsed, 2 * _TICK) / (_BUSY_SLOWDOWN if is_busy and not is_looping else 1)
+        is_complete = not self.injector.in_flight and (is_looping or self._rounds.look())
+        if is_complete or self._round_seconds > _LONGEST_ROUND:
+            self._quiet += min(self._round_seconds, _ROUND_WORTH)
+            self._round_seconds = 0.0
 
 
 def _is_operator(ref: Ref, version: Version) -> bool:

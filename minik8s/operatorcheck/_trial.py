@@ -1,7 +1,7 @@
 """Takes the operator through the steps once: undisturbed to learn what is right, or with the fault of one point."""
 
 import contextlib
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass, field
 from typing import Literal
 
@@ -20,6 +20,9 @@ _MAX_EXITS = 3
 #: The quiet, in seconds, that lets the operator act on an old view before it catches up.
 _STALE_QUIET = 1.0
 
+#: Given a step and how its state is wrong, returns for how many seconds of quiet the operator may still put it right.
+Patience = Callable[[int, list[Difference]], float]
+
 
 class Expectation:
     """What the undisturbed runs have shown: the states, the operator's watches, and how long it may pause."""
@@ -35,7 +38,7 @@ class Expectation:
 class Outcome:
     """The result of a run with a fault. One that is ``wrong`` ended after ``step``, in the state ``checkpoint``.
 
-    ``failures`` is what went wrong besides that state. ``was_slow`` says that a state became right only after a wait.
+    ``failures`` is what went wrong besides that state. ``waited_in`` is the last step that got time to recover.
     A run is ``undisturbed`` if it took a new course before its fault, which the baseline has now learnt.
     """
 
@@ -45,7 +48,7 @@ class Outcome:
     step: int = 0
     checkpoint: Checkpoint | None = None
     failures: list[Difference] = field(default_factory=list)
-    was_slow: bool = False
+    waited_in: int | None = None
     output: str = ""
 
     def differences(self, baseline: Baseline) -> list[Difference]:
@@ -80,7 +83,7 @@ class Trial:
         self._injector = self._run.injector
         self._applied: set[Ref] = set()
         self._deleted: set[Ref] = set()
-        self._was_slow = False
+        self._waited_in: int | None = None
 
     @contextlib.asynccontextmanager
     async def _running(self) -> AsyncIterator[None]:
@@ -161,10 +164,8 @@ class Trial:
 
     # -- with a fault --
 
-    async def disturb(self, patience: float = 0.0) -> Outcome:
-        """Run the steps with the point's fault, until a state is wrong. ``patience`` is how many seconds of quiet the
-        operator then gets to put it right.
-        """
+    async def disturb(self, patience: Patience) -> Outcome:
+        """Run the steps with the point's fault, until a state is wrong and stays so."""
         assert self._point
         assert self._expectation
         outcome = Outcome(self._point, "passed", self._injector.trace)
@@ -177,11 +178,11 @@ class Trial:
         for panic in sorted(self._run.panics - self._expectation.panics) if self._injector.struck else ():
             outcome.status = "wrong"
             outcome.failures.append(Difference("failure", "", panic, f"the operator panicked: {panic}"))
-        outcome.was_slow = self._was_slow
+        outcome.waited_in = self._waited_in
         outcome.output = await self._run.output_tail()
         return outcome
 
-    async def _disturb(self, outcome: Outcome, baseline: Baseline, patience: float) -> None:
+    async def _disturb(self, outcome: Outcome, baseline: Baseline, patience: Patience) -> None:
         point = outcome.point
         for step in range(baseline.steps):
             outcome.step = step
@@ -201,12 +202,13 @@ class Trial:
                 break
         outcome.status = "passed" if self._injector.struck else "not reached"
 
-    async def _judge(self, step: int, patience: float) -> Checkpoint:
+    async def _judge(self, step: int, patience: Patience) -> Checkpoint:
         checkpoint = await self._reach(step)
         differences = self._differences(step, checkpoint)
-        if patience and self._injector.struck and differences and all(each.can_heal for each in differences):
-            self._was_slow = True
-            return await self._reach(step, patience)
+        can_heal = self._injector.struck and differences and all(each.can_heal for each in differences)
+        if can_heal and (seconds := patience(step, differences)):
+            self._waited_in = step
+            return await self._reach(step, seconds)
         return checkpoint
 
     async def _stays_blind(self, step: int, point: Point) -> bool:
@@ -225,7 +227,7 @@ class Trial:
         injector.released.set()
         return False
 
-    async def _travel_back(self, step: int, point: Point, patience: float) -> Checkpoint | None:
+    async def _travel_back(self, step: int, point: Point, patience: Patience) -> Checkpoint | None:
         """If it is time, restart the operator onto the point's old view, let it catch up, and return the state."""
         injector = self._injector
         if step == point.step and point.action is None:

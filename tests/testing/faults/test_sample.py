@@ -27,7 +27,9 @@ def test_a_crash_exposes_an_operator_that_needs_two_writes(cluster, namespace):
         return bool(cluster.get("deployment/hello")["spec"].get("paused"))
 
     variables = sample.environment(cluster, "not-crash-safe")
-    with pytest.raises(AssertionError, match=r"(?s)after write 1, create Deployment hello: the end state.*-False\n\+True"):
+    with pytest.raises(
+        AssertionError, match=r"(?s)after write 1, create Deployment hello: the end state.*-False\n\+True"
+    ):
         cluster.faults.explore_crashes(sample.COMMAND, scenario, state=paused, write=1, env=variables, timeout=0)
 
 
