@@ -9,11 +9,12 @@ from minik8s.apiserver.admission_chain import Attributes, Chain
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.decode import Options
+from minik8s.apiserver.handlers.read import protobuf_form
 from minik8s.apiserver.negotiation import negotiate
 from minik8s.apiserver.queryoptions import TableOptions
 from minik8s.apiserver.registry import unsupported
 from minik8s.apiserver.request import Request
-from minik8s.apiserver.response import Response, json_response
+from minik8s.apiserver.response import PROTOBUF, Response, json_response
 
 #: How many names are generated before a collision is an error, as upstream.
 _NAME_ATTEMPTS = 8
@@ -138,7 +139,9 @@ def dedup_owner_references(request: Request, obj: Object, *, admitted: bool = Fa
 
 def object_response(request: Request, endpoint: Endpoint, obj: Object, status: int = 200) -> Response:
     """Build the response to a write, with the object in the form that the client negotiated."""
-    form = negotiate(request.header(b"accept"), collection=False)
+    form = negotiate(request.header(b"accept"), collection=False, resource=endpoint.resource)
+    if form.protobuf and request.audit is None:  # the audit log needs the JSON, which is then converted
+        return Response(protobuf_form(endpoint, form).write_result(obj), status, PROTOBUF)
     if not form.as_kind:
         return json_response(endpoint.to_served(obj), request, status)
     representation = endpoint.form(form, TableOptions.of(request).include_object)

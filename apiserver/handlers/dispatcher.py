@@ -58,7 +58,8 @@ class ResourceDispatcher:
                 return await self._context.aggregation.serve(request)
             return not_found_response(request)
         info = request.info
-        if only_protobuf(request.header(b"accept")):
+        accept = request.header(b"accept")
+        if only_protobuf(accept) and "as=PartialObjectMetadata" not in accept:
             _check_protobuf(resource)
         if request.method == "HEAD" and info.subresource != "proxy":
             raise not_allowed()

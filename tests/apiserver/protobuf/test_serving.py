@@ -121,6 +121,8 @@ async def test_custom_kind_is_json_and_only_its_metadata_is_protobuf(api, namesp
 
         partial = {"apiVersion": "meta.k8s.io/v1", "kind": "PartialObjectMetadata", "metadata": created["metadata"]}
         assert decoded(await api.http.get(f"{path}/a", headers=metadata_only())) == partial
+        only = {"accept": metadata_only()["accept"].partition(",")[0]}
+        assert decoded(await api.http.get(f"{path}/a", headers=only)) == partial
         listed = decoded(await api.http.get(path, headers=metadata_only("PartialObjectMetadataList")))
         assert (listed["kind"], listed["items"]) == ("PartialObjectMetadataList", [{"metadata": created["metadata"]}])
         async with watching(api, path, metadata_only()) as events:
