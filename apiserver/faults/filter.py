@@ -17,7 +17,8 @@ from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.faults.injector import WRITES, Choice, Fault, Injector, Script, Target
 from minik8s.apiserver.faults.watches import FaultyWatch, wait_for_any
 from minik8s.apiserver.handlers.read import body_response
-from minik8s.apiserver.negotiation import negotiate, only_protobuf
+from minik8s.apiserver.negotiation import negotiate
+from minik8s.apiserver.protobuf._transcode import sending_protobuf
 from minik8s.apiserver.queryoptions import GetOptions
 from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
 from minik8s.apiserver.responsewriters import write_response
@@ -66,10 +67,16 @@ class FaultFilter:
             await self._app(request.scope, request.receive, request.send)
 
     async def _watch(self, request: Request, endpoint: Endpoint, target: Target) -> None:
-        if sockets.is_websocket(request) or only_protobuf(request.header(b"accept")):
-            await self._app(request.scope, request.receive, request.send)
-        else:
+        send = request.send
+        if sockets.is_websocket(request):
+            await self._app(request.scope, request.receive, send)
+            return
+        if negotiate(request.header(b"accept"), collection=False, stream=True, resource=endpoint.resource).protobuf:
+            request.send = sending_protobuf(send)
+        try:
             await FaultyWatch(self._injector, request, target, endpoint).serve(self._app)
+        finally:
+            request.send = send
 
     async def _write(self, request: Request, endpoint: Endpoint, target: Target) -> None:
         """Serve a write. If it succeeds and a fault applies, send a timeout or nothing instead of its response."""

@@ -56,7 +56,7 @@ async def watch(request: Request, endpoint: Endpoint) -> Stream:
 
 def _negotiate(request: Request, endpoint: Endpoint) -> Form:
     form = negotiate(request.header(b"accept"), collection=False, stream=True, resource=endpoint.resource)
-    # A WebSocket's messages are text, and fault injection reads events as lines.
+    # A WebSocket's messages are text, and fault injection reads events as lines and encodes them itself.
     needs_lines = sockets.is_websocket(request) or SEND_EVENTS in request.scope
     return form._replace(protobuf=False) if needs_lines else form
 
