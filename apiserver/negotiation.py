@@ -12,7 +12,6 @@ from typing import NamedTuple
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.resources import Resource
-from minik8s.apimachinery.stringcache import string_cache
 
 JSON_TYPE = "application/json"
 YAML_TYPE = "application/yaml"
@@ -113,9 +112,8 @@ def only_protobuf(accept: str) -> bool:
     return not any(media in _MEDIA for media, _ in _by_quality(accept))
 
 
-@string_cache(64)
 def _by_quality(accept: str) -> list[tuple[str, dict[str, str]]]:
-    """Return an Accept header's media types with their parameters, most preferred first. Do not change the result."""
+    """Return an Accept header's media types with their parameters, most preferred first."""
     clauses = []
     for part in accept.split(","):
         media, *raw = (p.strip() for p in part.split(";"))

@@ -14,7 +14,8 @@ from minik8s.apiserver.cacher.watcher import Matches
 from minik8s.componentbase.world import current_world
 
 #: The objects in one slice, if they may have to be decoded and if not.
-_DECODED, _PLAIN = 250, 5000
+_DECODED = 250
+_PLAIN = 5000
 #: A scope with fewer objects than this is scanned without an index.
 _INDEXED_FROM = 500
 
@@ -43,14 +44,12 @@ async def scan(cache: ResourceCache, revision: int, query: Query, start: str, li
     Return None if the cache's history no longer reaches that revision.
     """
     first, stop = scope_range(query.scope)
-    start, matches, contents = max(start, first), query.matches, cache.contents
-    if matches is None and not limit and revision >= cache.history.start and not cache.history.after(revision):
-        # Most lists are whole, current and small, and need no snapshot.
-        whole = contents.keys.take(start, stop, _PLAIN)
-        if len(whole) < _PLAIN:
-            return CachedPage([contents.entries[key] for key in whole], False, None)
+    start = max(start, first)
+    matches = query.matches
     snapshot = cache.snapshot(revision)
-    step = min(_PLAIN, limit + 1 if limit else _PLAIN) if matches is None else _DECODED
+    step = _DECODED
+    if matches is None:
+        step = min(_PLAIN, limit + 1) if limit else _PLAIN
     found: list[Entry] = []
     while snapshot.catch_up(cache.history):
         contents = cache.contents
@@ -86,13 +85,16 @@ async def _build(cache: ResourceCache, name: str) -> None:
     def values(entry: Entry) -> list[str]:
         return index_values(name, entry.attributes(cache.codec, cache.fields, keep=False))
 
-    contents, start = cache.contents, ""
-    contents.indexes[name] = index = Index(values)
+    contents = cache.contents
+    start = ""
+    index = Index(values)
+    contents.indexes[name] = index
     try:
         while keys := contents.keys.take(start, "", _DECODED):
             for key in keys:
                 index.update(key, contents.entries[key], None)
-            index.used_at, start = current_world().monotonic(), keys[-1] + "\0"
+            index.used_at = current_world().monotonic()
+            start = keys[-1] + "\0"
             await asyncio.sleep(0)
         index.complete = True
     finally:
