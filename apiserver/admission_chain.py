@@ -65,11 +65,11 @@ class Attributes:
         name = self.resource.plural if self.resource.definition is None else self.resource.group_resource
         return f"{name}/{self.subresource}" if self.subresource else name
 
-    def forbidden(self, why: str) -> errors.StatusError:
+    def forbidden(self, reason: str) -> errors.StatusError:
         """Build the 403 for this operation, naming the object by ``generateName`` if it has no name yet."""
         metadata = (self.obj or {}).get("metadata") or {}
         name = self.name or metadata.get("name") or metadata.get("generateName") or "Unknown"
-        return errors.forbidden(self.resource, name, why)
+        return errors.forbidden(self.resource, name, reason)
 
 
 class Plugin:

@@ -264,8 +264,8 @@ class Cacher:
             self._fetching = None
 
 
-def too_large_resource_version(asked: int, current: int) -> StatusError:
-    text = f"Timeout: Too large resource version: {asked}, current: {current}"
+def too_large_resource_version(requested: int, current: int) -> StatusError:
+    text = f"Timeout: Too large resource version: {requested}, current: {current}"
     details = {
         "causes": [{"reason": "ResourceVersionTooLarge", "message": "Too large resource version"}],
         "retryAfterSeconds": 1,
