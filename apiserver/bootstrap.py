@@ -25,7 +25,7 @@ from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit
 from minik8s.apiserver.handlers.ensure import ensure
 from minik8s.apiserver.registry.kinds.service_families import family_of
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.etcd_raft.client import EtcdError
 
 log = logging.getLogger(__name__)
@@ -255,7 +255,10 @@ def _is_valid(certificate: str) -> bool:
     from cryptography import x509  # only needed if API servers have different CAs
 
     try:
-        return x509.load_pem_x509_certificate(certificate.encode()).not_valid_after_utc.timestamp() > here().time()
+        return (
+            x509.load_pem_x509_certificate(certificate.encode()).not_valid_after_utc.timestamp()
+            > current_world().time()
+        )
     except ValueError:
         return False
 

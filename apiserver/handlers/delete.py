@@ -24,7 +24,7 @@ from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response
 from minik8s.apiserver.selection import select
 from minik8s.apiserver.storage.store import RevisionConflict
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 #: Kinds whose DELETE returns the deleted object; the others return a Status.
 _ANSWER_WITH_OBJECT = frozenset(
@@ -314,12 +314,12 @@ def _grace(endpoint: Endpoint, obj: Object, options: Object) -> tuple[bool, bool
             # A grace period can only be shortened.
             return (False, given > 0 or bool(metadata.get("finalizers"))) if given == 0 else (False, True)
         due = meta.parse_time(metadata["deletionTimestamp"]) - given + period
-        if due < here().time():
+        if due < current_world().time():
             # The shortened period has already passed; the kubelet still gets one second.
-            due, period = here().time(), min(period, 1)
+            due, period = current_world().time(), min(period, 1)
         metadata["deletionTimestamp"], metadata["deletionGracePeriodSeconds"] = meta.format_time(due), period
         return True, False
-    metadata["deletionTimestamp"] = meta.format_time(here().time() + period)
+    metadata["deletionTimestamp"] = meta.format_time(current_world().time() + period)
     metadata["deletionGracePeriodSeconds"] = period
     _count_generation(metadata)
     return True, False

@@ -18,7 +18,7 @@ from minik8s.apiserver.user import ANONYMOUS
 from minik8s.componentbase import tracehooks
 from minik8s.componentbase._tokenbucket import TokenBucket
 from minik8s.componentbase.spans import MAX_TEXT, TRACE_SECONDS, Recorder, Span, new_trace_id
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 #: How many writes by people start a trace each second, and how many in a burst.
 WRITES_PER_SECOND, _BURST = 5, 20
@@ -52,7 +52,7 @@ class Sampler:
                     return None
                 return f"{given.trace_id:032x}", f"{given.span_id:016x}", given.trace_state
         if (self.writes and request.method != "GET" and self._takes_write(request)) or (
-            self.per_million and here().random.random() * 1e6 < self.per_million
+            self.per_million and current_world().random.random() * 1e6 < self.per_million
         ):
             return new_trace_id(), "", TraceState()
         return None

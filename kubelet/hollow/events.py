@@ -6,7 +6,7 @@ A pod's start causes three events and only one status update, so unlimited event
 from collections import defaultdict
 
 from minik8s.componentbase._tokenbucket import TokenBucket
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 
 _BURST = 300.0
 
@@ -20,4 +20,4 @@ class EventLimiter:
 
     def allows(self, type_: str) -> bool:
         """Take a token for an event, and return whether there was one."""
-        return not self._qps or self._buckets[type_].take(here().monotonic())
+        return not self._qps or self._buckets[type_].take(current_world().monotonic())

@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object, parse_time
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, Client, Informer, TransportError
 from minik8s.kubeclient.informer import key_of, without_managed_fields
 from minik8s.kubelet.events import RecordEvent
@@ -135,7 +135,7 @@ class PodCertificateManager:
             return
         request = requests.get(pending.name)
         if request is None:
-            if here().time() >= pending.abandon_at:
+            if current_world().time() >= pending.abandon_at:
                 projection.pending = None
             return
         status = request.get("status") or {}
@@ -179,14 +179,14 @@ class PodCertificateManager:
                 "spec": spec,
             }
         )
-        return _Pending(key_of(created), key, here().time() + _ASSUME_DELETED_SECONDS)
+        return _Pending(key_of(created), key, current_world().time() + _ASSUME_DELETED_SECONDS)
 
     def _warn_if_stale(self, pod: Object, issued: Credentials, warned: set[str]) -> None:
         for reason, message, deadline in (
             ("CertificateOverdueForRefresh", "PodCertificate refresh overdue", issued.refresh_at + _OVERDUE_SECONDS),
             ("CertificateExpired", "PodCertificate expired", issued.not_after),
         ):
-            if here().time() > deadline and reason not in warned:
+            if current_world().time() > deadline and reason not in warned:
                 warned.add(reason)
                 self._record_event(pod, "Warning", reason, message)
 
@@ -196,7 +196,7 @@ class PodCertificateManager:
         due = [each.issued.refresh_at for each in projections if each.issued is not None and not each.refusal]
         if not due:
             return None
-        seconds = min(due) - here().time()
+        seconds = min(due) - current_world().time()
         return seconds if seconds > 0 else _RETRY_SECONDS
 
     def forget(self, uid: str) -> None:
@@ -210,14 +210,14 @@ class PodCertificateManager:
 def _needs_request(projection: _Projection) -> bool:
     if projection.pending is not None or projection.refusal:
         return False
-    return projection.issued is None or here().time() >= projection.issued.refresh_at
+    return projection.issued is None or current_world().time() >= projection.issued.refresh_at
 
 
 def _issued(key: bytes, status: Object) -> Credentials:
     return Credentials(
         key=key,
         chain=b"".join(pem_certificates(status["certificateChain"])),
-        refresh_at=parse_time(status["beginRefreshAt"]) + here().random.uniform(0, _JITTER_SECONDS),
+        refresh_at=parse_time(status["beginRefreshAt"]) + current_world().random.uniform(0, _JITTER_SECONDS),
         not_after=parse_time(status["notAfter"]),
     )
 

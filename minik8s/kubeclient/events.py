@@ -11,7 +11,7 @@ from collections import OrderedDict
 
 from minik8s.apimachinery.meta import Object, now_rfc3339
 from minik8s.componentbase._tokenbucket import TokenBucket
-from minik8s.componentbase.world import here
+from minik8s.componentbase.world import current_world
 from minik8s.kubeclient.eventcorrelator import COMBINED, EventAggregator, EventSpamFilter
 from minik8s.kubeclient.rest import ApiError, Client
 from minik8s.kubeclient.wire import TransportError
@@ -76,7 +76,7 @@ class EventRecorder:
         )  # messages are cached, and a probe's output can be long
         if field_path:
             involved["fieldPath"] = field_path
-        clock = here().monotonic()
+        clock = current_world().monotonic()
         group: tuple[str, ...] = (
             involved["kind"],
             involved.get("uid", ""),
@@ -98,7 +98,7 @@ class EventRecorder:
             "apiVersion": "v1",
             "kind": "Event",
             "metadata": {
-                "name": f"{involved['name']}.{int(here().time() * 1e9):x}",
+                "name": f"{involved['name']}.{int(current_world().time() * 1e9):x}",
                 # Events about cluster-scoped objects live in "default".
                 "namespace": involved.get("namespace") or "default",
                 **({"annotations": annotations} if annotations else {}),
@@ -144,7 +144,7 @@ class EventRecorder:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(_EXPIRE_SECONDS):
                     return await self._queue.get()
-            now = here().monotonic()
+            now = current_world().monotonic()
             self._spam.expire(now)
             self._similar.expire(now)
             self._expire(now)
@@ -169,7 +169,7 @@ class EventRecorder:
         self._remember(key, event["metadata"]["namespace"], event["metadata"]["name"], 1)
 
     def _remember(self, key: tuple[str, ...], namespace: str, name: str, count: int) -> None:
-        now = here().monotonic()
+        now = current_world().monotonic()
         self._seen[key] = namespace, name, count, now
         self._seen.move_to_end(key)
         self._expire(now)

@@ -7,7 +7,7 @@ from minik8s.kubelet.hollow import events
 
 def test_event_limiter_allows_a_burst_then_its_rate_separately_for_warnings(monkeypatch):
     now = 0.0
-    monkeypatch.setattr(events, "here", lambda: SimpleNamespace(monotonic=lambda: now))
+    monkeypatch.setattr(events, "current_world", lambda: SimpleNamespace(monotonic=lambda: now))
     limiter = events.EventLimiter(5)
     assert sum(limiter.allows("Normal") for _ in range(1000)) == 300
     assert limiter.allows("Warning")

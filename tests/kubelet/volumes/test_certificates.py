@@ -151,12 +151,12 @@ async def test_pod_starts_once_its_certificate_is_issued_and_gets_a_new_key_at_r
     assert public == x509.load_pem_x509_certificate(chain.encode()).public_key()
     assert 0 < node.kubelet.volumes.renewal_in(pod["metadata"]["uid"]) <= 1800 + 300
 
-    class Later(type(_podcertificates.here())):
+    class Later(type(_podcertificates.current_world())):
         def time(self):
             return time.time() + 4000
 
     with monkeypatch.context() as patch:
-        patch.setattr(_podcertificates, "here", Later)
+        patch.setattr(_podcertificates, "current_world", Later)
         node.kubelet.workers.wake_all()
         second = await unanswered(node)
         await node.until("the warning", lambda: node.events("CertificateExpired"))
