@@ -81,7 +81,12 @@ async def _classes(context: Context) -> None:
     """
     if endpoint_of(context, "", "namespaces").cache.get(NAMESPACES[0]) is not None:
         return
-    options = context.options
+    for obj in _default_classes(context.options.default_storage_class, context.options.default_ingress_class):
+        await ensure(endpoint_of(context, obj["apiVersion"].removesuffix("/v1"), f"{obj['kind'].lower()}es"), obj)
+
+
+def _default_classes(storage_class: str, ingress_class: str) -> list[Object]:
+    """Return the default StorageClass and IngressClass with these names; an empty name leaves one out."""
     storage = {
         "provisioner": "minik8s.io/local",
         "reclaimPolicy": "Delete",
@@ -89,14 +94,16 @@ async def _classes(context: Context) -> None:
         "allowVolumeExpansion": True,
     }
     ingress = {"spec": {"controller": "minik8s.io/ingress"}}
-    for group, kind, plural, name, body in (
-        ("storage.k8s.io", "StorageClass", "storageclasses", options.default_storage_class, storage),
-        ("networking.k8s.io", "IngressClass", "ingressclasses", options.default_ingress_class, ingress),
+    found: list[Object] = []
+    for group, kind, name, body in (
+        ("storage.k8s.io", "StorageClass", storage_class, storage),
+        ("networking.k8s.io", "IngressClass", ingress_class, ingress),
     ):
         if name:
             annotations = {f"{kind.lower()}.kubernetes.io/is-default-class": "true"}
             head = {"apiVersion": f"{group}/v1", "kind": kind, "metadata": {"name": name, "annotations": annotations}}
-            await ensure(endpoint_of(context, group, plural), {**head, **body})
+            found.append({**head, **body})
+    return found
 
 
 async def _namespaces(context: Context) -> None:
@@ -175,8 +182,17 @@ async def _dns_service(context: Context) -> None:
     address = context.options.cluster_dns
     if not address:
         return
+    try:
+        await ensure(endpoint_of(context, "", "services"), _dns_service_object(address))
+    except StatusError as error:
+        if error.reason != "Invalid":
+            raise
+        log.warning("cannot create Service %s: %s", DNS_SERVICE, error)  # another Service has the address
+
+
+def _dns_service_object(address: str) -> Object:
     ports = [("dns", "UDP"), ("dns-tcp", "TCP")]
-    service = {
+    return {
         "apiVersion": "v1",
         "kind": "Service",
         "metadata": {
@@ -191,12 +207,6 @@ async def _dns_service(context: Context) -> None:
             "ports": [{"name": name, "protocol": protocol, "port": 53, "targetPort": 53} for name, protocol in ports],
         },
     }
-    try:
-        await ensure(endpoint_of(context, "", "services"), service)
-    except StatusError as error:
-        if error.reason != "Invalid":
-            raise
-        log.warning("cannot create Service %s: %s", DNS_SERVICE, error)  # another Service has the address
 
 
 class _ClusterAuthenticationInfo:

@@ -4,7 +4,7 @@ import ipaddress
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from minik8s.componentbase.flags import flag, parse, period
+from minik8s.componentbase.flags import flag, parse, period, several
 from minik8s.componentbase.options import SECURE_PORT, Connecting, LeaderElection, Logging, Serving
 
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
@@ -56,9 +56,15 @@ class Options(Connecting, LeaderElection, Serving, Logging):
     horizontal_pod_autoscaler_initial_readiness_delay: float = period(
         "30s", "period after a pod starts in which readiness changes count as initial"
     )
+    local_volume_nodes: tuple[str, ...] = several(
+        "", "nodes on this machine whose local volumes are created directly, because their kubelet is upstream's"
+    )
+    local_volume_root: str = flag("", "directory in which each of --local-volume-nodes has its own")
     terminated_pod_gc_threshold: int = flag(12500, "number of terminated pods to keep", sign="any")
 
     def __post_init__(self) -> None:
+        if self.local_volume_nodes and not self.local_volume_root:
+            raise ValueError("--local-volume-nodes needs --local-volume-root")
         if self.allocate_node_cidrs and self.cluster_cidr:
             masks(self, cluster_networks(self.cluster_cidr))
 

@@ -76,6 +76,8 @@ def _versions(options: Options) -> list[int]:
 
 
 async def _families(options: Options, factory: InformerFactory, node: str) -> list[Family]:
+    if options.proxy_mode == "none":  # another proxy forwards the Services
+        return []
     trackers = [ChangeTracker(node, version) for version in _versions(options)]
     return [Family(tracker, await _make_proxier(options, factory, tracker, node)) for tracker in trackers]
 
@@ -270,6 +272,8 @@ async def _run(options: Options) -> None:
         server.add_check(
             "first-sync", lambda: None if all(p.synced for p in proxiers) else "not synced yet", ready_only=True
         )
+        if not proxiers:
+            server.add_check("dns", lambda: None if dns is None or dns.ready else "not synced yet", ready_only=True)
 
     async def feed() -> None:
         # Informers back off for seconds; a starting API server is ready sooner.
@@ -284,7 +288,7 @@ async def _run(options: Options) -> None:
             dns.ready = True
         for proxier in proxiers:
             proxier.trigger()
-        await first_failure(*(proxier.run() for proxier in proxiers))
+        await first_failure(asyncio.Event().wait(), *(proxier.run() for proxier in proxiers))
 
     started: list[HealthServer] = []
     try:

@@ -21,8 +21,8 @@ class Options(Connecting, Logging):
     hostname_override: str = flag("", "name of this node (default: the hostname)")
     proxy_mode: str = flag(
         "iptables",
-        "iptables, nftables, or userspace where neither is allowed",
-        choices=("iptables", "nftables", "userspace"),
+        "iptables, nftables, userspace where neither is allowed, or none for only DNS and NetworkPolicies",
+        choices=("iptables", "nftables", "userspace", "none"),
     )
     cluster_cidr: str = flag("", "pod CIDR; ClusterIP traffic from outside it is masqueraded")
     masquerade_all: bool = flag(False, "masquerade all ClusterIP traffic")

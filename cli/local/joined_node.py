@@ -8,6 +8,7 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING
 
+from minik8s.cli.local import up_config
 from minik8s.cluster import ClusterError
 from minik8s.cluster.home import Home
 from minik8s.cluster.lifecycle.progress import Progress
@@ -42,7 +43,8 @@ def resume(home: Home, progress: Progress, timeout: float, *, boot: bool) -> int
 def up(options: UpFlags, progress: Progress) -> int:
     """Resume the joined node. Flags that configure a cluster are rejected, since it is configured on its first machine."""
     given = (options.nodes, options.etcd, options.apiservers, options.runtime, options.api_port, options.config)
-    if any(value is not None for value in given) or options.filename or options.listen or options.merge_kubeconfig:
+    switches = (options.filename, options.listen, options.merge_kubeconfig, up_config.upstream(options))
+    if any(value is not None for value in given) or any(switches):
         raise ClusterError(
             "this machine is a node of a cluster on another one: up resumes it, and takes no flag but --boot"
         )

@@ -111,6 +111,14 @@ def parse_up(parser: Parser, argv: list[str]) -> argparse.Namespace:
         metavar="SOCKET",
         help="use an existing containerd, such as unix:///run/containerd/containerd.sock (default: start one)",
     )
+    parser.add_argument(
+        "--upstream",
+        action="append",
+        default=[],
+        metavar="COMPONENT=PATH",
+        help="run this upstream binary as apiserver, scheduler, controllers, kubelet or proxy, or on one node as "
+        "kubelet-NODE or proxy-NODE; an empty PATH selects minik8s's own again",
+    )
     parser.add_argument("--api-port", type=int, metavar="PORT", help="port of the API server (default: 6443 if free)")
     parser.add_argument(
         "-f",
@@ -152,6 +160,7 @@ def _store(text: str) -> int | str:
 
 
 def up_options(options: ClusterFlags) -> UpOptions:
+    from minik8s.cli.local import up_config
     from minik8s.cluster.lifecycle.up import UpOptions
 
     etcd = options.etcd
@@ -170,6 +179,7 @@ def up_options(options: ClusterFlags) -> UpOptions:
         settings=settings,
         endpoint=options.container_runtime_endpoint,
         hollow_nodes=getattr(options, "hollow_nodes", None),
+        upstream=up_config.upstream(options),
     )
 
 
@@ -382,6 +392,9 @@ def _print_status(found: Status) -> None:
             rows.append([row.name, row.pid or "-", address, health, memory, row.restarts, age])
         total = sum(row.memory for row in found.processes)
         rows.append(["", "", "", "", f"{total / 1e6:.1f} MB", "", ""])
+        if any(row.upstream for row in found.processes):
+            for cells, program in zip(rows, ["UPSTREAM", *(row.upstream for row in found.processes), ""], strict=True):
+                cells.append(program)
         print_columns(rows)
     if found.nodes or found.hollow_nodes:
         print()

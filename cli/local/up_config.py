@@ -1,4 +1,4 @@
-"""Handles the ``--config``, ``--listen`` and ``--boot`` flags of ``mk8s up``."""
+"""Handles the ``--config``, ``--upstream``, ``--listen`` and ``--boot`` flags of ``mk8s up``."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def read(options: ClusterFlags) -> Callable[[UpOptions, Progress], Result]:
     if options.config is not None:
         from minik8s.cluster.config.launcher import ClusterConfigFile
 
-        configured = ClusterConfigFile(options.config)
+        configured = ClusterConfigFile(options.config, upstream(options))
         if options.name is None and configured.name:
             options.name = configured.name
         options.filename = [*configured.manifests, *options.filename]
@@ -48,6 +48,15 @@ def read(options: ClusterFlags) -> Callable[[UpOptions, Progress], Result]:
         return begin(requested, progress)
 
     return listening
+
+
+def upstream(options: ClusterFlags) -> dict[str, str]:
+    """Return the binaries that ``--upstream`` names, by component. Raises ClusterError."""
+    if not (arguments := getattr(options, "upstream", None)):
+        return {}
+    from minik8s.cluster._upstream.selection import parse
+
+    return parse(arguments)
 
 
 def finish(options: ClusterFlags, result: Result, progress: Progress) -> None:

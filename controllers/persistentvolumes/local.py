@@ -2,9 +2,15 @@
 
 The node's kubelet creates and removes the directory, called through the API server's proxy: ``PUT`` and ``DELETE
 /local-volumes/NAME``. The kubelet chooses and returns the path. Both calls are idempotent, so the next sync recovers
-from a crash at any point.
+from a crash at any point. Upstream's kubelet has no such calls: for ``--local-volume-nodes``, the provisioner does the
+same itself.
 """
 
+import asyncio
+import os
+import shutil
+from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
 from minik8s.apimachinery import meta, volumes
@@ -34,6 +40,7 @@ class LocalProvisioner(BaseController):
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
+        self._options = context.options
         self.claims = self.watch("v1", "persistentvolumeclaims")
         self.volumes = self.watch("v1", "persistentvolumes")
         self.nodes = self.watch("v1", "nodes")
@@ -76,7 +83,7 @@ class LocalProvisioner(BaseController):
         try:
             node = self._node_for(claim)
             path = validate_volume_path((await self._call_kubelet(node, "PUT", name))["path"], name)
-        except (ApiError, TransportError, CannotProvision) as error:
+        except (ApiError, TransportError, OSError, CannotProvision) as error:
             text = str(error) or type(error).__name__
             message = f'failed to provision volume with StorageClass "{meta.name(storage_class)}": {text}'
             self.events.event(claim, "Warning", "ProvisioningFailed", message)
@@ -113,6 +120,10 @@ class LocalProvisioner(BaseController):
 
     async def _call_kubelet(self, node: Object, method: str, name: str) -> Any:
         """Call the kubelet's ``/local-volumes/NAME`` endpoint through the API server's node proxy."""
+        if meta.name(node) in self._options.local_volume_nodes:
+            directory = Path(self._options.local_volume_root, meta.name(node), "local-volumes", name)
+            await asyncio.to_thread(_make_directory if method == "PUT" else _remove_directory, directory)
+            return {"path": str(directory)}
         path = self.client.resource("v1", "nodes").path(name=meta.name(node), subresource="proxy")
         return await self.client.json(method, f"{path}/local-volumes/{name}", timeout=_REMOVAL_SECONDS)
 
@@ -142,7 +153,7 @@ class LocalProvisioner(BaseController):
         if node is not None:  # else the data went with their node
             try:
                 await self._call_kubelet(node, "DELETE", meta.name(volume))
-            except (ApiError, TransportError) as error:
+            except (ApiError, TransportError, OSError) as error:
                 text = str(error) or type(error).__name__
                 self.events.event(volume, "Warning", "VolumeFailedDelete", text)
                 raise
@@ -154,6 +165,18 @@ class LocalProvisioner(BaseController):
 
     def _node_of(self, volume: Object) -> Object | None:
         return next((n for n in self.nodes.list() if volumes.reachable_from(volume, meta.labels(n))), None)
+
+
+def _make_directory(path: Path) -> None:
+    path.parent.mkdir(mode=0o750, exist_ok=True)
+    with suppress(FileExistsError):
+        path.mkdir()
+        path.chmod(0o777)  # its user is not known yet
+
+
+def _remove_directory(path: Path) -> None:
+    if os.path.lexists(path):
+        shutil.rmtree(path)
 
 
 def _needs_provisioning(claim: Object) -> bool:

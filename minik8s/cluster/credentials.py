@@ -39,7 +39,9 @@ def write(spec: Spec, home: Home, plan: Plan) -> list[str]:
             pki.ensure(request)
         for identity in plan.identities:
             access = kubeconfig.Access(spec.name, identity.server, identity.user, identity.certificate)
-            kubeconfig.save(home.kubeconfigs / identity.file, kubeconfig.render(access, pki))
+            kubeconfig.save(
+                home.kubeconfigs / identity.file, kubeconfig.render(access, pki, embedded=identity.embedded)
+            )
         admin = kubeconfig.Access(spec.name, spec.api_url(), "admin", "admin")
         kubeconfig.renew(home, kubeconfig.render(admin, pki))
     return pki.made

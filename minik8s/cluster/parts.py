@@ -7,6 +7,8 @@ from dataclasses import dataclass, field
 STORE = 0
 API = 1
 REST = 2
+#: The components that run on a node, as the process ``COMPONENT-NODE``. The last three only complete upstream's.
+NODE_COMPONENTS = ("kubelet", "proxy", "cni", "dns", "containerd")
 
 
 @dataclass(frozen=True)
@@ -18,6 +20,7 @@ class Process:
     - ``namespace`` is its network namespace, or empty for the host's.
     - ``listens`` is an optional ``host:port`` that is bound before the process enters that namespace, and passed to
       it as a socket.
+    - ``program`` is an upstream binary that takes the flags. ``module`` is then empty, or prepares for it and runs it.
     """
 
     name: str
@@ -27,10 +30,15 @@ class Process:
     readyz: str
     namespace: str = ""
     listens: str = ""
+    program: str = ""
+
+    @property
+    def arguments(self) -> list[str]:
+        return [self.program, *self.flags] if self.program else list(self.flags)
 
     @property
     def command(self) -> list[str]:
-        return [sys.executable, "-m", self.module, *self.flags]
+        return [sys.executable, "-m", self.module, *self.arguments] if self.module else self.arguments
 
 
 @dataclass(frozen=True)
@@ -56,12 +64,14 @@ class Identity:
     - ``file`` is its name in the cluster's ``kubeconfigs`` directory.
     - ``user`` and ``certificate`` name the user and the client certificate.
     - ``server`` is the API server's URL.
+    - ``embedded`` says that it holds the client certificate and its key, and not only their paths.
     """
 
     file: str
     user: str
     certificate: str
     server: str
+    embedded: bool = True
 
 
 @dataclass

@@ -82,6 +82,7 @@ Settings = TypedDict(
         "store": str,  # the address on which store members of other hosts reach ours
         "store-elsewhere": dict[str, Any],  # the API server's flags for an external etcd
         "hollow": dict[str, str],  # the hollow kubelet's flags, by name; "nodes" is the total of all its processes
+        "upstream": dict[str, str],  # component or process name -> the upstream binary that runs in its place
         "joined": JoinedSettings,  # present on a host that joined
     },
     total=False,
@@ -323,6 +324,8 @@ class Spec:
             ports[name] = 6443 + number
         ports |= {"scheduler": 10259, "controllers": 10257, "published": 10255}
         ports |= {name: 10300 + number for number, name in enumerate(self.hollow_processes)}
+        if "controllers" in self.settings.get("upstream", {}):
+            ports["provisioner"] = 10261
         if "machines" in self.settings:
             ports["keeper"] = 10253
         if self.rootless:

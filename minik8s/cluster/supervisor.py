@@ -12,6 +12,7 @@ processes that are not its children.
 - ``reload``: read ``cluster.json`` and start missing processes; with ``as_it_is``, adopt running ones whatever their
   flags.
 - ``replace``: hand the process ``name`` over to a new one.
+- ``remove``: stop the processes ``names`` until the next ``reload``.
 - ``stop``: stop everything in order with ``signal``; replies with a line per process, then ``{"done": true}``.
 """
 
@@ -394,6 +395,10 @@ class Supervisor:
                     report({"error": str(error)})
                 else:
                     report({"done": True})
+            case "remove":
+                for name in filter(self.managed.__contains__, request["names"]):
+                    self._stop_and_remove(self.managed[name])
+                report({"done": True})
             case "stop":
                 self.stop(report, request.get("signal", signal.SIGTERM))
                 report({"done": True})

@@ -84,6 +84,29 @@ def test_a_killed_process_is_started_again(toys: Toys) -> None:
     assert toys.alive("b").pid == b.pid, "its neighbour is left alone"
 
 
+def test_an_upstream_binary_is_run_restarted_replaced_and_removed_like_a_module(toys: Toys) -> None:
+    script = 'echo "started without a proxy for $NO_PROXY"; exec sleep 1000'
+    toys.plan({"name": "a", "module": "", "program": "/bin/sh", "flags": ["-c", script]})
+    toys.start()
+
+    def started(times: int) -> pidfile.Record:
+        eventually(lambda: toys.log("a").count("started") == times, f"start number {times}")
+        return toys.alive("a")
+
+    first = started(1)
+    assert first.command == ["/bin/sh", "-c", script]
+    assert "10.96.0.0/16" in toys.log("a")
+    first.kill()
+    second = started(2)
+    control.ask_once(toys.home, {"do": "replace", "name": "a"})
+    third = started(3)
+    assert not second.alive
+    control.ask_once(toys.home, {"do": "remove", "names": ["a", "unknown"]})
+    eventually(lambda: not third.alive and not (toys.home.run / "a.pid").exists(), "it is removed")
+    control.ask_once(toys.home, {"do": "reload"})
+    started(4)
+
+
 def test_crash_looping_process_is_restarted_with_back_off(toys: Toys) -> None:
     toys.plan({"name": "bad", "flags": ["--exit"]})
     toys.start()

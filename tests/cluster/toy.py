@@ -25,7 +25,14 @@ zygote.SHARED = dict.fromkeys(zygote.SHARED, ("json",))
 def planner(home: Home) -> tuple[list[Process], Callable[[], bool]]:
     document = json.loads((home.path / "toys.json").read_text())
     processes = [
-        Process(t["name"], t.get("module", "toyprocess"), tuple(t.get("flags", ())), t.get("tier", 2), "")
+        Process(
+            t["name"],
+            t.get("module", "toyprocess"),
+            tuple(t.get("flags", ())),
+            t.get("tier", 2),
+            "",
+            program=t.get("program", ""),
+        )
         for t in document["toys"]
     ]
     return processes, lambda: any(map(listens, document["api_ports"]))

@@ -29,8 +29,10 @@ def main() -> int:
     if command == "VERSION":
         print(json.dumps({"cniVersion": "0.4.0", "supportedVersions": ["0.3.1", "0.4.0"]}))
         return 0
-    given = json.load(sys.stdin).get("runtimeConfig") or {}
-    place = (given.get(_ANNOTATIONS) or {}).get("minik8s.io/network", "")
+    configuration = json.load(sys.stdin)
+    given = configuration.get("runtimeConfig") or {}
+    # On a node of upstream's kubelet, the configuration names the agent that answers in place of ours.
+    place = configuration.get("agent") or (given.get(_ANNOTATIONS) or {}).get("minik8s.io/network", "")
     question = {name: os.environ.get(name, "") for name in ("CNI_COMMAND", "CNI_CONTAINERID", "CNI_NETNS")}
     try:
         answer = ask(place, question | {"portMappings": given.get("portMappings")})

@@ -8,18 +8,12 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from minik8s.kubelet.cri.containerd import plugin, rootlessrunc
+from minik8s.kubelet.cri.containerd import _runchook, plugin, rootlessrunc
 from minik8s.kubelet.cri.remote.images import PAUSE
 
 _MAX_SOCKET = 107 - len(".ttrpc")  # containerd has a second one beside it
 
-_NETWORK = {
-    "cniVersion": "0.4.0",
-    "name": "minik8s",
-    "plugins": [
-        {"type": "minik8s", "capabilities": {"portMappings": True, "io.kubernetes.cri.pod-annotations": True}},
-    ],
-}
+_PLUGIN = {"type": "minik8s", "capabilities": {"portMappings": True, "io.kubernetes.cri.pod-annotations": True}}
 
 
 @dataclass(frozen=True)
@@ -52,8 +46,21 @@ class ContainerdPaths:
     def networks(self) -> Path:
         return self.home / "cni" / "net.d"
 
+    @property
+    def agent(self) -> Path:
+        """The socket of the agent beside upstream's kubelet (:mod:`kubelet._upstream.agent`)."""
+        return self.home / "network.sock"
 
-def text(places: ContainerdPaths, metrics: str, *, rootless: bool = False) -> str:
+    @property
+    def registries(self) -> Path:
+        """The directory in which that agent configures the registry ``mk8s.local``."""
+        return self.home / "certs.d"
+
+    def blob(self, digest: str) -> Path:
+        return self.home / "root" / "io.containerd.content.v1.content" / "blobs" / digest.replace(":", "/")
+
+
+def text(places: ContainerdPaths, metrics: str, *, rootless: bool = False, agent: bool = False) -> str:
     """Return the text of containerd's ``config.toml``. ``metrics`` is the address on which containerd serves metrics.
 
     It uses config version 2, the only one that every containerd from 1.6 to 2.x reads. Each release ignores the
@@ -62,6 +69,7 @@ def text(places: ContainerdPaths, metrics: str, *, rootless: bool = False) -> st
     q = partial(json.dumps, ensure_ascii=False)  # a JSON string is a TOML string, but for surrogate pairs
     # A rootless cluster relays loopback ports to the machine, except for those that it has reserved, such as this one.
     stream_host, stream_port = ("127.0.0.2", metrics.rpartition(":")[2] or "0") if rootless else ("127.0.0.1", "0")
+    registries = [*([str(places.registries)] if agent else []), "/etc/containerd/certs.d", "/etc/docker/certs.d"]
     return f"""\
 version = 2
 root = {q(str(places.home / "root"))}
@@ -88,14 +96,14 @@ enable_unprivileged_icmp = true
 # Left unset, 2.x reports the systemd driver on a systemd machine although runc uses cgroupfs.
 [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
 runtime_type = "io.containerd.runc.v2"
-options = {{ SystemdCgroup = false, BinaryName = {q(str(places.runc) if rootless else "")} }}
+options = {{ SystemdCgroup = false, BinaryName = {q(str(places.runc) if rootless or agent else "")} }}
 
 [plugins."io.containerd.grpc.v1.cri".cni]
 bin_dir = {q(str(places.plugins))}
 conf_dir = {q(str(places.networks))}
 
 [plugins."io.containerd.grpc.v1.cri".registry]
-config_path = "/etc/containerd/certs.d:/etc/docker/certs.d"
+config_path = {q(":".join(registries))}
 
 # From 2.1 on, pulls go through the transfer service, which takes the list in config_path for one folder.
 [plugins."io.containerd.cri.v1.images"]
@@ -107,20 +115,24 @@ disable = true
 """
 
 
-def write(places: ContainerdPaths, metrics: str, *, rootless: bool = False) -> None:
+def write(places: ContainerdPaths, metrics: str, *, rootless: bool = False, agent: bool = False) -> None:
+    """Write containerd's configuration and plugins. ``agent``: it serves one node, whose kubelet is upstream's."""
     if len(os.fsencode(places.socket)) > _MAX_SOCKET:
         raise ValueError(f"{places.socket}: the path of containerd's socket may have {_MAX_SOCKET} bytes")
     places.home.mkdir(mode=0o700, parents=True, exist_ok=True)
-    places.config.write_text(text(places, metrics, rootless=rootless), encoding="utf-8")
-    if rootless:
-        restrict = shlex.join([sys.executable, "-I", "-S", rootlessrunc.__file__])
+    places.config.write_text(text(places, metrics, rootless=rootless, agent=agent), encoding="utf-8")
+    if rootless or agent:
+        program = [_runchook.__file__, str(places.agent)] if agent else [rootlessrunc.__file__]
+        hook = shlex.join([sys.executable, "-I", "-S", *program])
         _program(
             places.runc,
-            f'case " $* " in *" create --bundle "*) {restrict} "$@" </dev/null || exit;; esac\nexec runc "$@"',
+            f'case " $* " in *" create --bundle "*) {hook} "$@" </dev/null || exit;; esac\nexec runc "$@"',
         )
     for folder in (places.plugins, places.networks):
         folder.mkdir(parents=True, exist_ok=True)
-    places.networks.joinpath("10-minik8s.conflist").write_text(json.dumps(_NETWORK))
+    ours = _PLUGIN | {"agent": str(places.agent)} if agent else _PLUGIN
+    network = {"cniVersion": "0.4.0", "name": "minik8s", "plugins": [ours]}
+    places.networks.joinpath("10-minik8s.conflist").write_text(json.dumps(network))
     ask = shlex.join([sys.executable, "-I", "-S", plugin.__file__])
     _program(places.plugins / "minik8s", f"exec {ask}")
     # containerd calls a separate loopback plugin. It is a no-op, because the pod network brings ``lo`` up.

@@ -162,6 +162,10 @@ class RemoteImages:
         if names := [name for name, digest in after.items() if digest in replaced]:
             await self._ctr("images", "rm", "--sync", *names)
 
+    async def manifest_digest(self, name: str) -> str:
+        """Return the digest of the manifest of the image with this full name; empty if there is none."""
+        return (await self._references()).get(name, "")
+
     async def _references(self) -> dict[str, str]:
         """Return the manifest digest of each image name, from ``ctr``, since CRI's list lags behind an import."""
         rows = [line.split() for line in (await self._ctr("images", "ls")).splitlines()[1:]]

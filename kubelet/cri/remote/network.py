@@ -55,7 +55,8 @@ class RemoteNetwork:
 
     async def _answer(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
-            answer = await self._do(orjson.loads(await reader.readline()))
+            question = await reader.readline()  # empty if the caller only checks that we listen
+            answer = await self._do(orjson.loads(question)) if question else {}
         except (RuntimeServiceError, OSError, ValueError, LookupError) as e:
             logger.warning("pod network: %s", e)
             answer = {"cniVersion": "0.4.0", "code": 11, "msg": str(e)}  # 11: try again later

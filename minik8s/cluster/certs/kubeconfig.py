@@ -28,12 +28,17 @@ class Access:
     certificate: str
 
 
-def render(access: Access, pki: "Pki") -> dict[str, Any]:
-    """Build a kubeconfig with embedded certificates, so that it can be copied elsewhere."""
+def render(access: Access, pki: "Pki", *, embedded: bool = True) -> dict[str, Any]:
+    """Build a kubeconfig. With its client certificate ``embedded`` instead of named, it can be copied elsewhere."""
 
     def encoded(path: Path) -> str:
         return base64.b64encode(path.read_bytes()).decode()
 
+    files = {"client-certificate": pki.certificate(access.certificate), "client-key": pki.key(access.certificate)}
+    if embedded:
+        credentials = {f"{field}-data": encoded(path) for field, path in files.items()}
+    else:
+        credentials = {field: str(path) for field, path in files.items()}
     name = f"mk8s-{access.cluster}"
     user = f"{access.user}@{name}"
     return {
@@ -50,15 +55,7 @@ def render(access: Access, pki: "Pki") -> dict[str, Any]:
                 },
             }
         ],
-        "users": [
-            {
-                "name": user,
-                "user": {
-                    "client-certificate-data": encoded(pki.certificate(access.certificate)),
-                    "client-key-data": encoded(pki.key(access.certificate)),
-                },
-            }
-        ],
+        "users": [{"name": user, "user": credentials}],
         "contexts": [{"name": name, "context": {"cluster": name, "user": user}}],
     }
 

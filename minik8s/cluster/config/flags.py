@@ -7,21 +7,20 @@ from difflib import get_close_matches
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.config.overrides import MODULES
-from minik8s.cluster.config.schema import Cluster, Component
+from minik8s.cluster.config.schema import Cluster, Component, Node
 from minik8s.cluster.processes import control
 
 _NAME = re.compile(r"^  (?:-\w+(?: \S+)?, )?--([a-z][a-z0-9-]*)", re.MULTILINE)
 _UNSUPPORTED = re.compile(r"flags\.(?P<component>\w+): argument --(?P<name>[\w-]+): (?P<why>not supported: .*)")
 
 
-def check(config: Cluster, notes: list[str]) -> None:
+def check(config: Cluster, notes: list[str], upstream: dict[str, str] | None = None) -> None:
     """Raise ClusterError if the configuration passes a component a flag that it does not have.
 
     An unknown or unsupported flag that came from a kubeadm patch is instead removed from ``config``, with a message added to
-    ``notes``.
+    ``notes``. Upstream's binaries, named in ``config`` or by ``upstream`` (``--upstream``), check their own flags later.
     """
-    given: list[tuple[Component, dict[str, str]]] = list(config.flags.items())
-    given += [(component, flags) for node in config.nodes or [] for component, flags in node.flags.items()]
+    given = _flags_of_ours(config, upstream or {})
     while True:
         try:
             known = _known(given)
@@ -44,6 +43,18 @@ def check(config: Cluster, notes: list[str]) -> None:
             raise ClusterError(
                 f"flags.{component}: it has no flag --{name}{meant} (python -m {MODULES[component]} --help)"
             )
+
+
+def _flags_of_ours(config: Cluster, upstream: dict[str, str]) -> list[tuple[Component, dict[str, str]]]:
+    """List the configuration's sets of flags, except those that only upstream's binaries get."""
+
+    def is_ours(component: str, node: Node) -> bool:
+        chosen = {**config.upstream, **node.upstream, **upstream}
+        return not upstream.get(f"{component}-{node.name}", chosen.get(component))
+
+    nodes = config.nodes or [Node()]
+    given = [(name, flags) for name, flags in config.flags.items() if any(is_ours(name, node) for node in nodes)]
+    return given + [(name, flags) for node in nodes for name, flags in node.flags.items() if is_ours(name, node)]
 
 
 def _known(given: list[tuple[Component, dict[str, str]]]) -> dict[str, set[str]]:

@@ -19,11 +19,12 @@ from minik8s.cluster.spec import Spec
 class ClusterConfigFile:
     """A validated configuration file, ready to start. The constructor raises ClusterError listing all errors."""
 
-    def __init__(self, file: str) -> None:
+    def __init__(self, file: str, upstream: dict[str, str] | None = None) -> None:
+        """``upstream`` is the value of ``--upstream``, which takes precedence over the file."""
         path = Path(file).absolute()
         self._folder = path.parent
         self._config, self._notes = loader.read(Path(file))
-        flags.check(self._config, self._notes)
+        flags.check(self._config, self._notes, upstream)
         named = [("images", image) for image in self._config.images if images.can_only_be_a_file(image)]
         named += [("manifests", manifest) for manifest in self._config.manifests if "://" not in manifest]
         missing = [f"{file}: {field}: {name}: there is no such file" for field, name in named if self._misses(name)]

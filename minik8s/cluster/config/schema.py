@@ -143,6 +143,7 @@ class Node(_Model):
     extraPortMappings: list[PortMapping] = []
     extraMounts: list[Mount] = []
     flags: dict[Literal["kubelet", "proxy"], Flags] = {}
+    upstream: dict[Literal["kubelet", "proxy"], str] = {}
     kubeadmConfigPatches: list[str] = []
     # Accepted for kind, and ignored
     image: str = ""
@@ -201,7 +202,10 @@ class Hollow(_Model):
 
 
 class Cluster(_Model):
-    """The whole configuration file. ``manifests`` and ``images`` hold paths relative to it, URLs or image names."""
+    """The whole configuration file. ``manifests`` and ``images`` hold paths relative to it, URLs or image names.
+
+    ``upstream`` holds the paths of upstream binaries to run in place of our components.
+    """
 
     kind: Literal["Cluster"] = "Cluster"
     apiVersion: Literal["", "kind.x-k8s.io/v1alpha4"] = ""
@@ -212,6 +216,7 @@ class Cluster(_Model):
     etcd: Literal[1, 3, 5, 7] | None = None
     apiservers: Annotated[_Integer, Field(ge=1, le=9)] | None = None
     flags: dict[Component, Flags] = {}
+    upstream: dict[Literal["apiserver", "scheduler", "controllers", "kubelet", "proxy"], str] = {}
     networking: Networking = Networking()
     ingress: Ingress = Ingress()
     listen: list[str] = []

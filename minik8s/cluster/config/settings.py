@@ -48,7 +48,18 @@ def of(config: Cluster, cluster: str, folder: Path) -> Settings:
         "validity": config.certificateValidityPeriod,
         "dual": config.networking.ipFamily == "dual",
         "ingress-stand-in": config.ingress.standIn,
+        "upstream": _upstream(config, dict(zip(names, nodes, strict=True)), folder),
     }
+
+
+def _upstream(config: Cluster, nodes: dict[str, Node], folder: Path) -> dict[str, str]:
+    given: dict[str, str] = {str(component): path for component, path in config.upstream.items()}
+    given |= {f"{component}-{name}": path for name, node in nodes.items() for component, path in node.upstream.items()}
+    if not given:
+        return {}
+    from minik8s.cluster._upstream import selection
+
+    return selection.merged({}, {name: selection.locate(path, folder) for name, path in given.items()})
 
 
 def _names(nodes: list[Node], cluster: str) -> Iterator[str]:

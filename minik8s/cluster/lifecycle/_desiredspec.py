@@ -20,9 +20,24 @@ def desired_spec(name: str, options: UpOptions, stored: Spec | None, netns_error
     if stored is None:
         _resolve_runtime(options)
         _check_dual_stack(options, netns_error)
-        return _new_spec(name, options, netns_error)
-    _check_changes(name, options, stored, netns_error)
-    return _grown_spec(options, stored)
+        spec = _new_spec(name, options, netns_error)
+    else:
+        _check_changes(name, options, stored, netns_error)
+        spec = _grown_spec(options, stored)
+    _merge_upstream(spec, options.upstream)
+    return spec
+
+
+def _merge_upstream(spec: Spec, given: dict[str, str]) -> None:
+    """Apply ``--upstream`` to the spec, which has the setting only while a component is upstream's."""
+    chosen = spec.settings.pop("upstream", {})
+    if given:
+        from minik8s.cluster._upstream import checks, selection
+
+        checks.check_names(spec, list(given))
+        chosen = selection.merged(chosen, given)
+    if chosen:
+        spec.settings["upstream"] = chosen
 
 
 def _merge_hollow_settings(options: UpOptions, stored: Spec | None) -> None:

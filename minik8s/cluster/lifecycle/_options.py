@@ -13,6 +13,7 @@ class UpOptions:
     - ``settings`` override the stored settings key by key.
     - ``parent`` is the home of a temporary cluster (:mod:`cluster.temporary`), which avoids the standard ports.
     - ``adopt_running`` adopts running processes of another version, even if their flags differ.
+    - ``upstream`` changes the setting of that name entry by entry; an empty path selects our component again.
     - ``timeout`` is in seconds; None waits as long as there is progress.
     """
 
@@ -28,3 +29,4 @@ class UpOptions:
     endpoint: str | None = None
     adopt_running: bool = False
     hollow_nodes: int | None = None
+    upstream: dict[str, str] = field(default_factory=dict)

@@ -168,9 +168,16 @@ def start_removing_pods(spec: Spec, home: Home, nodes: list[str]) -> "dict[str, 
         where = [f"--endpoint={spec.endpoint}" if spec.endpoint else f"--home={home.containerd}"]
     elif spec.runtime == "docker":
         where = [f"--endpoint={spec.runtime_endpoint(home)}"]
+    runtimes = {node: [module, *where] for node in nodes}
+    if "upstream" in spec.settings:
+        from minik8s.cluster._upstream import selection
+
+        for node in nodes:
+            if selection.program_of(spec, f"kubelet-{node}"):
+                runtimes[node] = ["minik8s.kubelet.cri.containerd", f"--home={selection.runtime_home(home, node)}"]
     return {
         node: subprocess.Popen(
-            [sys.executable, "-P", "-m", module, "--root-dir", str(home.node(node)), "--purge", *where],
+            [sys.executable, "-P", "-m", *runtimes[node], "--root-dir", str(home.node(node)), "--purge"],
             stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL,
             stderr=subprocess.PIPE,

@@ -8,6 +8,7 @@ import os
 import shutil
 import subprocess
 import sys
+import tempfile
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.home import Home
@@ -28,9 +29,38 @@ def store_flags(home: Home) -> list[str]:
 
 
 def run(home: Home, *arguments: str, stdin: int | None = None) -> int:
-    """Run ``minik8s.kubelet.images`` on the cluster's image store, with inherited output. Return its exit code."""
+    """Run ``minik8s.kubelet.images`` on the cluster's image stores, with inherited output. Return its exit code.
+
+    There is one store, and one more for each node with upstream's kubelet.
+    """
+    own = store_flags(home)
+    spec = Spec.load(home)
+    if "upstream" not in spec.settings:
+        return _run_on(home, own, arguments, stdin)
+    from minik8s.cluster._upstream import selection
+
+    nodes = selection.nodes_with(spec, "kubelet")
+    stores = {f"on {node}:": [f"--engine={selection.runtime_endpoint(home, node)}"] for node in nodes}
+    if not nodes or nodes != spec.node_names:
+        stores["on the other nodes:"] = own
+    if len(stores) == 1:
+        return _run_on(home, stores.popitem()[1], arguments, stdin)
+    with tempfile.NamedTemporaryFile(dir=home.path, prefix=".image.") as copy:
+        if arguments[-1] == "/dev/stdin":  # it can be read only once
+            with open(0 if stdin is None else stdin, "rb", closefd=False) as source:
+                shutil.copyfileobj(source, copy)
+            copy.flush()
+            arguments = (*arguments[:-1], copy.name)
+        codes = []
+        for heading, store in stores.items():
+            print(heading)
+            codes.append(_run_on(home, store, arguments, None))
+    return max(codes)
+
+
+def _run_on(home: Home, store: list[str], arguments: tuple[str, ...], stdin: int | None) -> int:
     sys.stdout.flush()
-    command = [sys.executable, "-P", "-m", "minik8s.kubelet.images", *store_flags(home), *arguments]
+    command = [sys.executable, "-P", "-m", "minik8s.kubelet.images", *store, *arguments]
 
     def work() -> int:
         return subprocess.run(command, stdin=stdin, env=control.environment(), check=False).returncode
@@ -60,7 +90,8 @@ def load(home: Home, what: str, tag: str = "") -> int:
     if can_only_be_a_file(what):
         raise ClusterError(f"{what}: there is no such file")
     engine = _engine_with(what)
-    if engine == Spec.load(home).runtime and not tag:
+    spec = Spec.load(home)
+    if engine == spec.runtime and not tag and "upstream" not in spec.settings:
         print(f"{what}: the cluster's nodes use this engine and have it already")
         return 0
     with subprocess.Popen([engine, "save", what], stdout=subprocess.PIPE) as saving:

@@ -7,6 +7,7 @@ from typing import Any, TypeVar
 from minik8s.cluster import ClusterError
 from minik8s.cluster.home import Home
 from minik8s.cluster.networking import network
+from minik8s.cluster.parts import NODE_COMPONENTS
 from minik8s.cluster.processes import control, pidfile
 from minik8s.cluster.spec import Settings, Spec
 
@@ -125,7 +126,7 @@ def reboot(home: Home, node: str) -> None:
     assert supervisor
     supervisor.kill(signal.SIGSTOP)  # or it would restart the kubelet before its containers are removed
     try:
-        for part in ("kubelet", "proxy"):
+        for part in NODE_COMPONENTS:
             if record := pidfile.load(home.run / f"{part}-{node}.pid"):
                 record.kill(signal.SIGKILL)
         problems = _in_host_network(

@@ -70,6 +70,10 @@ async def _stages(
         await _api_ready(client)
     deadline.extend()
     progress.done(f"the API server answers at {client.config.server}")
+    if any(process.program for process in plan_.processes if process.name in spec.api_names):
+        from minik8s.cluster._upstream import switching
+
+        await switching.create_additions(spec, client)
     async with progress.spinning("waiting for the nodes"):
         nodes = await _nodes_ready(spec, client, began, alive, deadline)
     if spec.bridged:

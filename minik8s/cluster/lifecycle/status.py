@@ -11,7 +11,7 @@ from minik8s.cluster import ClusterError, faults
 from minik8s.cluster.home import Home
 from minik8s.cluster.lifecycle.readiness import is_ready
 from minik8s.cluster.networking.gateway import full_plan
-from minik8s.cluster.parts import Process
+from minik8s.cluster.parts import NODE_COMPONENTS, Process
 from minik8s.cluster.processes import control, pidfile
 from minik8s.cluster.processes.health import HealthClient, memory
 from minik8s.cluster.spec import Spec
@@ -26,6 +26,7 @@ class Row:
     - ``health`` is ``ok``, or a description of the failure.
     - ``memory`` is the proportional set size (PSS), in bytes.
     - ``age`` is the time since it started, in seconds.
+    - ``upstream`` is the upstream binary that it runs, if any.
     """
 
     name: str
@@ -36,6 +37,7 @@ class Row:
     restarts: int
     age: float
     last_exit: str = ""
+    upstream: str = ""
 
 
 @dataclass
@@ -118,6 +120,8 @@ async def collect(home: Home) -> Status:
             result.processes.append(Row(process.name, 0, address, wrong, 0, row.get("restarts", 0), 0.0))
             continue
         result.processes.append(_row(process.name, record, address, answer))
+    if "upstream" in spec.settings:
+        _add_upstream(result, spec)
     for name in ("supervisor", "guard"):
         if name in records:
             answer = "ok" if supervised or name == "guard" else "no answer"
@@ -127,13 +131,22 @@ async def collect(home: Home) -> Status:
     return result
 
 
+def _add_upstream(result: Status, spec: Spec) -> None:
+    from minik8s.cluster._upstream import selection
+
+    programs = selection.programs(spec)
+    for row in result.processes:
+        row.upstream = programs.get(row.name, "")
+    result.without = "\n".join(filter(None, [result.without, selection.limitations(spec)]))
+
+
 def _faults(home: Home, result: Status) -> dict[str, str]:
     """Record paused components and partitioned nodes. Return the health of the processes that cannot answer a probe."""
     result.paused, result.partitioned = faults.paused(home), faults.partitioned(home)
     flag = "" if home.name == "default" else f" --name {home.name}"
     result.problems += [f"{name} is paused; to undo: mk8s resume {name}{flag}" for name in result.paused]
     result.problems += [f"{n} is partitioned; to undo: mk8s partition --heal {n}{flag}" for n in result.partitioned]
-    cut_off = {f"{part}-{node}": "partitioned" for node in result.partitioned for part in ("kubelet", "proxy")}
+    cut_off = {f"{part}-{node}": "partitioned" for node in result.partitioned for part in NODE_COMPONENTS}
     return cut_off | dict.fromkeys(result.paused, "paused")
 
 

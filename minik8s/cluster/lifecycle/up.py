@@ -111,6 +111,7 @@ def _preflight(startup: _Startup) -> None:
     _ensure_libraries(startup)
     _detect_iptables(startup)
     _check_host(startup)
+    _check_upstream_binaries(startup)
 
 
 def _launch(startup: _Startup) -> None:
@@ -119,6 +120,7 @@ def _launch(startup: _Startup) -> None:
     _create_directories(startup)
     _find_running_processes(startup)
     _end_faults(startup)
+    _vacate_swapped_nodes(startup)
     with _supervisor_starting(startup) as supervisor_pid:  # its imports run in parallel with this block
         _announce(startup)
         _allocate_network(startup, supervisor_pid)
@@ -186,6 +188,13 @@ def _check_host(startup: _Startup) -> None:
     hostchecks.preflight(startup.spec, startup.netns_error, startup.progress, accept_less=accept_less)
 
 
+def _check_upstream_binaries(startup: _Startup) -> None:
+    if "upstream" in startup.spec.settings:
+        from minik8s.cluster._upstream import checks
+
+        checks.preflight(startup.spec, startup.home)
+
+
 # -- launch --
 
 
@@ -221,6 +230,15 @@ def _end_faults(startup: _Startup) -> None:
         startup.progress.done(f"reconnected {node}, which was partitioned")
 
 
+def _vacate_swapped_nodes(startup: _Startup) -> None:
+    stored = startup.stored
+    if stored and stored.settings.get("upstream") != startup.spec.settings.get("upstream"):
+        from minik8s.cluster._upstream import switching
+
+        switching.vacate_nodes(stored, startup.spec, startup.home, startup.progress)
+        _find_running_processes(startup)
+
+
 @contextlib.contextmanager
 def _supervisor_starting(startup: _Startup) -> Iterator[int]:
     """Start a supervisor unless one runs, and yield its pid. After the block, wait until it takes requests."""
@@ -246,6 +264,8 @@ def _announce(startup: _Startup) -> None:
     else:
         message = _resumption_message(startup.home, startup.running_components)
     startup.progress.done(message)
+    for name, program in startup.spec.settings.get("upstream", {}).items():
+        startup.progress.done(f"{name} is upstream's {program}" if program else f"{name} is minik8s's own")
 
 
 def _creation_message(spec: Spec, home: Home) -> str:

@@ -61,7 +61,7 @@ def _upgrade(home: Home, spec: Spec, progress: Progress, timeout: float) -> None
     for process in sorted(plan.processes + asked_for, key=lambda process: process.tier):
         control.ask_once(home, {"do": "replace", "name": process.name})
         asyncio.run(_await_healthy(home, process, progress, timeout))
-        progress.done(f"{process.name} runs {BUILD}")
+        progress.done(f"{process.name} runs {process.program or BUILD}")
 
 
 @contextmanager

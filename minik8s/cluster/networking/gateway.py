@@ -67,6 +67,10 @@ def full_plan(spec: Spec, home: Home) -> Plan:
         from minik8s.cluster.config import overrides  # imported lazily: few clusters have overrides
 
         overrides.apply(result, spec, home)
+    if "upstream" in spec.settings:
+        from minik8s.cluster._upstream import plan as upstream
+
+        upstream.apply(result, spec, home)
     address, namespace = spec.node_address(NAME), spec.namespace(NAME) if spec.bridged else ""
     server = spec.api_url(host=spec.host_address)
     result.certificates += [

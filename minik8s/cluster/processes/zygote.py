@@ -144,7 +144,9 @@ def _run(process: Process, log: Path, record: Callable[[int], None], gate: int, 
     os.environ[IDENTITY_VARIABLE] = f"{socket.gethostname()}_{process.name}_{log.parent.parent.name}"
     if (clock_file := log.parent.parent / "run" / "clock").exists():
         os.environ[clock.VARIABLE] = str(clock_file)
-    sys.argv = [process.module, *process.flags]
+    sys.argv = [process.module, *process.arguments]
+    if process.program:
+        _bypass_http_proxy()
     if predecessor:
         import_ahead(process.module)
         os.write(gate, b".")
@@ -159,9 +161,17 @@ def _run(process: Process, log: Path, record: Callable[[int], None], gate: int, 
         if gate >= 0:
             os.read(gate, 1)
             os.close(gate)
+    if not process.module:
+        os.execv(process.program, process.command)
     gc.freeze()  # or the first two collections would scan all that was just imported
     gc.enable()
     return _exit_code(lambda: runpy.run_module(process.module, run_name="__main__", alter_sys=True))
+
+
+def _bypass_http_proxy() -> None:
+    """Keep a Go program from sending its requests to nodes, pods and Services through the user's HTTP proxy."""
+    exempt = os.environ.get("NO_PROXY") or os.environ.get("no_proxy")
+    os.environ["NO_PROXY"] = ",".join(filter(None, [exempt, "10.64.0.0/11,10.96.0.0/16,fd00:10::/32,.svc"]))
 
 
 @contextlib.contextmanager
@@ -183,7 +193,7 @@ def _one_cpu_spared() -> Iterator[None]:
 
 def import_ahead(package: str) -> None:
     """Import every module that ``<package>.__main__`` imports, including inside functions, without running it."""
-    spec = importlib.util.find_spec(f"{package}.__main__")
+    spec = importlib.util.find_spec(f"{package}.__main__") if package else None
     if spec is None or spec.origin is None:
         return
     for node in ast.walk(ast.parse(Path(spec.origin).read_text())):

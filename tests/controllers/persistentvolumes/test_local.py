@@ -3,6 +3,7 @@ import pytest
 from minik8s.apimachinery import meta, volumes
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.loop import Context
+from minik8s.controllers.options import read
 from minik8s.controllers.persistentvolumes.controller import PROVISIONER_ANNOTATIONS
 from minik8s.controllers.persistentvolumes.local import (
     PROVISIONER,
@@ -83,3 +84,20 @@ async def test_provisioner_killed_at_any_point_creates_exactly_one_volume() -> N
     assert cluster.directories == cluster.volumes.keys()
     (made,) = cluster.volumes.values()
     assert claim_step(cluster.claim, [made], cluster.volumes.get, delayed=True, pods=[]) == Bind(made)
+
+
+async def test_provisioner_makes_and_removes_the_directory_for_upstreams_kubelet(tmp_path) -> None:
+    client = Client(Config("https://nowhere"))
+    options = read(["--local-volume-nodes=node-1", f"--local-volume-root={tmp_path}"])
+    provisioner = LocalProvisioner(Context(client, InformerFactory(client), options))
+    (tmp_path / "node-1").mkdir()
+    (tmp_path / "outside").write_text("kept")
+    directory = tmp_path / "node-1/local-volumes/pvc-1"
+    for _ in range(2):
+        assert await provisioner._call_kubelet(node("node-1"), "PUT", "pvc-1") == {"path": str(directory)}
+    assert directory.stat().st_mode & 0o777 == 0o777
+    (directory / "link").symlink_to(tmp_path)
+    for _ in range(2):
+        await provisioner._call_kubelet(node("node-1"), "DELETE", "pvc-1")
+    assert not directory.exists()
+    assert (tmp_path / "outside").read_text() == "kept"

@@ -1,0 +1,80 @@
+"""Provides the images below ``mk8s.local/`` to a kubelet that knows nothing of them.
+
+Upstream's kubelet pulls an image tagged ``latest`` every time. So containerd is pointed at a registry on the node's
+loopback interface, which only resolves names to the manifests that containerd already has.
+"""
+
+import asyncio
+import re
+from contextlib import suppress
+from typing import Any
+
+import orjson
+
+from minik8s.kubelet.cri.api import Mount, RuntimeServiceError
+from minik8s.kubelet.cri.containerd.settings import ContainerdPaths
+from minik8s.kubelet.cri.native.places import cluster_directories
+from minik8s.kubelet.cri.remote.connection import Connection
+from minik8s.kubelet.cri.remote.images import RemoteImages
+from minik8s.kubelet.images import hostimage
+
+_RESOLVE = re.compile(r"HEAD /v2/([\w./-]+)/manifests/([\w.-]+)[? ]")
+_OCI_MANIFEST = "application/vnd.oci.image.manifest.v1+json"
+
+
+class LocalImages:
+    def __init__(self, runtime: Connection, paths: ContainerdPaths) -> None:
+        self._images = RemoteImages(runtime, str(paths.home))
+        self._paths = paths
+        self._registry: asyncio.Server | None = None
+
+    async def start(self) -> None:
+        """Import the pause and host images, and start the registry."""
+        await self._images.ensure_pause()
+        await self._images.image_status(hostimage.NAME)
+        self._registry = await asyncio.start_server(self._serve, "127.0.0.1", 0)
+        url = f"http://127.0.0.1:{self._registry.sockets[0].getsockname()[1]}"
+        hosts = self._paths.registries / hostimage.PREFIX / "hosts.toml"
+        hosts.parent.mkdir(parents=True, exist_ok=True)
+        hosts.write_text(f'server = "{url}"\n[host."{url}"]\n')  # containerd 1.6 needs both
+
+    def close(self) -> None:
+        if self._registry is not None:
+            self._registry.close()
+
+    async def program_mounts(self, name: str, targets: list[str]) -> list[dict[str, Any]]:
+        """Return the OCI mounts that give a container of the image ``name`` the machine's programs, if it needs them.
+
+        ``targets`` are the destinations of the container's other mounts.
+        """
+        image = await self._images.image_status(name)
+        own = await self._images.own_program_paths(image) if image else None
+        if own is None:
+            return []
+        hidden = cluster_directories(str(self._paths.home.parent))
+        mounts = hostimage.program_mounts([Mount(target, "") for target in targets], [*own, *hidden], recursive=False)
+        return [
+            {"destination": mount.container_path, "source": mount.host_path, "type": "bind", "options": ["bind", "ro"]}
+            for mount in mounts
+        ]
+
+    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with suppress(OSError, asyncio.IncompleteReadError, asyncio.LimitOverrunError, RuntimeServiceError):
+            request = await reader.readuntil(b"\r\n\r\n")
+            lines = await self._resolve(request.decode("latin-1"))
+            writer.write("\r\n".join([*lines, "Connection: close", "", ""]).encode())
+        writer.close()
+
+    async def _resolve(self, request: str) -> list[str]:
+        """Return the status line and the headers that answer a request for a manifest."""
+        asked = _RESOLVE.match(request)
+        digest = await self._images.manifest_digest(f"{hostimage.PREFIX}{asked[1]}:{asked[2]}") if asked else ""
+        if not digest:
+            return ["HTTP/1.1 404 Not Found", "Content-Length: 0"]
+        manifest = self._paths.blob(digest).read_bytes()
+        return [
+            "HTTP/1.1 200 OK",
+            f"Content-Type: {orjson.loads(manifest).get('mediaType', _OCI_MANIFEST)}",
+            f"Content-Length: {len(manifest)}",
+            f"Docker-Content-Digest: {digest}",
+        ]
