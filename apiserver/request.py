@@ -184,6 +184,7 @@ class Request:
     - ``user``: the authenticated user.
     - ``flow``: the response headers that name the request's FlowSchema and priority level.
     - ``leave``: a function that releases the request's flow-control seats (concurrency slots).
+    - ``status``: the status code of the response, or 0 until it begins.
     - ``warnings``: messages to send as ``Warning`` headers.
     - ``annotations``: annotations for the audit log.
     - ``inflight``: ``readOnly`` or ``mutating`` while the in-flight metric counts the request, else empty.
@@ -191,7 +192,7 @@ class Request:
 
     __slots__ = (
         "_body", "_headers", "_query", "annotations", "audit", "began", "flow", "inflight", "info", "leave", "method",
-        "receive", "responded", "scope", "send", "user", "warnings",
+        "receive", "responded", "scope", "send", "status", "user", "warnings",
     )  # fmt: skip
 
     def __init__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -205,6 +206,7 @@ class Request:
         self.audit: AuditRecorder | None = None
         self.inflight = ""
         self.responded = False
+        self.status = 0
         self.warnings: list[str] = []
         self.annotations: dict[str, str] = {}
         self.flow: tuple[tuple[bytes, bytes], ...] = ()

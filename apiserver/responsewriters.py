@@ -51,6 +51,7 @@ async def write_response(request: Request, response: Response | Stream, metrics:
             asyncio.get_running_loop().call_later(_SENDING_SECONDS, request.leave)
     metrics.observe(_labels(request.info), response.status, seconds)
     request.responded = True
+    request.status = response.status
     await response.send(request)
 
 
@@ -86,6 +87,7 @@ async def write_document(request: Request, response: Response) -> None:
     if request.audit is not None:
         _record_head(request.audit, response)
     request.responded = True
+    request.status = response.status
     await response.send(request)
 
 

@@ -72,6 +72,7 @@ class FilteredRoute(APIRoute):
         async def send_with_headers(message: MutableMapping[str, Any]) -> None:
             if message["type"] == "http.response.start":
                 request.responded = True
+                request.status = message["status"]
                 message["headers"] = [*message["headers"], *request.flow]
                 if request.audit is not None:
                     request.audit.status = message["status"]

@@ -4,8 +4,7 @@ They are in the application's filter list only while tracing is on.
 """
 
 import time
-from collections.abc import Awaitable, Callable, MutableMapping
-from typing import Any
+from collections.abc import Awaitable, Callable
 
 from opentelemetry.trace import TraceState, get_current_span
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
@@ -115,17 +114,12 @@ class TracingFilter:
         )  # fmt: skip
         span._confidential = request.info.plural in _redaction.CONFIDENTIAL
         span.start -= int((time.perf_counter() - request.began) * 1e6)
-        request.scope[_SPAN], send, status = span, request.send, 0
-
-        async def note_status(message: MutableMapping[str, Any]) -> None:
-            nonlocal status
-            status = message.get("status", status)
-            await send(message)
-
-        request.send = note_status
+        request.scope[_SPAN] = span
+        status = 0
         token = tracehooks.current.set(span)
         try:
-            await self._app(request.scope, request.receive, note_status)
+            await self._app(request.scope, request.receive, request.send)
+            status = request.status
         except Exception as error:
             status = error.code if isinstance(error, StatusError) else 500
             span.attributes["message"] = _message(error, confidential=span._confidential)
@@ -134,7 +128,6 @@ class TracingFilter:
             raise
         finally:
             tracehooks.current.reset(token)
-            request.send = send
             request.scope.pop(_SPAN, None)
             _describe(span, request, status)
             span.end()
