@@ -19,8 +19,8 @@ class Attributes:
     """
 
     __slots__ = (
-        "again", "annotations", "changed", "dry_run", "name", "namespace", "obj", "old", "operation", "options",
-        "resource", "rounds", "subresource", "user", "verb", "warnings",
+        "annotations", "dry_run", "is_reinvocation", "name", "namespace", "needs_reinvocation", "obj", "old",
+        "operation", "options", "reinvocation_state", "resource", "subresource", "user", "verb", "warnings",
     )  # fmt: skip
 
     def __init__(
@@ -51,14 +51,14 @@ class Attributes:
         self.verb = verb or operation.lower()  # tells a patch from an update
         self.dry_run = dry_run
         self.options = options  # ``DeleteOptions``, or the ``Options`` of another write
-        self.changed = False  # by a webhook or policy, so all plugins are reinvoked
-        self.again = False  # true during the reinvocation
-        self.rounds: dict[str, Any] | None = None  # reinvocation state, by plugin
+        self.needs_reinvocation = False  # a webhook or policy changed the object
+        self.is_reinvocation = False
+        self.reinvocation_state: dict[str, Any] | None = None  # by plugin
         self.warnings: list[str] = [] if warnings is None else warnings
         self.annotations: dict[str, str] = {} if annotations is None else annotations  # for the audit log
 
     @property
-    def what(self) -> str:
+    def resource_path(self) -> str:
         """Return the resource, such as ``pods`` or ``pods/binding``. A custom resource includes its group, to avoid
         name clashes.
         """
@@ -131,8 +131,8 @@ class Chain:
     async def admit(self, attributes: Attributes) -> None:
         """Run the mutating phase, and once more if a webhook or policy changed the object."""
         await self._run(self._mutating, attributes)
-        if attributes.changed:
-            attributes.again = True
+        if attributes.needs_reinvocation:
+            attributes.is_reinvocation = True
             await self._run(self._mutating, attributes)
 
     async def validate(self, attributes: Attributes) -> None:

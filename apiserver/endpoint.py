@@ -83,7 +83,7 @@ class Endpoint:
             self._fields[subresource] = field_manager(self.resource, self.strategy, subresource)
         return self._fields[subresource]
 
-    def owned(self, live: Object | None, new: Object, manager: str, subresource: str = "") -> Object:
+    def with_managed_fields(self, live: Object | None, new: Object, manager: str, subresource: str = "") -> Object:
         """Return ``new`` with ``managedFields`` updated for a write by ``manager``. Both objects are in the storage
         version.
         """
@@ -104,7 +104,7 @@ class Endpoint:
     def not_found(self, name: str) -> errors.StatusError:
         return errors.not_found(self.resource, name)
 
-    async def live(self, key: str) -> tuple[Object, int] | None:
+    async def read_from_store(self, key: str) -> tuple[Object, int] | None:
         """Read an object and its revision from the store, bypassing the cache; return None if it does not exist."""
         stored = await self.store.get(self.storage_key(key))
         return None if stored is None else (self.decode_value(stored.value, stored.revision), stored.revision)

@@ -169,9 +169,7 @@ class AuditRecorder(Protocol):
 
 
 def _no_seats() -> None:
-    """Do nothing. This is ``Request.leave`` until flow control has assigned the request seats (concurrency slots) to
-    release.
-    """
+    """Do nothing. This is ``Request.release_seats`` until flow control has assigned the request seats."""
 
 
 #: The user of a request that has not been authenticated.
@@ -182,8 +180,8 @@ class Request:
     """One HTTP request, with the state that the filters attach to it.
 
     - ``user``: the authenticated user.
-    - ``flow``: the response headers that name the request's FlowSchema and priority level.
-    - ``leave``: a function that releases the request's flow-control seats (concurrency slots).
+    - ``flow_headers``: the response headers that name the request's FlowSchema and priority level.
+    - ``release_seats``: a function that releases the request's flow-control seats (concurrency slots).
     - ``status``: the status code of the response, or 0 until it begins.
     - ``warnings``: messages to send as ``Warning`` headers.
     - ``annotations``: annotations for the audit log.
@@ -191,12 +189,12 @@ class Request:
     """
 
     __slots__ = (
-        "_body", "_headers", "_query", "annotations", "audit", "began", "flow", "inflight", "info", "leave", "method",
-        "receive", "responded", "scope", "send", "status", "user", "warnings",
+        "_body", "_headers", "_query", "annotations", "audit", "flow_headers", "inflight", "info", "method", "receive",
+        "release_seats", "responded", "scope", "send", "start_time", "status", "user", "warnings",
     )  # fmt: skip
 
     def __init__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        self.began = time.perf_counter()
+        self.start_time = time.perf_counter()
         self.scope = scope
         self.receive = receive
         self.send = send
@@ -209,8 +207,8 @@ class Request:
         self.status = 0
         self.warnings: list[str] = []
         self.annotations: dict[str, str] = {}
-        self.flow: tuple[tuple[bytes, bytes], ...] = ()
-        self.leave: Callable[[], None] = _no_seats
+        self.flow_headers: tuple[tuple[bytes, bytes], ...] = ()
+        self.release_seats: Callable[[], None] = _no_seats
         self._query: dict[str, str] | None = None
         self._headers: dict[bytes, bytes] | None = None
         self._body: bytes | None = None

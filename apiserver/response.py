@@ -58,7 +58,7 @@ class Response:
 
     async def send(self, request: Request) -> None:
         body = self.body
-        headers = [self.caching, (b"content-type", self.content_type), *request.flow, *self.headers]
+        headers = [self.caching, (b"content-type", self.content_type), *request.flow_headers, *self.headers]
         if request.warnings:
             headers += map(_warning, _limited(request.warnings))
         if len(body) >= GZIP_FROM and "gzip" in request.header(b"accept-encoding"):
@@ -88,7 +88,7 @@ class Stream:
         self.headers = headers
 
     def head(self, request: Request) -> list[tuple[bytes, bytes]]:
-        headers = [_NO_CACHE, (b"content-type", self.content_type), *request.flow, *self.headers]
+        headers = [_NO_CACHE, (b"content-type", self.content_type), *request.flow_headers, *self.headers]
         return headers + list(map(_warning, _limited(request.warnings)))
 
     async def send(self, request: Request) -> None:

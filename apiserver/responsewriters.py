@@ -35,7 +35,7 @@ async def write_response(request: Request, response: Response | Stream, metrics:
     if isinstance(response, Stream):
         if audit is not None:
             audit.emit("ResponseStarted")
-        request.leave()
+        request.release_seats()
     else:
         if response.content_type == JSON:
             if audit is not None:
@@ -45,10 +45,10 @@ async def write_response(request: Request, response: Response | Stream, metrics:
                 await _offer_protobuf(request, response)
             if response.content_type == JSON and prefers_yaml(accept):
                 response.to_yaml()
-        seconds = time.perf_counter() - request.began
+        seconds = time.perf_counter() - request.start_time
         if len(response.body) > PIECE_BYTES:
             # Sending is a good part of the work, but a slow reader must not hold seats for long.
-            asyncio.get_running_loop().call_later(_SENDING_SECONDS, request.leave)
+            asyncio.get_running_loop().call_later(_SENDING_SECONDS, request.release_seats)
     metrics.observe(_labels(request.info), response.status, seconds)
     request.responded = True
     request.status = response.status

@@ -22,7 +22,7 @@ class OwnerReferencesPermissionEnforcement(Plugin):
     async def validate(self, attributes: Attributes) -> None:
         owners = _owners(attributes.obj)
         before = _owners(attributes.old)
-        if owners == before or attributes.what == "pods/status":
+        if owners == before or attributes.resource_path == "pods/status":
             return
         if attributes.operation != "CREATE":
             resource = attributes.resource

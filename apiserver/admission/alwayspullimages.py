@@ -8,7 +8,7 @@ class AlwaysPullImages(Plugin):
     """Sets ``imagePullPolicy: Always`` for a pod's new images, so that the registry checks the pod's credentials."""
 
     async def admit(self, attributes: Attributes) -> None:
-        if attributes.what != "pods" or attributes.obj is None:
+        if attributes.resource_path != "pods" or attributes.obj is None:
             return
         known = {container.get("image") for container in containers_of((attributes.old or {}).get("spec") or {})}
         wanted = list(containers_of(attributes.obj["spec"]))

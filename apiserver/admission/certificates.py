@@ -25,7 +25,7 @@ class CertificateRequestor(Plugin):
     handles = frozenset({"CREATE"})
 
     async def admit(self, attributes: Attributes) -> None:
-        if attributes.what != _REQUESTS or attributes.obj is None:
+        if attributes.resource_path != _REQUESTS or attributes.obj is None:
             return
         spec, user = attributes.obj.setdefault("spec", {}), attributes.user
         for field in _FIELDS:
@@ -54,7 +54,7 @@ class _SignerAuthorization(Plugin):
         self._authorizer = authorizer
 
     async def validate(self, attributes: Attributes) -> None:
-        if attributes.what != f"{_REQUESTS}/{self.subresource}" or not self.concerned(attributes):
+        if attributes.resource_path != f"{_REQUESTS}/{self.subresource}" or not self.concerned(attributes):
             return
         signer = ((attributes.old or {}).get("spec") or {}).get("signerName", "")
         if not await _is_authorized_for_signer(self._authorizer, attributes, self.verb, signer):
@@ -100,7 +100,7 @@ class ClusterTrustBundleAttest(Plugin):
         self._authorizer = authorizer
 
     async def validate(self, attributes: Attributes) -> None:
-        if attributes.what != "clustertrustbundles" or attributes.obj is None:
+        if attributes.resource_path != "clustertrustbundles" or attributes.obj is None:
             return
         signer = attributes.obj["spec"].get("signerName", "")
         if signer and not await _is_authorized_for_signer(self._authorizer, attributes, "attest", signer):
@@ -117,7 +117,7 @@ class PodCertificateSigning(Plugin):
         self._authorizer = authorizer
 
     async def validate(self, attributes: Attributes) -> None:
-        if attributes.what != "podcertificaterequests/status":
+        if attributes.resource_path != "podcertificaterequests/status":
             return
         new, old = attributes.obj or {}, attributes.old or {}
         issued, before = ((o.get("status") or {}).get("certificateChain", "") for o in (new, old))
@@ -136,7 +136,7 @@ class CertificateSubjectRestriction(Plugin):
     handles = frozenset({"CREATE"})
 
     async def validate(self, attributes: Attributes) -> None:
-        if attributes.what != _REQUESTS or attributes.obj is None:
+        if attributes.resource_path != _REQUESTS or attributes.obj is None:
             return
         spec = attributes.obj["spec"]
         if spec.get("signerName") != _CLIENT_SIGNER:

@@ -27,12 +27,12 @@ class AdminAccess(Plugin):
     async def validate(self, attributes: Attributes) -> None:
         if attributes.resource.group != _GROUP or attributes.obj is None:
             return
-        if attributes.what == f"{_CLAIMS}/status":
+        if attributes.resource_path == f"{_CLAIMS}/status":
             path, granted = "status.allocation.devices.results", _allocated_admin_access(attributes.old)
             asked = [] if any(granted) else _allocated_admin_access(attributes.obj)
-        elif attributes.operation == "CREATE" and attributes.what in (_CLAIMS, _TEMPLATES):
+        elif attributes.operation == "CREATE" and attributes.resource_path in (_CLAIMS, _TEMPLATES):
             path, spec = "spec.devices.requests", attributes.obj["spec"]
-            asked = _requests_admin_access(spec if attributes.what == _CLAIMS else spec["spec"])
+            asked = _requests_admin_access(spec if attributes.resource_path == _CLAIMS else spec["spec"])
         else:
             return
         if True not in asked:
@@ -67,7 +67,7 @@ class ClaimStatus(Plugin):
         self._authorizer = authorizer
 
     async def validate(self, attributes: Attributes) -> None:
-        if attributes.what != f"{_CLAIMS}/status" or attributes.resource.group != _GROUP:
+        if attributes.resource_path != f"{_CLAIMS}/status" or attributes.resource.group != _GROUP:
             return
         new, old = (((o or {}).get("status") or {}) for o in (attributes.obj, attributes.old))
         found: list[FieldError] = []

@@ -11,7 +11,7 @@ from minik8s.apiserver.admission_chain import Attributes, Plugin
 
 class DenyServiceExternalIPs(Plugin):
     async def validate(self, attributes: Attributes) -> None:
-        if attributes.resource.group or attributes.what != "services":
+        if attributes.resource.group or attributes.resource_path != "services":
             return
         if _external_ips(attributes.obj) - _external_ips(attributes.old):
             raise attributes.forbidden("Use of external IPs is denied by admission control")

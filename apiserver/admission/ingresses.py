@@ -18,7 +18,7 @@ class DefaultIngressClass(Plugin):
 
     async def admit(self, attributes: Attributes) -> None:
         resource = attributes.resource
-        if (resource.group, attributes.what) != ("networking.k8s.io", "ingresses") or attributes.obj is None:
+        if (resource.group, attributes.resource_path) != ("networking.k8s.io", "ingresses") or attributes.obj is None:
             return
         spec = attributes.obj.setdefault("spec", {})
         if "ingressClassName" in spec or _OLD in (attributes.obj["metadata"].get("annotations") or {}):

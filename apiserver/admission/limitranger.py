@@ -45,7 +45,7 @@ def _applies(attributes: Attributes) -> bool:
     if resource.group:
         return False
     if resource.plural == "pods":
-        return (operation == "CREATE" and not attributes.subresource) or attributes.what == "pods/resize"
+        return (operation == "CREATE" and not attributes.subresource) or attributes.resource_path == "pods/resize"
     return resource.plural == "persistentvolumeclaims" and not attributes.subresource
 
 

@@ -38,7 +38,7 @@ class NodeRestriction(Plugin):
         node = node_name(attributes.user)
         if node is None:
             return
-        what, group = attributes.what, attributes.resource.group
+        what, group = attributes.resource_path, attributes.resource.group
         wrong: str | None = None
         if (group, what) == ("", "pods"):
             wrong = self._pod(node, attributes)

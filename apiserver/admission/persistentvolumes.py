@@ -30,7 +30,7 @@ class DefaultStorageClass(Plugin):
         self._classes = classes
 
     async def admit(self, attributes: Attributes) -> None:
-        if attributes.what != "persistentvolumeclaims" or attributes.obj is None:
+        if attributes.resource_path != "persistentvolumeclaims" or attributes.obj is None:
             return
         spec = attributes.obj.setdefault("spec", {})
         annotations = attributes.obj["metadata"].get("annotations") or {}
@@ -46,7 +46,7 @@ class StorageObjectInUseProtection(Plugin):
     handles = frozenset({"CREATE"})
 
     async def admit(self, attributes: Attributes) -> None:
-        finalizer = FINALIZERS.get(attributes.what)
+        finalizer = FINALIZERS.get(attributes.resource_path)
         if finalizer is None or attributes.obj is None:
             return
         finalizers = attributes.obj["metadata"].setdefault("finalizers", [])
@@ -65,7 +65,7 @@ class PersistentVolumeClaimResize(Plugin):
 
     async def validate(self, attributes: Attributes) -> None:
         new, old = attributes.obj, attributes.old
-        if attributes.what != "persistentvolumeclaims" or new is None or old is None:
+        if attributes.resource_path != "persistentvolumeclaims" or new is None or old is None:
             return
         if quantity.compare(_size(new), _size(old)) <= 0:
             return

@@ -164,7 +164,7 @@ class PodSecurity(Plugin):
         """
         body = self._namespaces.body(namespace)
         if body is None:
-            live = await self._endpoint.live(namespace)  # it may just have been created, with its labels
+            live = await self._endpoint.read_from_store(namespace)  # it may just have been created, with its labels
             found = live[0] if live is not None else None
         else:
             found = self._namespaces.get(namespace) if _PREFIX.encode() in body else None

@@ -15,7 +15,7 @@ class Priority(Plugin):
         self._context = context
 
     async def admit(self, attributes: Attributes) -> None:
-        if attributes.what != "pods" or attributes.obj is None:
+        if attributes.resource_path != "pods" or attributes.obj is None:
             return
         spec = attributes.obj["spec"]
         if attributes.operation == "UPDATE":
@@ -41,7 +41,11 @@ class Priority(Plugin):
 
     async def validate(self, attributes: Attributes) -> None:
         """Reject a second PriorityClass with ``globalDefault``."""
-        if attributes.what != "priorityclasses" or attributes.obj is None or not attributes.obj.get("globalDefault"):
+        if (
+            attributes.resource_path != "priorityclasses"
+            or attributes.obj is None
+            or not attributes.obj.get("globalDefault")
+        ):
             return
         default = self._default()
         if default is None:

@@ -27,15 +27,15 @@ class ReinvocationContext:
             self._changed()
 
     def end(self, attributes: Attributes) -> None:
-        if self._asked and not attributes.again:
+        if self._asked and not attributes.is_reinvocation:
             self._output = orjson.dumps(attributes.obj)
 
     def asks(self, attributes: Attributes, who: str) -> bool:
-        return not attributes.again or who in self._due
+        return not attributes.is_reinvocation or who in self._due
 
     def asked(self, attributes: Attributes, who: str, *, changed: bool, wants_more: bool) -> None:
         if changed:
-            attributes.changed = True
+            attributes.needs_reinvocation = True
             self._changed()
         if wants_more:
             self._asked.add(who)
@@ -46,7 +46,7 @@ class ReinvocationContext:
 
 
 def reinvocation_context(attributes: Attributes, plugin: str) -> ReinvocationContext:
-    if attributes.rounds is None:
-        attributes.rounds = {}
-    found: ReinvocationContext = attributes.rounds.setdefault(plugin, ReinvocationContext())
+    if attributes.reinvocation_state is None:
+        attributes.reinvocation_state = {}
+    found: ReinvocationContext = attributes.reinvocation_state.setdefault(plugin, ReinvocationContext())
     return found

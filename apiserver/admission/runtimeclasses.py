@@ -18,7 +18,7 @@ class RuntimeClasses(Plugin):
         self._classes = classes
 
     async def admit(self, attributes: Attributes) -> None:
-        if attributes.what != "pods" or attributes.obj is None:
+        if attributes.resource_path != "pods" or attributes.obj is None:
             return
         runtime_class = await self._class(attributes)
         if runtime_class is None:
@@ -32,7 +32,7 @@ class RuntimeClasses(Plugin):
             _schedule(attributes, spec, scheduling)
 
     async def validate(self, attributes: Attributes) -> None:
-        if attributes.what != "pods" or attributes.obj is None:
+        if attributes.resource_path != "pods" or attributes.obj is None:
             return
         given = attributes.obj["spec"].get("overhead")
         if not given and not attributes.obj["spec"].get("runtimeClassName"):
@@ -55,7 +55,7 @@ class RuntimeClasses(Plugin):
         found = self._classes.get(name)
         if found is not None:
             return found
-        live = await self._endpoint.live(name)  # it may just have been created
+        live = await self._endpoint.read_from_store(name)  # it may just have been created
         if live is None:
             raise attributes.forbidden(f"pod rejected: RuntimeClass {quote(name)} not found")
         return live[0]

@@ -26,7 +26,7 @@ class ServiceAccounts(Plugin):
         self._context = context
 
     async def admit(self, attributes: Attributes) -> None:
-        if attributes.what != "pods" or attributes.operation != "CREATE" or attributes.obj is None:
+        if attributes.resource_path != "pods" or attributes.operation != "CREATE" or attributes.obj is None:
             return
         pod = attributes.obj
         spec = pod["spec"]
@@ -42,8 +42,8 @@ class ServiceAccounts(Plugin):
             spec["imagePullSecrets"] = account["imagePullSecrets"]
 
     async def validate(self, attributes: Attributes) -> None:
-        created = attributes.what == "pods" and attributes.operation == "CREATE"
-        if attributes.obj is None or not (created or attributes.what == "pods/ephemeralcontainers"):
+        created = attributes.resource_path == "pods" and attributes.operation == "CREATE"
+        if attributes.obj is None or not (created or attributes.resource_path == "pods/ephemeralcontainers"):
             return
         spec = attributes.obj["spec"]
         if _MIRROR in (attributes.obj["metadata"].get("annotations") or {}):
@@ -70,7 +70,7 @@ class ServiceAccounts(Plugin):
             if entry is not None:
                 found: Object = endpoint.decode_entry(entry)
                 return found
-            live = live if attempt else await endpoint.live(key)
+            live = live if attempt else await endpoint.read_from_store(key)
             if live is not None:
                 return live[0]
         text = f"error looking up service account {key}: serviceaccount {errors.quote(name)} not found"

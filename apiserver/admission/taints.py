@@ -16,7 +16,7 @@ class TaintNodesByCondition(Plugin):
     handles = frozenset({"CREATE"})
 
     async def admit(self, attributes: Attributes) -> None:
-        if attributes.what != "nodes" or attributes.obj is None:
+        if attributes.resource_path != "nodes" or attributes.obj is None:
             return
         taints = attributes.obj.setdefault("spec", {}).setdefault("taints", [])
         if all(t.get("key") != NOT_READY or t.get("effect") != "NoSchedule" for t in taints):
@@ -30,7 +30,7 @@ class DefaultTolerationSeconds(Plugin):
     handles = frozenset({"CREATE", "UPDATE"})
 
     async def admit(self, attributes: Attributes) -> None:
-        if attributes.what != "pods" or attributes.obj is None:
+        if attributes.resource_path != "pods" or attributes.obj is None:
             return
         tolerations: list[Object] = attributes.obj["spec"].setdefault("tolerations", [])
         for key in (NOT_READY, UNREACHABLE):

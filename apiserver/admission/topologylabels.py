@@ -19,9 +19,9 @@ class PodTopologyLabels(Plugin):
 
     async def admit(self, attributes: Attributes) -> None:
         obj = attributes.obj or {}
-        if attributes.what == "pods/binding":
+        if attributes.resource_path == "pods/binding":
             self._label(obj, (obj.get("target") or {}).get("name") or "")
-        elif attributes.what == "pods":
+        elif attributes.resource_path == "pods":
             self._label(obj, obj["spec"].get("nodeName") or "")
 
     def _label(self, obj: Object, node: str) -> None:

@@ -212,7 +212,7 @@ class Provider:
             new = copy_of(current)
             if current["spec"] == self._spec and _differs(current, condition):
                 meta.set_condition(new.setdefault("status", {}), condition, now)
-                return self._apiservices.owned(current, new, MANAGER, "status")
+                return self._apiservices.with_managed_fields(current, new, MANAGER, "status")
             return new
 
         try:

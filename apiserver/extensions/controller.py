@@ -111,7 +111,7 @@ class CRDController:
         endpoint = self._definitions
 
         async def modify(current: Object) -> Object:
-            return endpoint.owned(current, change(copy_of(current)), MANAGER, "status")
+            return endpoint.with_managed_fields(current, change(copy_of(current)), MANAGER, "status")
 
         try:
             written = await commit.update(endpoint, name, name, modify)

@@ -158,7 +158,7 @@ async def _rewrite(endpoint: Endpoint, key: str) -> None:
 
 async def _hang(request: Request, script: Script) -> None:
     """Leave a request unanswered until the client disconnects or the rule is removed. Then raise 504."""
-    request.leave()
+    request.release_seats()
     disconnected = asyncio.Event()
     if (connection := request.scope.get("connection")) is not None:
         connection.on_lost(disconnected.set)

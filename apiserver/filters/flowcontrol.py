@@ -10,7 +10,7 @@ class FlowControlFilter:
     """Makes a request wait for its seats (concurrency slots) under API Priority and Fairness, like upstream's
     ``WithPriorityAndFairness``.
 
-    ``request.leave()`` releases the seats. Long-running requests take none.
+    ``request.release_seats()`` releases the seats. Long-running requests take none.
     """
 
     def __init__(self, app: ASGIApp, context: Context) -> None:

@@ -33,5 +33,5 @@ class RequestInfoFilter:
         finally:
             if request.inflight:
                 self._metrics.inflight[request.inflight] -= 1
-            request.leave()
+            request.release_seats()
             del scope[REQUEST]  # an idle connection keeps its last scope, and must not keep the body with it

@@ -59,16 +59,16 @@ class FlowControl:
         cacher.on_expiry.append(self._known.clear)
 
     async def enter(self, request: Request) -> None:
-        """Wait for seats, which the request holds until ``request.leave()``. Raises 429 if the queue is full or the
-        wait times out.
+        """Wait for seats, which the request holds until ``request.release_seats()``. Raises 429 if the queue is full
+        or the wait times out.
         """
-        request.leave()  # a request with a slow body enters twice
-        level, flow, request.flow = self._classify(request)
+        request.release_seats()  # a request with a slow body enters twice
+        level, flow, request.flow_headers = self._classify(request)
         try:
             place = level.enter(flow, 1 if request.info.name else self._width(request), current_world().monotonic())
         except FullError:
             raise too_many_requests("Too many requests, please try again later.") from None
-        request.leave = partial(_leave, level, place)
+        request.release_seats = partial(_leave, level, place)
         if place.began is None:
             await self._wait(request, level, place)
         if request.method not in _BODILESS and getattr(getattr(request.receive, "__self__", None), "more_body", True):
@@ -87,7 +87,7 @@ class FlowControl:
             if whole:  # further calls wait for the disconnect
                 return await receive()
             loop = asyncio.get_running_loop()
-            leaving = leaving or loop.call_later(_BODY_SECONDS, request.leave)
+            leaving = leaving or loop.call_later(_BODY_SECONDS, request.release_seats)
             message = await receive()
             if not message.get("more_body"):
                 request.receive, whole = receive, True
@@ -111,7 +111,7 @@ class FlowControl:
             why = "time-out"
         if place.began is None:
             level.count(place.flow, why)
-            request.leave()
+            request.release_seats()
             raise too_many_requests("Too many requests, please try again later.")
 
     def _classify(self, request: Request) -> tuple[PriorityLevel, Flow, Any]:

@@ -35,7 +35,7 @@ async def create(endpoint: Endpoint, key: str, obj: Object, *, lease: int = 0, d
             obj = copy_of(unallocated)  # discard the allocation of an earlier attempt
             extra_keys = await endpoint.allocate(obj, None)
         if dry_run:
-            if endpoint.cache.get(key) is not None or await endpoint.live(key) is not None:
+            if endpoint.cache.get(key) is not None or await endpoint.read_from_store(key) is not None:
                 raise errors.already_exists(endpoint.resource, name)
             return obj
         try:
@@ -86,7 +86,7 @@ async def update(
         current = endpoint.decode_entry(entry)
         revision = entry.revision
     else:
-        current, revision = await _read_from_store(endpoint, key, name)
+        current, revision = await _read_existing(endpoint, key, name)
     is_from_store = entry is None
     for _ in range(MAX_RACES):
         rejection: StatusError | None = None
@@ -98,7 +98,7 @@ async def update(
             is_unchanged = True
         if is_unchanged and not is_from_store:
             cached_revision = revision
-            current, revision = await _read_from_store(endpoint, key, name)
+            current, revision = await _read_existing(endpoint, key, name)
             is_from_store = True
             if revision != cached_revision:
                 continue
@@ -174,8 +174,8 @@ async def _is_outdated(endpoint: Endpoint, key: str) -> bool:
     return await endpoint.store.version(storage_key) != endpoint.resource.storage_version
 
 
-async def _read_from_store(endpoint: Endpoint, key: str, name: str) -> tuple[Object, int]:
-    stored = await endpoint.live(key)
+async def _read_existing(endpoint: Endpoint, key: str, name: str) -> tuple[Object, int]:
+    stored = await endpoint.read_from_store(key)
     if stored is None:
         raise endpoint.not_found(name)
     return stored

@@ -55,7 +55,7 @@ async def create_object(
     strategy.default(obj)
     dedup_owner_references(request, obj)
     if not applied:
-        obj = endpoint.owned(None, obj, options.manager)
+        obj = endpoint.with_managed_fields(None, obj, options.manager)
         metadata = obj["metadata"]
     attributes = Attributes(
         "CREATE", endpoint.resource, obj, None, request.user,
@@ -96,7 +96,7 @@ def _is_resource_version(text: str) -> bool:
 
 
 async def _describe_name_conflict(endpoint: Endpoint, key: str, error: StatusError) -> StatusError:
-    existing = await endpoint.live(key)
+    existing = await endpoint.read_from_store(key)
     if existing is not None and existing[0]["metadata"].get("deletionTimestamp"):
         error.message = f"object is being deleted: {error.message}"
     return error

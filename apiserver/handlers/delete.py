@@ -175,7 +175,7 @@ async def delete_object(
     """Delete one object or mark it for deletion; return its last state and whether it was removed."""
     key = endpoint.key(namespace, name)
     entry = endpoint.cache.get(key)
-    found = (endpoint.decode_entry(entry), entry.revision) if entry is not None else await endpoint.live(key)
+    found = (endpoint.decode_entry(entry), entry.revision) if entry is not None else await endpoint.read_from_store(key)
     fresh = entry is None
     for _ in range(commit.MAX_RACES):
         if found is None:
@@ -186,7 +186,7 @@ async def delete_object(
         except StatusError:
             if fresh:
                 raise
-            found, fresh = await endpoint.live(key), True
+            found, fresh = await endpoint.read_from_store(key), True
             if found is not None and found[1] == revision:
                 raise
             continue

@@ -93,7 +93,7 @@ async def admitted_update(
     _check_version(endpoint, new, current)
     strategy.default(new)
     if not owned:
-        new = endpoint.owned(current, new, options.manager, info.subresource)
+        new = endpoint.with_managed_fields(current, new, options.manager, info.subresource)
     attributes = Attributes(
         "UPDATE", endpoint.resource, new, current, request.user,
         namespace=info.namespace, name=info.name, subresource=info.subresource, dry_run=options.dry_run,

@@ -161,7 +161,7 @@ async def _dropped(endpoint: Endpoint, key: str, wanted: Object) -> bool:
     """Delete a binding whose immutable ``roleRef`` differs, so that it can be recreated; return whether it is gone."""
     if "roleRef" not in wanted:
         return False
-    found = await endpoint.live(key)
+    found = await endpoint.read_from_store(key)
     if found is None:
         return True
     current, revision = found

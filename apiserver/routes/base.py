@@ -73,7 +73,7 @@ class FilteredRoute(APIRoute):
             if message["type"] == "http.response.start":
                 request.responded = True
                 request.status = message["status"]
-                message["headers"] = [*message["headers"], *request.flow]
+                message["headers"] = [*message["headers"], *request.flow_headers]
                 if request.audit is not None:
                     request.audit.status = message["status"]
                     message["headers"].append((b"audit-id", request.audit.id.encode("latin-1")))

@@ -113,7 +113,7 @@ class TracingFilter:
             trace_id=trace_id, parent_id=parent_id, state=_with_deadline(state), kind="server",
         )  # fmt: skip
         span._confidential = request.info.plural in _redaction.CONFIDENTIAL
-        span.start -= int((time.perf_counter() - request.began) * 1e6)
+        span.start -= int((time.perf_counter() - request.start_time) * 1e6)
         request.scope[_SPAN] = span
         status = 0
         token = tracehooks.current.set(span)

@@ -46,7 +46,7 @@ class ParamAuthorization(Plugin):
         """Check that the user may read a binding's parameters. If its policy does not exist yet, that takes read access
         to all resources.
         """
-        live = await self._context.endpoint(_GROUP, policies).live(spec["policyName"])
+        live = await self._context.endpoint(_GROUP, policies).read_from_store(spec["policyName"])
         policy, reference = {} if live is None else live[0]["spec"], spec["paramRef"]
         name, namespace = reference.get("name") or "", reference.get("namespace") or ""
         verb = "get" if name else "list"

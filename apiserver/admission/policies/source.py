@@ -110,7 +110,7 @@ class PolicySource(Generic[P]):
         if found is not None:
             return found
         endpoint = self.context.endpoint("", "namespaces")
-        live = await endpoint.live(name)  # it may just have been created
+        live = await endpoint.read_from_store(name)  # it may just have been created
         if live is None:
             raise endpoint.not_found(name)
         return live[0]

@@ -11,7 +11,7 @@ _STEPS = {"admit": "mutation", "validating": "validating"}
 
 def call_id(attributes: Attributes, index: int) -> str:
     """Return a call's id in audit annotations: ``round_0_index_2`` is the third webhook in the first pass."""
-    return f"round_{int(attributes.again)}_index_{index}"
+    return f"round_{int(attributes.is_reinvocation)}_index_{index}"
 
 
 def record_response_annotations(attributes: Attributes, hook: Hook, annotations: dict[str, str]) -> None:

@@ -100,7 +100,7 @@ class WebhookDispatcher:
         entry = endpoint.cache.get(name)
         if entry is not None:
             return entry.attributes(endpoint.codec, endpoint.strategy.selectable_fields).labels
-        live = await self._namespaces.live(name)  # it may just have been created
+        live = await self._namespaces.read_from_store(name)  # it may just have been created
         if live is None:
             raise self._namespaces.not_found(name)
         return live[0]["metadata"].get("labels") or {}

@@ -110,5 +110,5 @@ async def _object(endpoint: Endpoint, key: str) -> Object | None:
     entry = endpoint.cache.get(key)
     if entry is not None:
         return endpoint.decode_entry(entry)
-    live = await endpoint.live(key)
+    live = await endpoint.read_from_store(key)
     return live[0] if live is not None else None
