@@ -81,11 +81,14 @@ def lasting_findings(seen: Observation, step: int, title: str, seconds: float) -
         yield Finding("stuck-finalizer", "A deletion is stuck on a finalizer", explanation, details)
     left = leftovers(seen, step)
     explanation = f"The operator created these, and they still existed {seconds:g} s after {title}."
-    if lost := [str(ref) for ref in left if ref.kind not in _OFTEN_KEPT]:
+    # They may belong to a sample that is still there, if the operator manages one.
+    is_shared = not seen.applied[step].isdisjoint(seen.trace.written & seen.checkpoints[step].objects.keys())
+    kept = [str(ref) for ref in left if is_shared or ref.kind in _OFTEN_KEPT]
+    if lost := [str(ref) for ref in left if str(ref) not in kept]:
         advice = " Give them an owner reference, or delete them under a finalizer."
         yield Finding("leftover", "Objects are left after deletion", explanation + advice, lost)
-    if kept := [str(ref) for ref in left if ref.kind in _OFTEN_KEPT]:
-        advice = " That is often meant for such kinds."
+    if kept:
+        advice = " They may belong to the remaining samples." if is_shared else " That is often meant for such kinds."
         yield Finding("leftover", "Objects are kept after deletion", explanation + advice, kept, is_warning=True)
 
 

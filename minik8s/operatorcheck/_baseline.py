@@ -127,7 +127,7 @@ class Baseline:
         self._views[step].append(_View(checkpoint, self.names))
 
     def differences(self, step: int, checkpoint: Checkpoint, *, saw_all: bool = True) -> list[Difference]:
-        """Return how the checkpoint differs from every undisturbed run.
+        """Return how the checkpoint differs from every undisturbed run, beginning with what the operator wrote.
 
         ``saw_all`` is false if the operator missed events, and so may rightly have skipped a replacement. An object
         that a built-in controller derives from another is compared only if the operator writes it.
@@ -137,7 +137,7 @@ class Baseline:
         views = [*expected, found]
         identities = {identity for view in views for identity, group in view.groups.items() if group.is_changed}
         differences: list[Difference] = []
-        for identity in sorted(identities):
+        for identity in sorted(identities, key=lambda each: (not found.groups[each].is_written, each)):
             groups = [view.groups[identity] for view in views]
             if any(group.is_written for group in groups) or not any(group.is_derived for group in groups):
                 differences += _compare(identity, expected, found, saw_all)

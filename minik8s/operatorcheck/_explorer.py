@@ -168,7 +168,10 @@ class Explorer:
         accepts_stale = any(seen.trace.accepts_stale for seen in observations)
         if not accepts_stale:
             self.result.notes.append("no old view can reach this operator: it never reads with resourceVersion=0")
-        return schedule(all_points(steps, stale=accepts_stale), self._limits.seed)
+        return self._schedule(all_points(steps, stale=accepts_stale))
+
+    def _schedule(self, points: list[Point]) -> list[Point]:
+        return schedule(points, self._limits.seed)
 
     def _applied_in(self, step: int) -> set[str]:
         return {change.target.kind for change in self._plan.steps[step - 1].changes if change.verb == "apply"}

@@ -70,9 +70,7 @@ def bound_accounts(objects: Iterable[Object]) -> dict[Account, list[Object]]:
 
 
 def unused(objects: Collection[Object], account: Account, used: Collection[Permission]) -> list[Permission]:
-    """Return what the roles among ``objects`` grant to the account without any request needing it. A wildcard is always
-    more than was needed.
-    """
+    """Return what the roles among ``objects`` grant to the account without any request needing it."""
     bound = {
         (binding["roleRef"]["kind"], binding["roleRef"]["name"]) for binding in bound_accounts(objects).get(account, ())
     }
@@ -85,7 +83,14 @@ def unused(objects: Collection[Object], account: Account, used: Collection[Permi
         for group in rule.get("apiGroups") or ()
         for resource in rule.get("resources") or ()
     }
-    return sorted(granted - {Permission(*needed[:3]) for needed in used}, key=lambda each: (each[1:], each.verb))
+    covering = {
+        Permission(verb, group, resource)
+        for needed in used
+        for verb in (needed.verb, "*")
+        for group in (needed.group, "*")
+        for resource in (needed.resource, "*", f"*/{needed.resource.partition('/')[2]}")
+    }
+    return sorted(granted - covering, key=lambda each: (each[1:], each.verb))
 
 
 def by_resource(granted: Iterable[Permission]) -> list[str]:

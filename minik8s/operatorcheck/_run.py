@@ -201,7 +201,7 @@ class Run:
                 elif self._operator.has_exited():
                     self.exits.append(await self._kill())
                     if len(self.exits) > self._options.max_exits:
-                        often = f" {len(self.exits)} times" if self._options.max_exits else ""
+                        often = f" ({len(self.exits)} times in all)" if self._options.max_exits else ""
                         raise self._failure(f"the operator {self.exits[-1]}{often}")
                     await self._launch()
                 elif not self.injector.is_connected and time.monotonic() > self._started_at + _START_TIMEOUT:

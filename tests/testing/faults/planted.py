@@ -7,6 +7,7 @@ import kopf
 import lightkube
 from lightkube.codecs import from_dict
 from lightkube.resources.apps_v1 import Deployment
+from lightkube.resources.core_v1 import ConfigMap
 
 from controllers import greeter
 
@@ -66,3 +67,39 @@ if BUG == "misses-a-deletion":
                 greeter.retrying(lambda: lightkube.Client(namespace=namespace).delete(Deployment, name))
 
     greeter.ensure = ensure
+
+if BUG == "duplicates":
+
+    def ensure(made, namespace, owner):
+        """Record the first rollout under a generated name, and repeat a create that timed out without looking."""
+        correct(made, namespace, owner)
+        client = lightkube.Client(namespace=namespace)
+        record = {
+            "apiVersion": "v1",
+            "kind": "ConfigMap",
+            "metadata": {"generateName": "record-", "labels": {"a": "b"}},
+        }
+        kopf.append_owner_reference(record, owner=owner)
+        if not list(client.list(ConfigMap, labels={"a": "b"})):
+            greeter.retrying(lambda: client.create(from_dict(record)))
+
+    greeter.ensure = ensure
+
+if BUG == "swallows-errors":
+
+    def ensure(made, namespace, owner):
+        with contextlib.suppress(lightkube.ApiError):
+            correct(made, namespace, owner)
+
+    greeter.ensure = ensure
+
+if BUG == "prunes-from-an-old-view":
+
+    @kopf.on.startup()
+    def prune(**_):
+        """Delete the Deployments whose Greeter is gone, by a list that may come from a cache."""
+        client = lightkube.Client(namespace="default")
+        listed = client._client._client.get("/apis/example.com/v1/greeters?resourceVersion=0").json()["items"]
+        for deployment in client.list(Deployment):
+            if deployment.metadata.name not in {each["metadata"]["name"] for each in listed}:
+                client.delete(Deployment, deployment.metadata.name)

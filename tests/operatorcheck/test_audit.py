@@ -1,0 +1,42 @@
+"""What undisturbed runs show, and what of it fails a check."""
+
+import pytest
+
+from minik8s.operatorcheck._audit import Idle, Observation, lasting_findings, request_findings
+from minik8s.operatorcheck._checkpoint import Ref
+from minik8s.operatorcheck._injector import Request, Trace
+from minik8s.operatorcheck._points import Occurrence
+from tests.operatorcheck.test_baseline import obj, state
+
+WIDGET = Ref("x.io", "Widget", "ns", "a")
+LOGIN = obj("Secret", "login")
+
+
+def after_deletion(left, written=()):
+    seen = Observation(Trace(created={Ref.of(left): 1}, written=set(map(Ref.of, written))))
+    seen.add(state(), 0, [], [])
+    seen.add(state(LOGIN, left), 0, [WIDGET, Ref.of(LOGIN)], [WIDGET])
+    return [finding.is_warning for finding in lasting_findings(seen, 1, "step 1", 70)]
+
+
+def test_a_leftover_is_a_bug_unless_it_holds_data_or_may_belong_to_a_remaining_sample():
+    assert after_deletion(obj("Service", "a")) == [False]
+    assert after_deletion(obj("PersistentVolumeClaim", "a")) == [True]
+    assert after_deletion(obj("Service", "a"), written=[LOGIN]) == [True]
+    assert after_deletion(obj("Service", "a", {"ownerReferences": [{"uid": LOGIN["metadata"]["uid"]}]})) == []
+
+
+@pytest.mark.parametrize(
+    ("verb", "counts", "categories"),
+    [
+        ("update", (50, 50), ["hot-loop"]),
+        ("update", (2, 2), ["idle-requests"]),
+        ("get", (25, 25), ["idle-requests"]),
+        ("get", (500, 500), ["hot-loop"]),
+        ("update", (50, 0), []),
+    ],
+)
+def test_requests_while_idle_are_a_hot_loop_by_their_rate_in_every_run(verb, counts, categories):
+    request = Request(Occurrence(verb, WIDGET), is_write=verb == "update")
+    runs = [Observation(Trace(), idle=[Idle([request] * count, 2.5)]) for count in counts]
+    assert [finding.category for finding in request_findings(runs, ["its start"])] == categories
