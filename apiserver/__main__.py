@@ -17,5 +17,4 @@ def main(argv: list[str] | None = None) -> int:
 
 if __name__ == "__main__":
     lazyimport.install()
-    lazyimport.install()
     sys.exit(main())

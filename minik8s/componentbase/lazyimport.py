@@ -9,7 +9,6 @@ No version bound is needed. If another version of a library imports a name that 
 the module is loaded then, which costs only time and memory.
 """
 
-import os
 import sys
 import threading
 from collections.abc import Mapping, Sequence
@@ -19,20 +18,12 @@ from types import ModuleType
 from typing import Any, Union, cast
 
 #: Module -> the names that its library imports from it. A proxy cannot be compared or caught, so list no exception, and
-#: no constant that is used elsewhere. ``python -X importtime`` finds candidates.
+#: no constant that is used elsewhere. A module that takes under 5 ms, or is in the standard library, is not worth a row.
 _UNUSED = {
     "uvicorn.main": "Server main run",  # take Server from uvicorn.server
-    "logging.config": "",
-    "configparser": "RawConfigParser",
-    "html": "escape",
-    "bz2": "",  # shutil imports both, for archives
-    "lzma": "",
-    "http.client": "",
-    "importlib.metadata": "entry_points version",
     "fastapi.encoders": "jsonable_encoder",
     "fastapi.openapi.models": "Example SecurityBase APIKey APIKeyIn HTTPBase HTTPBearer OpenIdConnect",
     "fastapi.openapi.utils": "get_openapi",
-    "fastapi.param_functions": "Body Cookie Depends File Form Header Path Query Security",
     "fastapi.security": "",
     "fastapi.security.base": "SecurityBase",
     "fastapi.security.oauth2": "SecurityScopes",
@@ -41,7 +32,6 @@ _UNUSED = {
     "opentelemetry.trace": "Span SpanKind StatusCode Tracer TracerProvider",
     "opentelemetry.logs": "Logger LoggerProvider NoOpLoggerProvider SeverityNumber get_logger_provider",
     "google.protobuf.internal.python_message": "",  # the implementation for platforms without the C extension
-    "hpack.huffman_table": "decode_huffman",
     "cryptography.x509": "",
     "dnslib": "A AAAA",  # until the first query
     "jwt.jwks_client": "PyJWKClient",
@@ -60,8 +50,6 @@ _loading = threading.RLock()
 
 def install() -> None:
     """Postpone the unused modules for the rest of this process. Call it from an entry point, before other imports."""
-    # No component has a use for plugins, and the search for them reads the metadata of every installed package.
-    os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")
     if not any(isinstance(finder, _Finder) for finder in sys.meta_path):
         sys.meta_path.insert(0, _Finder(_UNUSED))
 
@@ -78,7 +66,7 @@ class _Finder:
         if name in self._unused:
             spec = PathFinder.find_spec(name, path)
             if spec and target is None:
-                self._loaders[name] = _Loader(spec.loader, self._unused[name].split())
+                self._loaders[name] = _Loader(spec.loader, self._unused[name].split(), package)
                 spec.loader = cast(Any, self._loaders[name])
             return spec
         if package and not package.started and (spec := PathFinder.find_spec(name, path)):
@@ -106,15 +94,18 @@ class _AfterPackage:
 class _Loader:
     """Fills a module with proxies, and runs its real loader on first use."""
 
-    def __init__(self, loader: Any, names: Sequence[str]) -> None:
-        self._loader, self._names = loader, names
+    def __init__(self, loader: Any, names: Sequence[str], package: "_Loader | None") -> None:
+        self._loader = loader
+        self._names = names
+        self._package = package
         self.started = False
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._loader, name)
 
     def exec_module(self, module: ModuleType) -> None:
-        self._module, self.started = module, False
+        self._module = module
+        self.started = False
         vars(module).update({name: _Proxy(self, name) for name in self._names}, __getattr__=self.resolve)
 
     def resolve(self, name: str) -> Any:
@@ -129,6 +120,8 @@ class _Loader:
     def load(self) -> None:
         """Run the module's code, once."""
         with _loading:
+            if self._package:
+                self._package.load()  # first, as in a normal import; it may load this module
             if self.started:
                 return
             self.started = True
@@ -149,7 +142,8 @@ class _Proxy:
     __slots__ = ("_loader", "_name")
 
     def __init__(self, loader: _Loader, name: str) -> None:
-        self._loader, self._name = loader, name
+        self._loader = loader
+        self._name = name
 
     def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
         return self._loader.resolve(self._name)(*args, **kwargs)

@@ -80,12 +80,13 @@ def test_postponed_features_of_the_real_libraries_still_work():
     program = """
 from minik8s.componentbase import lazyimport
 lazyimport.install()
-import sys, fastapi, hpack, jwt, prometheus_client, uvicorn
+import sys, fastapi, jwt, prometheus_client, uvicorn
+# The first use is of a postponed module inside a postponed package.
+assert fastapi.dependencies.utils.SecurityScopes(["read"]).scope_str == "read"
 app = fastapi.FastAPI()
 @app.get("/{name}")
 def page(name: str, token: str = fastapi.Depends(fastapi.security.OAuth2PasswordBearer("token"))): ...
 assert app.openapi()["components"]["securitySchemes"]
-assert hpack.Decoder().decode(hpack.Encoder().encode({"some": "header"})) == [("some", "header")]
 assert b"python_info" in prometheus_client.generate_latest()
 assert uvicorn.Server(uvicorn.Config(app)).config.app is app
 for loader in list(sys.meta_path[0]._loaders.values()):

@@ -24,7 +24,7 @@ print(*(name for name, module in sys.modules.items() if getattr(vars(module).get
 """
 #: Each costs a process half a megabyte or more, and a default cluster does not need it.
 NOWHERE = {
-    "click", "multiprocessing", "logging.handlers", "http.server", "urllib.request", "importlib.metadata", "httpx",
+    "click", "multiprocessing", "http.server", "urllib.request", "httpx",
     "grpc", "yaml", "re2", "wsproto", "pydantic.v1", "pydantic.networks", "fastapi.openapi.models",
     "opentelemetry.metrics", "opentelemetry.trace", "google.protobuf.text_format", "cryptography",
 }  # fmt: skip
