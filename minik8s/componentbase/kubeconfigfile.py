@@ -3,7 +3,7 @@
 import os
 from typing import Any
 
-from minik8s.componentbase import jsontext
+from minik8s.componentbase import reader
 from minik8s.componentbase.shapes import mismatch
 
 #: Section of a kubeconfig -> the key under which each of its entries holds its fields.
@@ -54,31 +54,14 @@ def read(path: str) -> dict[str, Any]:
     """Read and validate one kubeconfig file. Every entry of the result has a name and a mapping of fields. Raises
     ConfigError.
     """
-    document = _generated(path) or _read_any(path)
+    document = _read_document(path)
     for section, one in SECTIONS.items():
         for entry in document.get(section) or []:
             entry.update({"name": entry.get("name") or "", one: entry.get(one) or {}})
     return document
 
 
-def _generated(path: str) -> dict[str, Any] | None:
-    """Read a kubeconfig by a fast path that avoids importing the YAML reader. It handles small, valid files in plain
-    ASCII JSON, such as minik8s generates. Return None for any other file.
-    """
-    try:
-        if not os.path.isfile(path) or os.path.getsize(path) > 1 << 16:
-            return None
-        with open(path, "rb") as file:
-            data = file.read()
-        document = jsontext.loads(data) if data.isascii() and b"\\" not in data and b"\0" not in data else None
-    except (OSError, ValueError, RecursionError):
-        return None
-    return None if problem(document) else document
-
-
-def _read_any(path: str) -> dict[str, Any]:
-    from minik8s.componentbase import reader
-
+def _read_document(path: str) -> dict[str, Any]:
     try:
         data = reader.read_bytes(path)
     except reader.ReadError as error:
