@@ -99,12 +99,9 @@ def parse_time(text: str) -> float:
 
 def new_uid() -> str:
     """Return a random (version 4) UUID."""
-    # Not with the uuid module: importing it takes a tenth of a short command's time.
-    raw = bytearray(current_world().urandom(16))
-    raw[6] = raw[6] & 0x0F | 0x40
-    raw[8] = raw[8] & 0x3F | 0x80
-    text = raw.hex()
-    return f"{text[:8]}-{text[8:12]}-{text[12:16]}-{text[16:20]}-{text[20:]}"
+    import uuid  # most commands never get here
+
+    return str(uuid.UUID(bytes=current_world().urandom(16), version=4))
 
 
 def random_suffix(length: int = _SUFFIX_LENGTH) -> str:
