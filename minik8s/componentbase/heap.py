@@ -12,7 +12,6 @@ import sys
 import time
 from collections.abc import Iterator
 
-from minik8s.componentbase import tlsbuffers
 from minik8s.componentbase.backoff import Backoff
 
 _LIBC = ctypes.CDLL(None)
@@ -27,8 +26,6 @@ _THAW_SECONDS = 3600.0
 
 def start() -> None:
     """Maintain the heap from the running event loop. Call once in a process."""
-    if hasattr(_LIBC, "malloc_trim"):  # glibc
-        tlsbuffers.map_while_starting()
     gc.set_threshold(*_THRESHOLDS)
     collector = Collector()
     gc.callbacks.append(collector.observe)
@@ -41,7 +38,7 @@ def _maintain(collector: "Collector", pauses: Iterator[float], paused: float) ->
     """
     if paused >= _PERIOD_SECONDS:
         collector.collect()
-    if hasattr(_LIBC, "malloc_trim"):
+    if hasattr(_LIBC, "malloc_trim"):  # glibc
         _LIBC.malloc_trim(0)
     pause = next(pauses)
     asyncio.get_running_loop().call_later(pause, _maintain, collector, pauses, pause)
