@@ -19,7 +19,7 @@ zygote.import_ahead(sys.argv[1])
 if sys.argv[1] == "minik8s.apiserver":
     from unittest.mock import MagicMock
     from minik8s.apiserver.app import App
-    App(MagicMock())
+    App(MagicMock(options=MagicMock(enable_fault_injection=False)))
 print(*(name for name, module in sys.modules.items() if getattr(vars(module).get("__loader__"), "started", True)))
 """
 #: Each costs a process half a megabyte or more, and a default cluster does not need it.
