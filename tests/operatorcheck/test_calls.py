@@ -71,9 +71,10 @@ async def test_only_a_read_at_version_zero_gets_the_old_view_and_a_streaming_lis
 def test_a_grant_is_unused_only_if_it_covers_no_request():
     rules = [{"apiGroups": ["*"], "resources": ["*"], "verbs": ["get", "delete"]}]
     subjects = [{"kind": "ServiceAccount", "namespace": "own", "name": "manager"}]
+    role = {"kind": "ClusterRole", "name": "a"}
     objects = [
         {"kind": "ClusterRole", "metadata": {"name": "a"}, "rules": rules},
-        {"kind": "ClusterRoleBinding", "roleRef": {"kind": "ClusterRole", "name": "a"}, "subjects": subjects},
+        {"kind": "ClusterRoleBinding", "metadata": {"name": "a"}, "roleRef": role, "subjects": subjects},
     ]
     unused = _rbac.unused(objects, _rbac.Account("own", "manager"), [_rbac.Permission("get", "", "pods", "x", "y")])
     assert _rbac.by_resource(unused) == ["*.*: delete"]
