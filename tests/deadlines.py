@@ -8,14 +8,13 @@ import inspect
 
 import pytest
 
-from minik8s.testing import Cluster
 from tests.waiting import stretched
 
 #: A shorter deadline is meant to expire: its test checks the failure.
 _SHORTEST_SECONDS = 5
 
 
-def _with_stretched_timeout(method):
+def _with_stretched_timeout(cluster_class, method):
     signature = inspect.signature(method)
 
     @functools.wraps(method)
@@ -23,7 +22,7 @@ def _with_stretched_timeout(method):
         __tracebackhide__ = True
         call = signature.bind(*args, **kwargs)
         call.apply_defaults()
-        is_real = type(call.arguments["self"]) is Cluster  # a simulated one waits in virtual time
+        is_real = type(call.arguments["self"]) is cluster_class  # a simulated one waits in virtual time
         if is_real and call.arguments["timeout"] >= _SHORTEST_SECONDS:
             call.arguments["timeout"] = stretched(call.arguments["timeout"])
         return method(*call.args, **call.kwargs)
@@ -31,9 +30,17 @@ def _with_stretched_timeout(method):
     return wrapper
 
 
-@pytest.fixture(scope="session", autouse=True)
-def _stretched_cluster_deadlines():
-    with pytest.MonkeyPatch.context() as patch:
-        for name in ("wait_for", "wait_until", "kubectl"):
-            patch.setattr(Cluster, name, _with_stretched_timeout(getattr(Cluster, name)))
-        yield
+@functools.cache
+def stretch_deadlines(cluster_class):
+    """Make the waits of this class, but not those of its subclasses, stretch their timeouts."""
+    for name in ("wait_for", "wait_until", "kubectl"):
+        setattr(cluster_class, name, _with_stretched_timeout(cluster_class, getattr(cluster_class, name)))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_fixture_setup():
+    value = yield
+    # By name: importing the class here would make every test depend on it, for ``--changed``.
+    if type(value).__name__ == "Cluster" and hasattr(value, "wait_until") and hasattr(value, "kubectl"):
+        stretch_deadlines(type(value))
+    return value
