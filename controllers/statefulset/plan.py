@@ -127,26 +127,24 @@ class _Step:
             return
         rolling = (self.owner["spec"].get("updateStrategy") or {}).get("rollingUpdate") or {}
         most = scaled(rolling.get("maxUnavailable"), len(self.ordinals), round_up=False, default=1)
-        if most > 1:
-            self._roll_several(most)
-        else:
-            self._roll()
+        self._roll(max(most, 1))
 
-    def _roll_several(self, most: int) -> None:
-        """Delete outdated pods from the highest ordinal down to the partition while fewer than ``most`` are unavailable."""
+    def _roll(self, most: int) -> None:
+        """Delete outdated pods from the highest ordinal down to the partition while fewer than ``most`` are unavailable.
+
+        An unavailable one is always deleted: that costs no availability, and it must not block the update that would
+        repair it. With OrderedReady there is none by now.
+        """
         available = {o for o, pod in self.wanted.items() if self._healthy(pod) and self._available(pod)}
         lowest = self.ordinals.start + partition_of(self.owner)
         outdated = [
             o for o, pod in self.wanted.items() if o >= lowest and _revision(pod) != self.update and pods.is_active(pod)
         ]
-        unavailable = len(self.ordinals) - len(available)
-        # A broken outdated pod costs no availability, and must not block the update that would repair it.
-        updating = unavailable - len(set(outdated) - available)
+        budget = most - (len(self.ordinals) - len(available))
         for ordinal in sorted(outdated, reverse=True):
-            if (unavailable if ordinal in available else updating) < most:
+            if ordinal not in available or budget > 0:
                 self.plan.delete.append(self.wanted[ordinal])
-                unavailable += ordinal in available
-                updating += 1
+                budget -= ordinal in available
 
     def _grow(self) -> bool:
         """Plan the creation of missing pods and the deletion of terminated ones.
@@ -193,17 +191,3 @@ class _Step:
             if self.monotonic:
                 return True
         return False
-
-    def _roll(self) -> None:
-        """Plan a rolling update of one pod at a time, from the highest ordinal down to the partition."""
-        for ordinal in reversed(self.ordinals):
-            if ordinal < self.ordinals.start + partition_of(self.owner):
-                return
-            pod = self.wanted.get(ordinal)
-            if pod is None:
-                return
-            if _revision(pod) != self.update and not meta.is_deleting(pod):
-                self.plan.delete.append(pod)
-                return
-            if meta.is_deleting(pod) or not self._available(pod):
-                return

@@ -60,6 +60,8 @@ def changes(plan):
         ("old, new terminating", 2, "", ""),
         ("old, new young", 2, "", ""),
         ("old, -", 2, "+1", "+1"),
+        ("old unready, old", 2, "", "-0"),
+        ("new unready, old", 2, "", ""),
     ],
 )
 def test_a_stateful_set_waits_as_its_policy_requires(pods, replicas, ordered, parallel):
@@ -74,7 +76,8 @@ def test_a_stateful_set_waits_as_its_policy_requires(pods, replicas, ordered, pa
         ("old, old, old, old", 3, "-3"),
         ("old, old, old, new young", 0, "-2"),
         ("old, old, old, old terminating", 0, "-2"),
-        ("old, old unready, old unready, old unready", 0, "-3 -2"),
+        ("old, old unready, old unready, old unready", 0, "-3 -2 -1"),
+        ("old unready, old unready, old, old", 2, ""),
     ],
 )
 def test_a_stateful_set_updates_at_most_max_unavailable_pods(pods, partition, expected):
