@@ -212,15 +212,15 @@ class _Step:
 
     def _surplus(self, wanted: int) -> list[Object]:
         """Return the active pods to delete. These are the pods with an invalid or duplicate completion index, if there
-        are any; otherwise the pods in excess of ``wanted``, chosen by `pods.deletion_order`.
+        are any; otherwise the pods in excess of ``wanted``, chosen by :func:`_deletion_order`.
         """
         if is_indexed(self.job):
             taken = {valid_index(self.job, pod) for pod in self.active} - {None}
             if len(taken) < len(self.active):
-                best = {valid_index(self.job, pod): pod for pod in pods.deletion_order(self.active, (), self.now)}
+                best = {valid_index(self.job, pod): pod for pod in _deletion_order(self.active)}
                 return [p for p in self.active if (i := valid_index(self.job, p)) is None or best[i] is not p]
         extra = len(self.active) - wanted
-        return pods.deletion_order(self.active, (), self.now)[:extra] if extra > 0 else []
+        return _deletion_order(self.active)[:extra] if extra > 0 else []
 
     def _start_indexes(self, found: Count, most: int) -> None:
         """Plan a pod for each of the first ``most`` completion indexes that still need one. An index in back-off is
@@ -267,3 +267,19 @@ class _Step:
 
 def _condition(type_: str, reason: str, message: str) -> Object:
     return {"type": type_, "status": "True", "reason": reason, "message": message}
+
+
+def _deletion_order(active: list[Object]) -> list[Object]:
+    """Sort pods so that those that have done the least work come first. Upstream: ``controller.ActivePods``.
+
+    Unlike a ReplicaSet, a Job compares times exactly, and ignores the pod-deletion-cost annotation.
+    """
+
+    def progress(pod: Object) -> tuple[float, ...]:
+        is_running = (pod.get("status") or {}).get("phase") == "Running"
+        is_ready = pods.is_ready(pod)
+        ready_since = pods.ready_since(pod) if is_ready else 0.0
+        created = meta.parse_time(stamp) if (stamp := pod["metadata"].get("creationTimestamp")) else 0.0
+        return bool(pods.node_name(pod)), is_running, is_ready, -ready_since, -pods.max_restarts(pod), -created
+
+    return sorted(active, key=progress)

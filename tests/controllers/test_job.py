@@ -51,6 +51,13 @@ def test_job_starts_no_more_pods_than_remaining_completions() -> None:
     assert len(reconcile(seen, [own("a", "Running")], NOW).create) == 1
 
 
+def test_a_lower_parallelism_stops_the_pod_that_has_been_ready_for_the_shortest_time() -> None:
+    cheap = {"controller.kubernetes.io/pod-deletion-cost": "-1"}
+    running = [pod("a", ready_for=62, annotations=cheap), pod("b", ready_for=60), pod("c", ready_for=61)]
+    plan = reconcile(job(parallelism=2, completions=9), running, NOW)
+    assert [meta.name(p) for p in plan.drop] == ["b"]
+
+
 def test_failures_in_a_row_delay_the_next_try() -> None:
     plan = reconcile(job(), [own("a", "Failed", tracked=False, ago=4), own("b", "Failed", tracked=False, ago=15)], NOW)
     assert plan.create == []
