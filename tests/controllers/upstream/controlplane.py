@@ -23,6 +23,7 @@ _MANAGER = (
 #: On by default in the version that we serve.
 _GATES = "--feature-gates=DeploymentReplicaSetTerminatingReplicas=true,MaxUnavailableStatefulSet=true"
 _UNTHROTTLED = ("--kube-api-qps=1000", "--kube-api-burst=1000")
+_NO_ENDPOINT = ("--endpoint-reconciler-type=none", "--advertise-address=127.0.0.1")
 
 
 def simulated_control_plane() -> Simulation:
@@ -37,7 +38,7 @@ def control_plane(folder: Path, real: Path | None = None) -> Iterator[Path]:
     store = Store(folder / "store", "etcd" if real else "etcd_raft")
     flags = (_SERVICES, "--authorization-mode=Node,RBAC")
     if real:
-        server = RealApiServer(folder, store, pki, *flags, _GATES, "--endpoint-reconciler-type=none")
+        server = RealApiServer(folder, store, pki, *flags, _GATES, *_NO_ENDPOINT)
         server.binary = str(real / "kube-apiserver")
         manager = [real / "kube-controller-manager", _GATES, *_UNTHROTTLED]
         scheduler = [real / "kube-scheduler", *_UNTHROTTLED]

@@ -1,0 +1,259 @@
+"""Controllers and scheduler: after each edit, deletion, eviction or pod failure, the settled objects are the same.
+
+The targets are the two control planes of :mod:`tests.controllers.upstream`, whose ``Script`` plays the kubelet and whose
+snapshots are the normalizer. Events are not compared. etcd must be on the PATH.
+"""
+
+import asyncio
+import re
+import time
+import uuid
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from types import SimpleNamespace
+
+from minik8s.apimachinery import meta
+from minik8s.kubeclient import ApiError, Client, Config, InformerFactory
+from minik8s.kubeclient.discovery import preferred
+from tests.comparisons import workloads
+from tests.comparisons.comparison import Comparison, Listed, Targets
+from tests.comparisons.lockstep import settle
+from tests.controllers.upstream import runner, snapshot
+from tests.controllers.upstream.controlplane import control_plane
+from tests.controllers.upstream.scenario import NAMESPACE
+from tests.controllers.upstream.script import Script, ago
+from tests.controllers.upstream.snapshot import Observed
+
+_WORKLOADS = ("Deployment", "ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet", "Job")
+_KINDS = (*_WORKLOADS, "Pod", "ControllerRevision", "PersistentVolumeClaim", "PodDisruptionBudget", "EndpointSlice")
+#: Lines that depend on the number of writes, or only repeat the script.
+_RACY = (r"^(generation|status.observedGeneration)", r"^spec\.(selector|template)", r"^data\.")
+#: Which of these a Deployment's last sync leaves depends on what it has seen of its ReplicaSets.
+_PROGRESSING = r"message: .*, reason: (NewReplicaSetCreated|FoundNewReplicaSet|ReplicaSetUpdated)"
+_SHARED_NODE = "shared"
+
+
+class ControlPlane:
+    """One target. Its watches feed the players of all scripts."""
+
+    def __init__(self, client):
+        self.client = client
+        self.players = {}
+        self.resources = {}
+
+    def _route(self, apply, obj):
+        name = re.match(NAMESPACE, meta.namespace(obj) or meta.name(obj))
+        if name and (player := self.players.get(name[0])):
+            apply(player.observed, obj)
+            player.changed = time.monotonic()
+
+    @asynccontextmanager
+    async def watching(self):
+        self.resources = {resource.kind: resource for resource in reversed(await preferred(self.client))}
+        informers = InformerFactory(self.client)
+        for kind in (*_KINDS, "Node"):
+            informers.informer(self.resources[kind].api_version, self.resources[kind].plural).on(
+                lambda obj: self._route(Observed.update, obj),
+                lambda _, obj: self._route(Observed.update, obj),
+                lambda obj: self._route(Observed.remove, obj),
+            )
+        task = asyncio.create_task(informers.run())
+        try:
+            await informers.wait_synced()
+            await runner._wait_for_garbage_collector(self.client)
+            await self._create_shared_objects()
+            yield self
+        finally:
+            task.cancel()
+            await asyncio.gather(task, return_exceptions=True)
+
+    async def _create_shared_objects(self):
+        status = {"conditions": [{"type": "Ready", "status": "True", "lastHeartbeatTime": ago(0)}]}
+        await self.client.resource("v1", "nodes").create({"metadata": {"name": _SHARED_NODE}, "status": status})
+        classes = self.client.resource("scheduling.k8s.io/v1", "priorityclasses")
+        for value in range(workloads.PRIORITIES):
+            await classes.create({"metadata": {"name": f"p{value}"}, "value": value + 1})
+
+
+class Player:
+    """Plays one script on one target."""
+
+    def __init__(self, target, namespace):
+        self.observed = Observed(SimpleNamespace(namespace=namespace, kinds=_KINDS, racy=_RACY))
+        self.script = Script(target.client, target.resources, self.observed, None)
+        self.script._default_node = {"metadata": {"name": _SHARED_NODE}}
+        self.changed = time.monotonic()
+        self.answer = ""
+        self._newest = ""
+        self._target = target
+        target.players[namespace] = self
+
+    async def start(self):
+        await self.script.create({"kind": "Namespace", "metadata": {"name": "$ns"}})
+        with suppress(ApiError):  # the controller was quicker
+            await self.script.create({"kind": "ServiceAccount", "metadata": {"name": "default"}})
+
+    async def stop(self):
+        """Delete what would make work for later scripts. Deleting the namespace would cost more than it saves."""
+        del self._target.players[self.script.namespace]
+        for kind in ("DaemonSet", "Pod", "Node"):
+            for obj in list(self.observed.objects.values()):
+                if obj["kind"] == kind and (kind != "Pod" or obj["spec"]["schedulerName"] != "script"):
+                    api, name, namespace = self.script._locate(obj)
+                    with suppress(ApiError):
+                        await api.delete(name, namespace, grace_period_seconds=0)
+
+    # --- the normalizer
+
+    def _lines(self, obj):
+        lines = map(self.observed.mask, snapshot._lines(obj, self.observed.created.get(meta.uid(obj), {})))
+        lines = (re.sub(r"10\.1\.0\.\d+", "<pod-ip>", line) for line in lines if not self.observed._is_racy(line))
+        lines = (re.sub(_PROGRESSING, "progressing", line) for line in lines)
+        if meta.name(obj) != self._newest:  # why a pod does not fit is as of its last attempt, whenever that was
+            lines = (re.sub(r"message: 0/\d+ nodes .*, reason", "reason", line) for line in lines)
+        return [self.observed.mask(f"{obj['kind']} {meta.name(obj)}"), *sorted(map(_without_other_nodes, lines))]
+
+    def state(self):
+        found = sorted(self._lines(obj) for obj in self.observed.objects.values() if obj["kind"] in _KINDS)
+        return "\n".join([f"answer: {self.answer}", *("\n    ".join(lines) for lines in found)])
+
+    # --- the steps
+
+    async def play(self, step):
+        """Play a step, and return whether it did anything. An error of the API server is a part of the state."""
+        self.answer = "ok"
+        self._newest = ""
+        try:
+            return await (self._play_on_pod(step) if "pod" in step else self._play(step)) is not False
+        except ApiError as error:
+            self.answer = f"{error.code} {error.reason}"
+            return True
+        finally:
+            self.changed = time.monotonic()
+
+    async def _play(self, step):
+        script = self.script
+        match step["do"]:
+            case "create":
+                await script.create(step["object"])
+            case "patch":
+                if step.get("if") == "ready" and not all(_applies("unready", pod) for pod in self._pods()):
+                    return False
+                await script.patch(step["target"], step["patch"])
+                if "replicas" in step["patch"].get("spec", {}):
+                    await self._touch_budget()
+            case "delete":
+                await script.delete(step["target"], policy=step["policy"])
+            case "node":
+                await script.node(
+                    step["name"], step.get("labels"), **{k: step[k] for k in ("cpu", "memory") if k in step}
+                )
+            case "schedule":
+                for pod in self._pods():  # two pending pods would race for the room that is freed
+                    if not pod["spec"].get("nodeName"):
+                        await script.delete(pod)
+                self._newest = meta.name(await script.create(step["object"]))
+
+    async def _touch_budget(self):
+        """Upstream recomputes a PodDisruptionBudget only when it or a pod changes; ours also when the workload is scaled."""
+        for budget in [obj for obj in self.observed.objects.values() if obj["kind"] == "PodDisruptionBudget"]:
+            await asyncio.sleep(1)
+            await self.script.patch(budget, {"metadata": {"annotations": {"touched": str(uuid.uuid4())}}})
+
+    def _pods(self):
+        """In an order that is the same on both targets, but for pods that look the same."""
+        return sorted((obj for obj in self.observed.objects.values() if obj["kind"] == "Pod"), key=self._lines)
+
+    async def _play_on_pod(self, step):
+        candidates = [pod for pod in self._pods() if _applies(step["do"], pod)]
+        if not candidates:
+            return False
+        pod = candidates[step["pod"] % len(candidates)]
+        script = self.script
+        match step["do"]:
+            case "run" | "unready":
+                await script.run(pod, ready=step["do"] == "run")
+            case "finish":
+                await script.finish(pod, code=step["code"])
+            case "reap":
+                await self._reap(pod)
+            case "relabel":
+                await script.patch(pod, {"metadata": {"labels": {"app": "debug"}}})
+            case "cost":
+                cost = {"controller.kubernetes.io/pod-deletion-cost": str(step["cost"])}
+                await script.patch(pod, {"metadata": {"annotations": cost}})
+            case "delete pod":
+                await self._backdate(pod)
+                await script.delete(pod, grace=step["grace"])
+            case "evict":
+                await self._backdate(pod)
+                api, name, namespace = script._locate(pod)
+                eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
+                await script.client.json("POST", api.path(namespace, name, "eviction"), body=eviction)
+        return True
+
+    async def _backdate(self, pod):
+        """Say that the container of a Job's pod ended long ago, so that its replacement waits for no back-off."""
+        if pod["spec"]["restartPolicy"] == "Never":
+            ended = {"terminated": {"exitCode": 137, "startedAt": ago(3600), "finishedAt": ago(1800)}}
+            status = {"name": "app", "image": "app:1", "imageID": "", "ready": False, "restartCount": 0, "state": ended}
+            await self.script.status(pod, {"containerStatuses": [status]})
+
+    async def _reap(self, pod):
+        if meta.finalizers(pod) and pod["status"]["phase"] in ("Pending", "Running"):
+            await self.script.finish(pod, code=137)  # a Job waits for that
+        await self.script._force_delete(pod)
+
+
+def _applies(do, pod):
+    if meta.is_deleting(pod):
+        return do == "reap" and bool(pod["spec"].get("nodeName"))
+    if do == "reap" or pod["status"]["phase"] not in ("Pending", "Running"):
+        return False
+    is_ready = meta.condition_is_true(pod, "Ready")
+    return {"run": not is_ready, "unready": is_ready, "finish": pod["status"]["phase"] == "Running"}.get(do, True)
+
+
+def _without_other_nodes(line):
+    """Remove the counts of other scripts' nodes from a message of the scheduler."""
+    line = re.sub(r"0/\d+ nodes", "0/N nodes", line)
+    other = (
+        r"\d+ (node\(s\) didn't satisfy plugin\(s\) \[NodeAffinity[\w ]*\]|Preemption is not helpful for scheduling)"
+    )
+    return re.sub(rf"{other}, |, {other}|{other}", "", line)
+
+
+class Controllers(Comparison):
+    parallel = 30
+    listed = (
+        Listed("1.34 adds the result of its DRA plugin", r" no new claims to deallocate,"),
+        Listed("ours does not set this annotation", r"\n    annotations: {endpoints.kubernetes.io/last-change.*"),
+    )
+
+    def generate(self, random):
+        return workloads.generate(random)
+
+    @asynccontextmanager
+    async def targets(self, real, folder):
+        async with AsyncExitStack() as stack:
+            planes = []
+            for name, binaries in (("real", real), ("ours", None)):
+                (folder / name).mkdir()
+                kubeconfig = stack.enter_context(control_plane(folder / name, binaries))
+                client = await stack.enter_async_context(Client(Config.load(str(kubeconfig))))
+                planes.append(await stack.enter_async_context(ControlPlane(client).watching()))
+            yield Targets(*planes)
+
+    async def compare(self, targets, script, name):
+        players = [Player(target, name) for target in targets]
+        try:
+            await asyncio.gather(*(player.start() for player in players))
+            for count, step in enumerate(script, 1):
+                acted = await asyncio.gather(*(player.play(step) for player in players))
+                if any(acted) and (difference := await settle(self, players, count, hold=2.5, quiet=15)):
+                    return difference
+            return None
+        finally:
+            await asyncio.gather(*(player.stop() for player in players))
+
+
+COMPARISON = Controllers()
