@@ -63,8 +63,9 @@ def reconcile(owner: Object, nodes: list[Object], own: list[Object], current: st
 
 
 def _surges(owner: Object) -> bool:
-    rolling = (owner["spec"].get("updateStrategy") or {}).get("rollingUpdate") or {}
-    return rolling.get("maxSurge") not in (None, 0, "0%")
+    strategy = owner["spec"].get("updateStrategy") or {}
+    rolling = strategy.get("rollingUpdate") or {}
+    return strategy.get("type") != "OnDelete" and rolling.get("maxSurge") not in (None, 0, "0%")
 
 
 def _fill(plan: Plan, name: str, place: _NodeState, surging: str | None) -> None:
@@ -83,7 +84,8 @@ def _fill(plan: Plan, name: str, place: _NodeState, surging: str | None) -> None
     plan.failed += [p for p in ended if p["status"]["phase"] == "Failed"]
     plan.succeeded += [p for p in ended if p["status"]["phase"] == "Succeeded"]
     running = [p for p in living if not pods.is_terminal(p)]
-    if place.start and not running and not place.pods:
+    # Only a set that surges may have a new pod beside one that is still terminating.
+    if place.start and not (place.pods if surging is None else running):
         plan.create.append(name)
     running.sort(key=lambda p: (p["metadata"].get("creationTimestamp") or "", meta.name(p)))
     if surging is None:

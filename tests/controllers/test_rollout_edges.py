@@ -114,6 +114,8 @@ def daemon_changes(pods, **rolling):
         ("old, old, old", {"maxUnavailable": "50%"}, "-n0 -n1"),
         ("new, old, old, old", {"maxSurge": "30%"}, "+n1 +n2"),
         ("unready, old unready, old, old", {"maxSurge": 1}, "+n1 +n2"),
+        ("terminating, new", {"maxSurge": 1}, "+n0"),
+        ("terminating, new", {"maxUnavailable": 1}, ""),
     ],
 )
 def test_a_daemon_set_updates_within_its_budget(pods, rolling, expected):
