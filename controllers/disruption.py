@@ -213,12 +213,14 @@ class DisruptionController(BaseController):
                 'set ".spec.minAvailable" field of the PDB to an integer value.'
             )
             self.events.event(budget, "Warning", "UnmanagedPods", message)
-        distinct = {reference["uid"]: reference for reference in controllers if reference is not None}
-        scales = dict([await self._replicas(reference, meta.namespace(budget)) for reference in distinct.values()])
+        distinct = {reference["uid"]: (reference, pod) for pod in own if (reference := meta.controller_of(pod))}
+        scales = dict([await self._replicas(reference, pod) for reference, pod in distinct.values()])
         return sum(scales.values())
 
-    async def _replicas(self, reference: OwnerReference, namespace: str) -> tuple[str, int]:
-        """Return a controller's uid and desired replicas. A ReplicaSet resolves to its Deployment."""
+    async def _replicas(self, reference: OwnerReference, pod: Object) -> tuple[str, int]:
+        """Return the uid and desired replicas of a pod's controller. A ReplicaSet resolves to its Deployment."""
+        namespace = meta.namespace(pod)
+        missing = f'found no controllers for pod "{meta.name(pod)}"'
         owner = self._find(reference, namespace)
         if owner is not None:
             above = meta.controller_of(owner)
@@ -234,9 +236,9 @@ class DisruptionController(BaseController):
             if error.not_found and not (error.status.get("details") or {}).get("name"):
                 name = f"{resource.plural}.{resource.group}".rstrip(".")
                 raise NoTarget(f"{name} does not implement the scale subresource") from None
-            raise NoTarget(str(error)) from None
+            raise NoTarget(missing if error.not_found else str(error)) from None
         if meta.uid(scale) != reference["uid"]:
-            raise NoTarget(f"{reference['kind']} {reference['name']} has been replaced")
+            raise NoTarget(missing)
         return reference["uid"], (scale.get("spec") or {}).get("replicas", 0)
 
     def _find(self, reference: OwnerReference, namespace: str) -> Object | None:
