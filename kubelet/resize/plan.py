@@ -78,17 +78,20 @@ def needs_restart(container: Object, names: set[str]) -> bool:
 
 
 def update_status(status: Object, pod: Object, given: Resources, pending: tuple[str, str] | None, error: str) -> None:
-    """Write the containers' resources and the resize conditions into ``status``.
+    """Write the resources of the containers that have been created, and the resize conditions into ``status``.
 
     ``pod`` has the allocated resources in its spec.
     ``given`` maps the names of running containers to the resources actually applied to them.
     ``pending`` is ``(reason, message)`` for PodResizePending, or None.
     ``error`` is the runtime's error in applying the resize, or "".
     """
-    allocated, under_way = resources_of(pod), False
+    allocated = {
+        each["name"]: each.get("resources") or {} for each in (*spec.init_containers(pod), *spec.containers(pod))
+    }
+    under_way = False
     for entry in (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())):
         name = entry["name"]
-        if name not in allocated:
+        if name not in allocated or not entry.get("containerID"):
             continue
         entry["resources"] = given.get(name, allocated[name])
         under_way = under_way or bool(changed(entry["resources"], allocated[name]))

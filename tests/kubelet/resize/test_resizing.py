@@ -6,6 +6,7 @@ import pytest
 
 from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.cri.api import RuntimeServiceError
+from minik8s.kubelet.resize.plan import update_status
 from tests.kubelet.conftest import Node, condition
 
 
@@ -28,6 +29,14 @@ def told(pod: Object) -> tuple[str, str]:
 def reason(pod: Object, kind: str) -> str | None:
     found = next((c for c in pod["status"]["conditions"] if c["type"] == kind), None)
     return None if found is None else found.get("reason", "")
+
+
+def test_resources_are_reported_for_each_container_that_has_been_created() -> None:
+    spec = {"initContainers": [container("50m", name="init")], "containers": [container("100m", name="c")]}
+    status = {"initContainerStatuses": [{"name": "init", "containerID": "x://1"}], "containerStatuses": [{"name": "c"}]}
+    update_status(status, {"spec": spec}, {}, None, "")
+    assert status["initContainerStatuses"][0]["allocatedResources"] == {"cpu": "50m", "memory": "64Mi"}
+    assert status["containerStatuses"] == [{"name": "c"}]
 
 
 async def test_running_container_is_resized_in_place(node: Node) -> None:
