@@ -9,6 +9,7 @@ import errno
 import os
 import secrets
 import shutil
+import stat
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -45,7 +46,8 @@ def write(directory: Path, payload: Payload, *, group: int | None = None) -> boo
         return False
     fresh = directory / f"..{time.strftime('%Y_%m_%d_%H_%M_%S', time.gmtime())}.{secrets.randbelow(10**9):09d}"
     fresh.mkdir(mode=0o755)
-    fresh.chmod(0o755)
+    # Keep the setgid bit of a volume with an fsGroup, which the directories below then inherit too.
+    fresh.chmod(0o755 | fresh.stat().st_mode & stat.S_ISGID)
     try:
         _fill(fresh, payload, group)
     except OSError:

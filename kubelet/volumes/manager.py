@@ -4,6 +4,7 @@ import asyncio
 import logging
 import os
 import posixpath
+import stat
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
@@ -157,9 +158,14 @@ class VolumeManager:
         if self._written.get(key) == files:
             return
         path = self.path(pod, volume)
-        path.mkdir(mode=0o755, parents=True, exist_ok=True)
+        path.mkdir(parents=True, exist_ok=True)
+        # The modes of upstream's emptyDir and tmpfs. Containers mount it read-only.
+        path.chmod(0o777 if plugin == "configmap" else 0o1777)
         group = fs_group(pod)
         if group is None or may_assign(group, "gid"):
+            if group is not None:
+                os.chown(path, -1, group)
+                path.chmod(path.stat().st_mode | stat.S_ISGID)
             atomic.write(path, {name: _readable_by_owner(file) for name, file in files.items()}, group=group)
         else:
             atomic.write(path, {name: _readable_by_all(file) for name, file in files.items()})

@@ -132,6 +132,18 @@ async def test_fs_group_owns_the_pods_volumes(harness: Harness) -> None:
 
 @pytest.mark.root
 @pytest.mark.parametrize(
+    ("context", "expected"), [({}, [(0, 0o1777), (0, 0o755)]), ({"fsGroup": 4711}, [(4711, 0o3777), (4711, 0o2755)])]
+)
+async def test_directories_of_a_written_volume_have_upstreams_modes(harness: Harness, context, expected) -> None:
+    of = mounting_pod({"downwardAPI": {"items": [{"path": "deep/name", "fieldRef": {"fieldPath": "metadata.name"}}]}})
+    of["spec"]["securityContext"] = context
+    await harness.volumes.set_up(of)
+    directories = (mounted(harness, of), mounted(harness, of) / "deep")
+    assert [(found.st_gid, found.st_mode & 0o7777) for found in map(Path.stat, directories)] == expected
+
+
+@pytest.mark.root
+@pytest.mark.parametrize(
     ("pod_context", "contexts", "owner", "mode"),
     [
         ({}, [{}], (0, 0), 0o644),
