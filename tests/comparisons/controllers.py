@@ -108,12 +108,17 @@ class Player:
         lines = map(self.observed.mask, snapshot._lines(obj, self.observed.created.get(meta.uid(obj), {})))
         lines = (re.sub(r"10\.1\.0\.\d+", "<pod-ip>", line) for line in lines if not self.observed._is_racy(line))
         lines = (re.sub(_PROGRESSING, "progressing", line) for line in lines)
+        lines = (re.sub(r'(?<=no controllers for pod )".*"', "<any>", line) for line in lines)
         if meta.name(obj) != self._newest:  # why a pod does not fit is as of its last attempt, whenever that was
             lines = (re.sub(r"message: 0/\d+ nodes .*, reason", "reason", line) for line in lines)
         return [self.observed.mask(f"{obj['kind']} {meta.name(obj)}"), *sorted(map(_without_other_nodes, lines))]
 
     def state(self):
-        found = sorted(self._lines(obj) for obj in self.observed.objects.values() if obj["kind"] in _KINDS)
+        objects = self.observed.objects.values()
+        kinds = set(_KINDS)
+        if any(obj["kind"] in _WORKLOADS and meta.is_deleting(obj) for obj in objects):
+            kinds.remove("ControllerRevision")  # upstream creates again those that the garbage collector deletes
+        found = sorted(self._lines(obj) for obj in objects if obj["kind"] in kinds)
         return "\n".join([f"answer: {self.answer}", *("\n    ".join(lines) for lines in found)])
 
     # --- the steps
@@ -140,7 +145,9 @@ class Player:
                     return False
                 await script.patch(step["target"], step["patch"])
                 if "replicas" in step["patch"].get("spec", {}):
-                    await self._touch_budget()
+                    await self._touch("PodDisruptionBudget")
+                elif step["target"].startswith("Node/"):
+                    await self._touch("DaemonSet")
             case "delete":
                 await script.delete(step["target"], policy=step["policy"])
             case "node":
@@ -153,11 +160,11 @@ class Player:
                         await script.delete(pod)
                 self._newest = meta.name(await script.create(step["object"]))
 
-    async def _touch_budget(self):
-        """Upstream recomputes a PodDisruptionBudget only when it or a pod changes; ours also when the workload is scaled."""
-        for budget in [obj for obj in self.observed.objects.values() if obj["kind"] == "PodDisruptionBudget"]:
+    async def _touch(self, kind):
+        """Have a status recomputed. Upstream leaves a budget's stale after scaling, and a DaemonSet's after a taint."""
+        for obj in [obj for obj in self.observed.objects.values() if obj["kind"] == kind]:
             await asyncio.sleep(1)
-            await self.script.patch(budget, {"metadata": {"annotations": {"touched": str(uuid.uuid4())}}})
+            await self.script.patch(obj, {"metadata": {"annotations": {"touched": str(uuid.uuid4())}}})
 
     def _pods(self):
         """In an order that is the same on both targets, but for pods that look the same."""
@@ -225,6 +232,9 @@ def _without_other_nodes(line):
 class Controllers(Comparison):
     parallel = 30
     listed = (
+        Listed(
+            "v1.37 clears a suspended Job's startTime", r"(suspend: true(\n    .*)*?)\n    status.startTime.*", r"\1"
+        ),
         Listed("1.34 adds the result of its DRA plugin", r" no new claims to deallocate,"),
         Listed("ours does not set this annotation", r"\n    annotations: {endpoints.kubernetes.io/last-change.*"),
     )

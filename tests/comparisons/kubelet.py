@@ -18,7 +18,7 @@ from minik8s.apimachinery.patch import MERGE_PATCH
 from minik8s.kubeclient import Client, Config, InformerFactory
 from tests.comparisons import pods
 from tests.comparisons.clusters import LocalCluster, leave_the_network
-from tests.comparisons.comparison import Comparison, Targets
+from tests.comparisons.comparison import Comparison, Listed, Targets
 from tests.comparisons.lockstep import settle
 from tests.controllers.upstream.snapshot import _flow
 from tests.waiting import eventually_async
@@ -138,7 +138,13 @@ def _status_lines(status):
 
 class Kubelet(Comparison):
     parallel = 4
-    listed = ()
+    listed = (
+        Listed(
+            "these volumes are on the node's disk",
+            r"(/v/(secret|optional|downward|projected)) (tmpfs|ext.*|xfs|btrfs)$",
+            r"\1",
+        ),
+    )
 
     def generate(self, random):
         return pods.generate(random)
