@@ -104,7 +104,10 @@ class KubeRuntimeManager:
                 continue
             try:
                 on_progress = partial(_show_pull_progress, pod, failed, name)
-                await self._starter.start(pod, container, sandbox_id, config, interruptible, on_progress)
+                killed = any(kill.name == name for kill in actions.kill)
+                await self._starter.start(
+                    pod, container, sandbox_id, config, interruptible, on_progress, just_killed=killed
+                )
                 failed.pop(name, None)
             except ContainerFailure as failure:
                 failed[name] = Failure(failure.reason, failure.message, current_world().monotonic() + failure.retry_in)

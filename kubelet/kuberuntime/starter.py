@@ -59,8 +59,14 @@ class ContainerStarter:
         sandbox_config: PodSandboxConfig,
         interruptible: Interruptible,
         on_progress: Callable[[str], None] | None = None,
+        *,
+        just_killed: bool = False,
     ) -> None:
-        """Start or restart a container, and return once its postStart hook has finished. Raises ContainerFailure."""
+        """Start or restart a container, and return once its postStart hook has finished. Raises ContainerFailure.
+
+        If it was ``just_killed`` in order to be restarted, the back-off counts from the end of the run before, as
+        upstream. Otherwise one that exits with 0 on SIGTERM would, while it waits, pass for one that has completed.
+        """
         uid = pod["metadata"]["uid"]
         name = container["name"]
         field_path = spec.field_path(pod, container)
@@ -69,7 +75,8 @@ class ContainerStarter:
             self._record_event(pod, type_, reason, message, field_path=field_path)
 
         previous = self._cache.pod(uid).container(name)
-        self._check_backoff(pod, container, previous, record_event)
+        earlier = next(iter(self._cache.pod(uid).containers_named(name)[1:]), None)
+        self._check_backoff(pod, container, earlier if just_killed else previous, record_event)
         secrets = self._config_builder.pull_secrets(pod)
         with tracehooks.span("Ensure image", container["image"], self._image_manager.ensure):
             image = await interruptible(self._image_manager.ensure(pod, container, secrets, record_event, on_progress))

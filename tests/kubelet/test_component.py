@@ -228,17 +228,14 @@ async def test_a_failed_post_start_hook_kills_the_container(node: Node) -> None:
 
 
 async def test_a_failed_liveness_probe_restarts_the_container(node: Node) -> None:
-    sick = True
-
     async def answer(container_id: str, command: list[str]) -> tuple[bytes, bytes, int]:
-        return b"", b"sick", int(sick)
+        return b"", b"sick", int(len(node.runtime.asked("start_container")) < 2)
 
     node.runtime.exec_answer = answer
     await node.start()
     probe = {"exec": {"command": ["check"]}, "periodSeconds": 1, "failureThreshold": 1}
     await node.create("sick", {"livenessProbe": probe})
     await node.until("a restart", lambda: len(node.runtime.asked("start_container")) == 2)
-    sick = False
 
     def told(of: Object) -> bool:
         return any(c["restartCount"] == 1 for c in of["status"].get("containerStatuses") or [])
@@ -461,3 +458,17 @@ async def test_container_start_failure_is_reported_in_the_status(node: Node, pol
     else:
         pod = await node.pod("p", "an error", lambda p: "waiting" in state(p) and state(p)["waiting"].get("message"))
         assert state(pod)["waiting"]["reason"] in ("RunContainerError", "CrashLoopBackOff")
+
+
+async def test_container_killed_by_its_probe_backs_off_from_the_run_before(node: Node) -> None:
+    """As kubelet 1.34 does. A wait would let an exit code of 0 complete a pod whose restartPolicy is OnFailure."""
+
+    async def answer(container_id: str, command: list[str]) -> tuple[bytes, bytes, int]:
+        return b"", b"", int(len(node.runtime.asked("start_container")) < 3)
+
+    node.runtime.exec_answer = answer
+    await node.start()
+    probe = {"exec": {"command": ["check"]}, "periodSeconds": 1, "failureThreshold": 1}
+    await node.create("sick", {"livenessProbe": probe}, restartPolicy="OnFailure")
+    await node.until("two restarts", lambda: len(node.runtime.asked("start_container")) == 3)
+    assert not await node.events("BackOff")
