@@ -4,7 +4,7 @@ import asyncio
 import difflib
 import re
 from abc import ABC, abstractmethod
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 from pathlib import Path
@@ -29,7 +29,7 @@ class Listed(NamedTuple):
 
     why: str
     pattern: str
-    replacement: str = ""
+    replacement: str | Callable[[re.Match], str] = ""
 
 
 @dataclass(frozen=True)

@@ -109,6 +109,8 @@ class Player:
         lines = (re.sub(r"10\.1\.0\.\d+", "<pod-ip>", line) for line in lines if not self.observed._is_racy(line))
         lines = (re.sub(_PROGRESSING, "progressing", line) for line in lines)
         lines = (re.sub(r'(?<=no controllers for pod )".*"', "<any>", line) for line in lines)
+        if meta.is_deleting(obj):
+            lines = (line for line in lines if not re.match(r"status\.\w+Revision", line))
         if meta.name(obj) != self._newest:  # why a pod does not fit is as of its last attempt, whenever that was
             lines = (re.sub(r"message: 0/\d+ nodes .*, reason", "reason", line) for line in lines)
         return [self.observed.mask(f"{obj['kind']} {meta.name(obj)}"), *sorted(map(_without_other_nodes, lines))]

@@ -136,9 +136,19 @@ def _status_lines(status):
             yield f"{name}: {_flow(value)}"
 
 
+def _without_generations(match):
+    return re.sub(r"observedGeneration: \d+", "observedGeneration", match[0])
+
+
 class Kubelet(Comparison):
     parallel = 4
     listed = (
+        Listed(
+            "upstream removes the run before the last",
+            r"lastState: .*((\n.*Statuses .*){,6}? state: {terminated)",
+            r"\1",
+        ),
+        Listed("ours observes a finished pod's deletion", r"(?s)(Succeeded|Failed)'\].*?^phase:", _without_generations),
         Listed(
             "these volumes are on the node's disk",
             r"(/v/(secret|optional|downward|projected)) (tmpfs|ext.*|xfs|btrfs)$",

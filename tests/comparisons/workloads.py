@@ -74,7 +74,12 @@ def _life(random: Random, manifest, edit, before: Script = ()) -> Script:
     if random.random() < 0.3:
         policy = random.choice(["Background", "Foreground", "Orphan"])
         script.append({"do": "delete", "target": f"{manifest['kind']}/web", "policy": policy})
-        script += [create, edit()] if policy == "Orphan" and manifest["kind"] != "Job" else [_on_pod(random, "reap")]
+        if policy != "Orphan" or manifest["kind"] == "Job":
+            return [*script, _on_pod(random, "reap")]
+        # Upstream creates no more pods of a StatefulSet once one's name is taken by a terminating orphan.
+        script += [*(_on_pod(random, "reap") for _ in range(6)), create]
+        # It also takes an adopted daemon pod for current if its template generation happens to match.
+        script += [] if manifest["kind"] == "DaemonSet" else [edit()]
     return script
 
 
