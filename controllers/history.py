@@ -148,7 +148,10 @@ class ControllerHistory:
 
     async def truncate(self, owner: Object, history: list[Object], live: set[str]) -> None:
         limit = owner["spec"].get("revisionHistoryLimit")
-        for revision in obsolete(history, live, 10 if limit is None else limit):
+        limit = 10 if limit is None else limit
+        if owner["kind"] == "DaemonSet":  # its limit also counts the old revisions that pods still use
+            limit = max(0, limit - sum(meta.name(revision) in live for revision in history[:-1]))
+        for revision in obsolete(history, live, limit):
             try:
                 await self._api.delete(meta.name(revision), meta.namespace(revision), uid=meta.uid(revision))
             except ApiError as error:

@@ -66,7 +66,7 @@ class TaintEvictionController(BaseController):
     async def reconcile(self, key: str) -> None:
         pod = self.pods.get(key)
         node = self.nodes.get(pods.node_name(pod)) if pod is not None else None
-        if pod is None or node is None or meta.is_deleting(pod):
+        if pod is None or node is None:
             return
         now = self.clock()
         taints = _execute_taints(node)

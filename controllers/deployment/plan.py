@@ -193,7 +193,8 @@ class _Rollout:
             return self.plan.create is not None and size > 0
         if size > desired:
             return self._resize(self.new, desired)
-        return self._resize(self.new, strategy.new_size(self.deployment, self.new, self.all_sets()))
+        allowed = strategy.new_size(self.deployment, self.new, self.all_sets())
+        return allowed != size and self._resize(self.new, allowed)
 
     def _scale_down_old(self) -> bool:
         """Scale down old ReplicaSets as far as ``maxUnavailable`` allows, removing unavailable pods first."""
@@ -245,7 +246,7 @@ class _Rollout:
         if self.new is None:
             self.select_new_set(create=True)
         assert self.new is not None
-        if self.plan.create is None:
+        if self.plan.create is None and replicas_of(self.new) != replicas_of(self.deployment):
             self._resize(self.new, replicas_of(self.deployment))
         if status.is_complete(self.deployment, self.deployment.get("status") or {}):
             self.clean_up()

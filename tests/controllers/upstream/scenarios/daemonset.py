@@ -101,3 +101,21 @@ async def surge_over_broken_pods(s):
     await s.settle("both are broken")
     await s.patch("DaemonSet/web", new_image("app:2"))
     await s.settle("replaces both, beyond maxSurge")
+
+
+@scenario("daemonset", "Pod ControllerRevision", racy=[*BRIEF, "^Event"])
+async def history_limit_counts_revisions_in_use(s):
+    await deployed(s, "a", updateStrategy={"type": "OnDelete"}, revisionHistoryLimit=1)
+    await s.patch("DaemonSet/web", new_image("app:2"))
+    await s.settle("keeps the pod's revision")
+    await s.patch("DaemonSet/web", new_image("app:3"))
+    await s.settle("forgets the one between")
+
+
+@scenario("daemonset taint-eviction", "Pod", racy=[*BRIEF, "^Event"])
+async def terminating_pod(s):
+    await deployed(s, "a", updateStrategy={"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}})
+    await s.delete(*await s.pods())
+    await s.settle("a set that surges replaces it at once")
+    await s.patch("Node/$ns-a", {"spec": {"taints": [{"key": "team", "effect": "NoExecute"}]}})
+    await s.settle("a NoExecute taint marks it as disrupted")

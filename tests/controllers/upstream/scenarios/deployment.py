@@ -83,3 +83,10 @@ async def release(s):
     await deployed(s, replicas=1)
     await s.patch((await s.list("ReplicaSet"))[0], "metadata: {labels: {app: debug}}")
     await s.settle("releases the ReplicaSet, and its successor's name collides")
+
+
+@scenario("deployment", "ReplicaSet", racy=BRIEF)
+async def strategy_change(s):
+    await deployed(s, replicas=2, strategy={"rollingUpdate": {"maxSurge": 2}})
+    await s.patch("Deployment/web", "spec: {strategy: {type: Recreate, rollingUpdate: null}}")
+    await s.settle("leaves max-replicas alone")

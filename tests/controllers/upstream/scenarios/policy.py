@@ -150,3 +150,13 @@ async def resource_claims(s):
     await s.settle("creates the claim", after=15)
     await s.finish("Pod/app")
     await s.settle("deletes it when the pod has ended")
+
+
+@scenario("disruption", "PodDisruptionBudget", racy=["^Event"])
+async def disruption_budget_of_a_deleted_controller(s):
+    await s.create(workload("StatefulSet", replicas=1), budget("web", maxUnavailable=1))
+    await s.until("the pod", lambda: s.has_pods(1))
+    await s.run()
+    await s.settle("healthy")
+    await s.delete("StatefulSet/web")
+    await s.settle("finds no controller for the terminating pod")
