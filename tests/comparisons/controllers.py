@@ -43,8 +43,9 @@ class ControlPlane:
     def _route(self, apply, obj):
         name = re.match(NAMESPACE, meta.namespace(obj) or meta.name(obj))
         if name and (player := self.players.get(name[0])):
+            if not _is_another_attempt(player.observed.objects.get(meta.uid(obj)), obj):
+                player.changed = time.monotonic()
             apply(player.observed, obj)
-            player.changed = time.monotonic()
 
     @asynccontextmanager
     async def watching(self):
@@ -109,11 +110,17 @@ class Player:
         lines = (re.sub(r"10\.1\.0\.\d+", "<pod-ip>", line) for line in lines if not self.observed._is_racy(line))
         lines = (re.sub(_PROGRESSING, "progressing", line) for line in lines)
         lines = (re.sub(r'(?<=no controllers for pod )".*"', "<any>", line) for line in lines)
+        if obj["kind"] == "PersistentVolumeClaim" and meta.name(obj).removeprefix("data-") in self._terminating():
+            # If a set is scaled up again before its pod is gone, ours takes the claim back, and upstream loses it.
+            lines = (line for line in lines if not line.startswith("owner:"))
         if meta.is_deleting(obj):
             lines = (line for line in lines if not re.match(r"status\.\w+Revision", line))
         if meta.name(obj) != self._newest:  # why a pod does not fit is as of its last attempt, whenever that was
             lines = (re.sub(r"message: 0/\d+ nodes .*, reason", "reason", line) for line in lines)
         return [self.observed.mask(f"{obj['kind']} {meta.name(obj)}"), *sorted(map(_without_other_nodes, lines))]
+
+    def _terminating(self):
+        return {meta.name(obj) for obj in self.observed.objects.values() if meta.is_deleting(obj)}
 
     def state(self):
         objects = self.observed.objects.values()
@@ -130,7 +137,7 @@ class Player:
         self.answer = "ok"
         self._newest = ""
         try:
-            return await (self._play_on_pod(step) if "pod" in step else self._play(step)) is not False
+            return await (self._play_on_pod(step) if "pod" in step else self._play(step))
         except ApiError as error:
             self.answer = f"{error.code} {error.reason}"
             return True
@@ -139,12 +146,12 @@ class Player:
 
     async def _play(self, step):
         script = self.script
+        if step.get("if") == "ready" and not all(_applies("unready", pod) for pod in self._pods()):
+            return False
         match step["do"]:
             case "create":
                 await script.create(step["object"])
             case "patch":
-                if step.get("if") == "ready" and not all(_applies("unready", pod) for pod in self._pods()):
-                    return False
                 await script.patch(step["target"], step["patch"])
                 if "replicas" in step["patch"].get("spec", {}):
                     await self._touch("PodDisruptionBudget")
@@ -161,6 +168,7 @@ class Player:
                     if not pod["spec"].get("nodeName"):
                         await script.delete(pod)
                 self._newest = meta.name(await script.create(step["object"]))
+        return True
 
     async def _touch(self, kind):
         """Have a status recomputed. Upstream leaves a budget's stale after scaling, and a DaemonSet's after a taint."""
@@ -213,6 +221,16 @@ class Player:
         await self.script._force_delete(pod)
 
 
+def _is_another_attempt(old, new):
+    """Return whether only the scheduler's message has changed, as it does whenever another script adds a node."""
+
+    def progress(pod):
+        return pod["spec"].get("nodeName"), pod["status"].get("nominatedNodeName"), meta.is_deleting(pod)
+
+    failed = old and old["kind"] == "Pod" and not old["spec"].get("nodeName") and old["status"].get("conditions")
+    return failed and progress(old) == progress(new)
+
+
 def _applies(do, pod):
     if meta.is_deleting(pod):
         return do == "reap" and bool(pod["spec"].get("nodeName"))
@@ -225,9 +243,7 @@ def _applies(do, pod):
 def _without_other_nodes(line):
     """Remove the counts of other scripts' nodes from a message of the scheduler."""
     line = re.sub(r"0/\d+ nodes", "0/N nodes", line)
-    other = (
-        r"\d+ (node\(s\) didn't satisfy plugin\(s\) \[NodeAffinity[\w ]*\]|Preemption is not helpful for scheduling)"
-    )
+    other = r"\d+ (node\(s\) didn't satisfy plugin\(s\) \[[\w ]*\]|Preemption is not helpful for scheduling)"
     return re.sub(rf"{other}, |, {other}|{other}", "", line)
 
 
