@@ -22,6 +22,7 @@ from minik8s.kubelet.status import conditions
 
 _MAX_MESSAGES = 12 * 1024  # shared evenly by a pod's containers (upstream's normalizeStatus)
 _NOT_FOUND_MESSAGE = "The container could not be located when the pod was {}.  The container used to be Running"
+_NEVER_STARTED_MESSAGE = "The container could not be located when the pod was terminated"
 
 
 @dataclass(slots=True)
@@ -75,8 +76,32 @@ def generate(pod: Object, observed: ObservedPod, inputs: Inputs) -> Object:
         status["phase"] = old["phase"]
     else:
         status["phase"] = phase(pod, status, terminal=inputs.terminating)
+    if inputs.terminating and status["phase"] in ("Succeeded", "Failed"):
+        _end_waiting_containers(pod, status)
     conditions.update(pod, status, has_sandbox=bool(observed.ready_sandboxes), now=inputs.now)
     return status
+
+
+def _end_waiting_containers(pod: Object, status: Object) -> None:
+    """Report the containers that a finished pod was waiting for as terminated. Upstream: ``TerminatePod``.
+
+    Those whose turn never came keep waiting: the init containers after the current one, and all others until the pod
+    has been initialized.
+    """
+
+    def has_run(entry: Object) -> bool:
+        return "waiting" not in entry["state"] or "terminated" in entry["lastState"]
+
+    init = status.get("initContainerStatuses") or []
+    regular = status.get("containerStatuses") or []
+    reached = init[: max((number for number, entry in enumerate(init, 1) if has_run(entry)), default=1)]
+    initialized = not init or any(map(has_run, regular))
+    if not initialized and not spec.is_sidecar(spec.init_containers(pod)[-1]):
+        initialized = init[-1]["state"].get("terminated", {}).get("exitCode") == 0
+    for entry in (*reached, *(regular if initialized else ())):
+        if "waiting" in entry["state"]:
+            unknown = {"exitCode": 137, "reason": "ContainerStatusUnknown", "message": _NEVER_STARTED_MESSAGE}
+            entry["state"] = {"terminated": {**unknown, "startedAt": None, "finishedAt": None}}
 
 
 def _set_pod_ips(pod: Object, observed: ObservedPod, inputs: Inputs, status: Object) -> None:

@@ -257,3 +257,14 @@ def test_user_is_reported_if_the_runtime_reports_it(user, reported) -> None:
     of = pod()
     found = status(of, observed(of, sandbox(of), run(of, user=user)))
     assert found["containerStatuses"][0].get("user") == reported
+
+
+@pytest.mark.parametrize(("init", "ended"), [([], ["a"]), (["i", "j"], ["i"])])
+def test_a_pod_that_ends_before_it_starts_reports_what_it_waited_for_as_terminated(init, ended) -> None:
+    """As kubelet 1.34 does."""
+    of = pod("a", initContainers=[container(name) for name in init])
+    for _ in range(2):  # the second time from its own report
+        of["status"] = found = status(of, observed(of), terminating=True)
+        entries = [*found.get("initContainerStatuses", ()), *found["containerStatuses"]]
+        codes = {e["name"]: e["state"]["terminated"]["exitCode"] for e in entries if "terminated" in e["state"]}
+        assert (found["phase"], codes) == ("Failed", dict.fromkeys(ended, 137))
