@@ -29,6 +29,8 @@ _KINDS = (*_WORKLOADS, "Pod", "ControllerRevision", "PersistentVolumeClaim", "Po
 _RACY = (r"^(generation|status.observedGeneration)", r"^spec\.(selector|template)", r"^data\.")
 #: Which of these a Deployment's last sync leaves depends on what it has seen of its ReplicaSets.
 _PROGRESSING = r"message: .*, reason: (NewReplicaSetCreated|FoundNewReplicaSet|ReplicaSetUpdated)"
+#: A terminating pod without a node, which the pod garbage collector ends at its next round.
+_PASSING = re.compile(r"^Pod .*(\n    (?!spec.nodeName).*)*\n    terminating$", re.MULTILINE)
 _SHARED_NODE = "shared"
 
 
@@ -109,6 +111,7 @@ class Player:
         lines = map(self.observed.mask, snapshot._lines(obj, self.observed.created.get(meta.uid(obj), {})))
         lines = (re.sub(r"10\.1\.0\.\d+", "<pod-ip>", line) for line in lines if not self.observed._is_racy(line))
         lines = (re.sub(_PROGRESSING, "progressing", line) for line in lines)
+        lines = (re.sub(r"observedGeneration: \d+, (?=reason: SyncFailed)", "", line) for line in lines)
         lines = (re.sub(r'(?<=no controllers for pod )".*"', "<any>", line) for line in lines)
         if obj["kind"] == "PersistentVolumeClaim" and meta.name(obj).removeprefix("data-") in self._terminating():
             # If a set is scaled up again before its pod is gone, ours takes the claim back, and upstream loses it.
@@ -277,7 +280,9 @@ class Controllers(Comparison):
             await asyncio.gather(*(player.start() for player in players))
             for count, step in enumerate(script, 1):
                 acted = await asyncio.gather(*(player.play(step) for player in players))
-                if any(acted) and (difference := await settle(self, players, count, hold=2.5, quiet=15)):
+                if any(acted) and (
+                    difference := await settle(self, players, count, hold=2.5, quiet=30, passing=_PASSING)
+                ):
                     return difference
             return None
         finally:

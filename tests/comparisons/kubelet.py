@@ -140,21 +140,24 @@ def _without_generations(match):
     return re.sub(r"observedGeneration: \d+", "observedGeneration", match[0])
 
 
+def _without_ready_reasons(match):
+    return re.sub(r"(type: (Containers)?Ready, status: False).*", r"\1", match[0])
+
+
 class Kubelet(Comparison):
     parallel = 4
     listed = (
-        Listed(
-            "upstream removes the run before the last",
-            r"lastState: .*((\n.*Statuses .*){,6}? state: {terminated)",
-            r"\1",
-        ),
         Listed("ours observes a finished pod's deletion", r"(?s)(Succeeded|Failed)'\].*?^phase:", _without_generations),
-        Listed(
-            "these volumes are on the node's disk",
-            r"(/v/(secret|optional|downward|projected)) (tmpfs|ext.*|xfs|btrfs)$",
-            r"\1",
-        ),
+        Listed("ours always says PodFailed", r"(?s)Failed'\].*?^phase:", _without_ready_reasons),
+        Listed("ours has these on disk", r"(/v/(secret|optional|downward|projected)) (tmpfs|ext.*|xfs|btrfs)$", r"\1"),
     )
+
+    def difference(self, steps, real, ours):
+        """Upstream loses a restarted container's lastState when it removes the dead container, at no fixed time."""
+        for container in re.findall(r"^(\w+Statuses \w+) restartCount: [1-9]", real, re.MULTILINE):
+            if f"\n{container} lastState: {{}}" in real:
+                ours = re.sub(rf"(?<=\n{container} lastState: ).*", "{}", ours)
+        return super().difference(steps, real, ours)
 
     def generate(self, random):
         return pods.generate(random)

@@ -20,14 +20,15 @@ trap 'note TERM `alive`; rm /ctl/$0.alive; exit $ON_TERM' TERM
 note start
 {
   echo "arguments: $*"; echo "id: `id -u` `id -g` `id -G`"; echo "cwd: $PWD umask: `umask`"; uname -n
-  tr '\n\0' '~\n' < /proc/self/environ | sort
+  tr '\n\0' '~\n' < /proc/$$/environ | sort
   grep -E '^(Cap|NoNewPrivs|Seccomp:)' /proc/self/status
   cut -d' ' -f5,6 /proc/self/mountinfo | cut -d, -f1 | grep -vE '^/(usr|sys/fs/cgroup/)' | sort
-  grep -v '^#' /etc/hosts; cat /etc/resolv.conf /proc/sys/net/ipv4/ip_local_port_range
+  grep -v '^#' /etc/hosts; grep -v options /etc/resolv.conf; grep options /etc/resolv.conf | tr ' ' '\n' | sort
+  cat /proc/sys/net/ipv4/ip_local_port_range
   cat /proc/self/oom_score_adj; grep 'open files' /proc/self/limits
   cd /sys/fs/cgroup; grep -s . memory/memory.limit_in_bytes cpu/cpu.shares cpu/cpu.cfs_quota_us memory.max cpu.max cpu.weight
   find -L /v /var/run/secrets -name '..*' -prune -o -printf '%p %y %m %U:%G\n' | sort
-  find -L /v -name '..*' -prune -o -type f -exec grep -H '' {} + | sort
+  find -L /v -name '..*' -prune -o -type f -exec grep -sH '' {} + | sort
   stat -f -c '%n %T' /v/*; stat -c '%n %a %u:%g' /dev/termination-log /etc/hosts
 } > /ctl/$0.new 2>&1
 mv /ctl/$0.new /ctl/$0.seen; touch /ctl/$0.alive
@@ -121,6 +122,8 @@ def _container(random: Random, role: str, number: int) -> Step:
 
 def _pod(random: Random) -> Step:
     context = _identity(random) | _some(random, 0.4, fsGroup=2000, supplementalGroups=[5, 3000])
+    if "runAsUser" not in context:
+        context.pop("runAsGroup", None)  # containerd 1.6 refuses such a sandbox, which upstream asks for
     context |= _some(random, 0.2, sysctls=[{"name": "net.ipv4.ip_local_port_range", "value": "2000 3000"}])
     dns = {"searches": ["example.test"], "options": [{"name": "ndots", "value": "2"}, {"name": "edns0"}]}
     return {

@@ -57,7 +57,7 @@ class Script:
     async def _await_watch(self, written: Object) -> Object:
         """Wait until a write has reached the watches. Those of two kinds are not ordered, so a later write could overtake it."""
         if written["kind"] in (*ALWAYS_WATCHED, *self.observed.scenario.kinds):
-            uid, version = meta.uid(written), int(written["metadata"]["resourceVersion"])
+            uid, version = meta.uid(written), int(written["metadata"].get("resourceVersion", 0))
             what = f"a watch shows {written['kind']} {meta.name(written)}"
             await eventually_async(lambda: self.observed.versions.get(uid, 0) >= version, what, DEADLINE)
         return written
