@@ -95,8 +95,8 @@ def lasting_findings(seen: Observation, step: int, title: str, seconds: float) -
 def request_findings(runs: Sequence[Observation], titles: Sequence[str]) -> Iterator[Finding]:
     """Yield what every one of the runs shows: requests while idle, writes that change nothing, and crashes."""
     rates = [_idle_rates(seen) for seen in runs]
-    hot = []
-    polled = []
+    hot: list[str] = []
+    polled: list[str] = []
     for request in sorted(set.intersection(*(set(each) for each in rates))):
         rate, count, step = min(each[request] for each in rates)
         is_hot = count >= _FEWEST_HOT and rate >= (_HOT_WRITES if request.is_write else _HOT_REQUESTS)

@@ -13,6 +13,8 @@ from minik8s.operatorcheck._fields import flatten, masked
 _SUFFIX, _MAX_PREFIX = 5, 58
 #: The groups of the built-in kinds whose controllers create objects.
 _BUILT_IN_OWNERS = ("v1", "apps/v1", "batch/v1")
+_SYSTEM_KINDS = ("Endpoints", "Node", "CSINode", "APIService", "FlowSchema", "PriorityLevelConfiguration")
+_SYSTEM_NAMESPACES = ("kube-system", "kube-public", "kube-node-lease")
 
 
 class Ref(NamedTuple):
@@ -54,9 +56,13 @@ class Version:
 
     @property
     def is_derived(self) -> bool:
-        """Whether a built-in controller maintains the object for another one, as a ReplicaSet's Pod."""
+        """Whether a built-in controller maintains the object for another one, as a ReplicaSet's Pod, or for the
+        cluster itself.
+        """
+        if self.obj["kind"] in _SYSTEM_KINDS or meta.namespace(self.obj) in _SYSTEM_NAMESPACES:
+            return True
         owner = meta.controller_of(self.obj)
-        return self.obj["kind"] == "Endpoints" or (owner is not None and owner.get("apiVersion") in _BUILT_IN_OWNERS)
+        return owner is not None and owner.get("apiVersion") in _BUILT_IN_OWNERS
 
 
 @dataclass

@@ -19,7 +19,9 @@ _VOLATILE_KEYS = frozenset((
 #: Paths of built-in kinds that record how the cluster's own components got there.
 _HISTORY = {
     "Node": re.compile(r"status\."),
-    "Pod": re.compile(r"spec\.nodeName|status\.(?!phase$|conditions\[.*\]\.status$)"),
+    "Pod": re.compile(
+        r"spec\.nodeName|metadata\.labels\.topology\.kubernetes\.io/|status\.(?!phase$|conditions\[.*\]\.status$)"
+    ),
     "Deployment": re.compile(r"status\.conditions"),
     "ReplicaSet": re.compile(r"status\.conditions"),
     "Job": re.compile(r"status\.conditions\[.*\]\.message|status\.uncountedTerminatedPods"),
@@ -29,7 +31,7 @@ _MASKS = {
     "uid": r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}",
     "time": r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d{1,9})?(?:Z| ?[+-]\d\d:?\d\d)?",
     "token": r"(?<=kube-api-access-)[a-z0-9]{5}",
-    "node": r"\bhollow-\d+\b",
+    "node": r"\b(?:hollow|zone)-\d+\b",
     "address": r"\b(?:24[01]\.\d+|10\.96)\.\d+\.\d+\b|(?<=127\.0\.0\.1:)\d+",
     "pem": r"(?:-----BEGIN |LS0tLS1CRUdJTi)(?s:.*)",
 }

@@ -162,7 +162,8 @@ def _points_of(number: int, step: StepActions) -> Iterator[Point]:
     for write in step.writes:
         yield Point("crash", number, write)
         yield Point("lost-reply", number, write)
-        yield from (Point(fault, number, write) for fault in ERROR_CODES)
+        yield Point("error-500", number, write)
+        yield Point("error-503", number, write)
     for event in step.events if number else ():
         yield Point("unseen", number, event)
         if event.verb == "DELETED" and event.kind in step.recreated:

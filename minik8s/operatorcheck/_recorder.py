@@ -30,6 +30,8 @@ class Recorder:
     def __init__(self, home: Home) -> None:
         self.store = snapshots.store(home)
         self.objects: dict[Ref, Version] = {}
+        #: The built-in controllers' service accounts, which appear on first use. They are not among the objects.
+        self.controller_accounts: snapshots.Snapshot = {}
         self.revision = 0
         self.listeners: list[Listener] = []
         self._refs: dict[str, Ref] = {}
@@ -75,11 +77,24 @@ class Recorder:
                     self._record(event["kv"], deleted=event.get("type") == "DELETE")
                     self.revision = int(event["kv"]["mod_revision"])
 
+    def _is_controller_account(self, key: str) -> bool:
+        name = key.removeprefix(f"{_ROOT}serviceaccounts/kube-system/")
+        return f"{_ROOT}clusterrolebindings/system:controller:{name}" in self._refs
+
     def _record(self, pair: dict[str, Any], *, deleted: bool) -> None:
         key = b64decode(pair["key"]).decode(errors="replace")
         if not key.startswith(_ROOT) or key.startswith(_IGNORED):
             return
+        if self._is_controller_account(key):
+            if deleted:
+                self.controller_accounts.pop(key, None)
+            else:
+                self.controller_accounts[key] = b64decode(pair["value"])
+            return
+        old: Version | None
         if deleted:
+            if key not in self._refs:
+                return
             ref = self._refs.pop(key)
             old = self.objects.pop(ref)
             new = None

@@ -174,7 +174,7 @@ class Setup:
             "spec.serviceAccountName": self.account.name if self.account else "default",
             "status.podIP": "127.0.0.1",
         }
-        values = {}
+        values: dict[str, str] = {}
         for source in self.container.get("envFrom") or ():
             for key, kind in (("secretRef", "Secret"), ("configMapRef", "ConfigMap")):
                 found = data(kind, source[key]["name"]) if key in source else {}

@@ -98,7 +98,7 @@ def edits(sample: Object) -> list[Object]:
     """Return JSON patch operations that a user might make, the most telling first: one more replica, another image,
     other text. The last one, a label, suits every object.
     """
-    ranked = []
+    ranked: list[tuple[int, tuple[str | int, ...], object]] = []
     content = {key: sample[key] for key in ("spec", "data") if key in sample and sample["kind"] != "Secret"}
     for path, value in _scalars(content, ()):
         key = str(path[-1])

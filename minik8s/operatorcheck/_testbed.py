@@ -113,12 +113,15 @@ class Testbed:
 
     async def reset(self) -> None:
         """Return to the state after the setup. The operator has stopped."""
+        recorder = self.observer.recorder
         for _ in range(_RESTORES):
-            await snapshots.restore(self.observer.recorder.store, self._snapshot)
-            await self.observer.recorder.catch_up()
-            restored = dict(self.observer.recorder.objects)
+            await recorder.catch_up()
+            # Deleting a controller's account would revoke its token.
+            await snapshots.restore(recorder.store, self._snapshot | recorder.controller_accounts)
+            await recorder.catch_up()
+            restored = dict(recorder.objects)
             await self.observer.calm()
-            if self.observer.recorder.objects == restored:
+            if recorder.objects == restored:
                 return
 
     async def close(self) -> None:

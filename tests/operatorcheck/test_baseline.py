@@ -30,7 +30,8 @@ def differences(undisturbed, found, **how):
 def test_a_pod_on_another_node_with_another_token_volume_is_the_same():
     def pod(node, suffix, image="a"):
         spec = {"nodeName": node, "volumes": [{"name": f"kube-api-access-{suffix}"}], "containers": [{"image": image}]}
-        return state(obj("Pod", "p", spec=spec, status={"hostIP": node, "phase": "Running", "startTime": suffix}))
+        status = {"hostIP": node, "phase": "Running", "startTime": suffix}
+        return state(obj("Pod", "p", {"labels": {"topology.kubernetes.io/zone": node}}, spec=spec, status=status))
 
     usual = [pod("one", "xxxxx")] * 3
     assert differences(usual, pod("two", "zzzzz")) == []
@@ -121,3 +122,9 @@ def test_a_later_undisturbed_run_can_clear_a_difference():
     assert baseline.differences(0, coin("tails"))
     baseline.learn(0, coin("tails"))
     assert not baseline.differences(0, coin("tails"))
+
+
+def test_what_the_cluster_adds_to_kube_system_counts_only_if_the_operator_writes_it():
+    account = obj("ServiceAccount", "pod-garbage-collector", {"namespace": "kube-system"})
+    assert differences([state()], state(account)) == []
+    assert differences([state()], state(account, written=[account]))
