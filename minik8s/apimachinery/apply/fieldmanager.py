@@ -6,6 +6,7 @@ with managers that set a different one. Fields dropped from the configuration ar
 them.
 """
 
+import contextlib
 from collections.abc import Callable
 
 import orjson
@@ -84,34 +85,28 @@ class FieldManager:
         Valid managedFields sent by the client are accepted, and an empty list clears all owners. If they are absent
         or invalid, the live object's are used.
         """
-        entries, trusted = self._entries(live, new)
-        if not entries and (live or {}).get("metadata", {}).get("uid"):
-            return _with_entries(new, [])  # ownership is not tracked again until the next apply
         try:
-            owners = managed.decode(entries, trusted=trusted)
+            owners = self._owners_before(live, new)
+            if not owners and (live or {}).get("metadata", {}).get("uid"):
+                return _with_entries(new, [])  # ownership is not tracked again until the next apply
             owners = self._updated(live or self.zero, new, owners, manager, now)
         except (ElementError, ManagedFieldsError):
             # An object with malformed lists is still written, with its owners unchanged.
             return _with_entries(new, (live or {}).get("metadata", {}).get("managedFields") or [])
         return _with_entries(new, managed.encode(owners))
 
-    def _entries(self, live: Object | None, new: Object) -> tuple[list[Object], bool]:
-        """Choose the managedFields that an update starts from: the client's if it sent valid, changed ones, none if it
-        asked for a reset, else the live object's. On a subresource, the client's are ignored.
-
-        Return the entries, and True unless they came from the client and so still need normalizing.
+    def _owners_before(self, live: Object | None, new: Object) -> Managed:
+        """Return the owners that an update starts from: the client's if it sent valid, changed managedFields, none if
+        it asked for a reset, else the live object's. On a subresource, the client's are ignored.
         """
-        ours = (live or {}).get("metadata", {}).get("managedFields") or []
-        theirs = new.get("metadata", {}).get("managedFields")
-        if self.subresource or theirs is None or theirs == ours:
-            return ours, True
-        if managed.is_reset(theirs):
-            return [], True
-        try:
-            managed.decode(theirs)
-        except ManagedFieldsError:
-            return ours, True
-        return theirs, False
+        stored = (live or {}).get("metadata", {}).get("managedFields") or []
+        sent = new.get("metadata", {}).get("managedFields")
+        if not self.subresource and sent is not None and sent != stored:
+            if managed.is_reset(sent):
+                return {}
+            with contextlib.suppress(ManagedFieldsError):
+                return managed.decode(sent)
+        return managed.decode(stored, trusted=True)
 
     def _updated(self, live: Object, new: Object, owners: Managed, manager: str, now: str | None) -> Managed:
         changes = _Changes(self, live, new)
