@@ -2,7 +2,7 @@
 
 from fastapi import APIRouter, FastAPI
 from starlette.middleware import Middleware
-from starlette.types import ASGIApp, Receive, Scope, Send
+from starlette.types import ASGIApp
 
 from minik8s.apimachinery.release import BUILD
 from minik8s.apiserver.context import Context
@@ -63,15 +63,6 @@ class App(FastAPI):
         for router in (*routers(context), self._tracing.router(), *self._enable_faults()):
             # No router has a prefix or dependencies, and include_router would match each request twice.
             self.router.routes.extend(router.routes)
-
-    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Pass a request to the first filter, without FastAPI's checks for features that are off: lifespan events, a
-        root path and telemetry.
-        """
-        if self.middleware_stack is None:
-            self.middleware_stack = self.build_middleware_stack()
-        scope["app"] = self
-        await self.middleware_stack(scope, receive, send)
 
     def _enable_faults(self) -> list[APIRouter]:
         """Add the fault filter if the server was started for it, and return the routers that control it."""

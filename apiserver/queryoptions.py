@@ -6,6 +6,7 @@ The handlers validate combinations of options.
 Upstream: ``metav1.ListOptions``, ``corev1.PodLogOptions`` and their siblings.
 """
 
+import functools
 from typing import Annotated, ClassVar, Self
 
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field
@@ -30,21 +31,16 @@ class QueryOptions(BaseModel):
     @classmethod
     def of(cls, request: Request) -> Self:
         """Parse the request's query string into these options. Raise 400 if a numeric parameter is not an integer."""
-        raw = request.scope["query_string"]
-        options = _parsed.get((cls, raw))
-        if options is None:
-            lists = {name: request.query_all(name) for name in cls.repeated}
-            options = cls.model_validate(request.query | lists)
-            if len(raw) <= _CACHED_QUERY_BYTES:
-                if len(_parsed) >= _CACHE_SIZE:
-                    _parsed.clear()
-                _parsed[cls, raw] = options
-        return options  # type: ignore[return-value]
+        if not request.query:
+            return cls._defaults()
+        lists = {name: request.query_all(name) for name in cls.repeated}
+        return cls.model_validate(request.query | lists)
 
-
-#: Clients repeat their queries, and the models are immutable.
-_parsed: dict[tuple[type[QueryOptions], bytes], QueryOptions] = {}
-_CACHE_SIZE, _CACHED_QUERY_BYTES = 128, 256
+    @classmethod
+    @functools.cache
+    def _defaults(cls) -> Self:
+        """Return the options of a request without a query. Models are immutable, so one serves all such requests."""
+        return cls.model_validate({})
 
 
 class TableOptions(QueryOptions):

@@ -190,9 +190,7 @@ class KVExecutor:
 
 def is_read_only(request: Any) -> bool:
     """Report whether a transaction has no writes in any branch."""
-    if (success := request.success) and success[0].HasField("request_put"):
-        return False
-    for op in (*success, *request.failure):
+    for op in (*request.success, *request.failure):
         kind = op.WhichOneof("request")
         if kind in ("request_put", "request_delete_range"):
             return False
