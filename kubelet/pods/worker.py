@@ -18,7 +18,7 @@ from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.failures import Failure
-from minik8s.kubelet.cri.api import RuntimeServiceError
+from minik8s.kubelet.cri.api import ContainerState, RuntimeServiceError
 from minik8s.kubelet.kuberuntime.interruptible import Interrupted, Interruptible
 from minik8s.kubelet.kuberuntime.manager import KubeRuntimeManager, SandboxFailure
 from minik8s.kubelet.pleg.cache import PLEG
@@ -230,7 +230,7 @@ class PodWorker:
         pod = {**self.pod, "status": status}
         if not await self._prerequisites.ensure(pod, self._interruptible):
             return 5.0  # the worker is also woken when the network becomes ready
-        self._report_soon()
+        self._report_soon({container.id for container in self._cache.pod(self.uid).running})
         had_failures = bool(self._start_failures)
         try:
             retry_delay = await self._runtime_manager.sync_pod(pod, self._start_failures, self._interruptible)
@@ -243,16 +243,23 @@ class PodWorker:
             return None
         return self._next_sync_in(retry_delay)
 
-    def _report_soon(self) -> None:
+    def _report_soon(self, running: set[str]) -> None:
         """Report the status every second while containers start.
 
         One container may be running while another's image is pulled for minutes, and network policies block a pod
         until its IP is reported.
+
+        ``running`` are the ids of the containers that ran when this sync began. If one has since exited with 0, the
+        sync may have killed it to restart it. Nothing is reported then: the API server would take it for completed,
+        and refuse the status of its next run.
         """
 
         def report() -> None:
-            self._report()
-            self._report_soon()
+            observed = self._cache.pod(self.uid)
+            latest = filter(None, (observed.container(each["name"]) for each in spec.containers(self.pod)))
+            if not any(c.id in running and c.state is ContainerState.EXITED and not c.exit_code for c in latest):
+                self._report()
+            self._report_soon(running)
 
         self._timer = asyncio.get_running_loop().call_later(_REPORT_SECONDS, report)
 

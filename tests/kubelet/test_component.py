@@ -472,3 +472,32 @@ async def test_container_killed_by_its_probe_backs_off_from_the_run_before(node:
     await node.create("sick", {"livenessProbe": probe}, restartPolicy="OnFailure")
     await node.until("two restarts", lambda: len(node.runtime.asked("start_container")) == 3)
     assert not await node.events("BackOff")
+
+
+async def test_container_that_exits_with_0_when_killed_is_not_reported_completed_during_its_restart(
+    node: Node, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The API server would refuse every later status of the pod."""
+    create = node.runtime.create_container
+
+    async def answer(container_id: str, command: list[str]) -> tuple[bytes, bytes, int]:
+        return b"", b"", int(len(node.runtime.asked("start_container")) < 2)
+
+    async def stop_cleanly(container_id: str, timeout: float) -> None:
+        node.runtime.exit(container_id, 0)
+
+    async def create_slowly(*arguments: Any) -> str:
+        await asyncio.sleep(0.2)  # several reports are due meanwhile
+        return await create(*arguments)
+
+    monkeypatch.setattr("minik8s.kubelet.pods.worker._REPORT_SECONDS", 0.01)
+    vars(node.runtime).update(exec_answer=answer, stop_container=stop_cleanly, create_container=create_slowly)
+    await node.start()
+    probe = {"exec": {"command": ["check"]}, "periodSeconds": 1, "failureThreshold": 1}
+    await node.create("sick", {"livenessProbe": probe}, restartPolicy="OnFailure")
+
+    def settled(of: Object) -> bool:
+        restarted = any(c["restartCount"] for c in of["status"].get("containerStatuses") or [])
+        return restarted or of["status"]["phase"] == "Succeeded"
+
+    assert (await node.pod("sick", "restarted or completed", settled))["status"]["phase"] == "Running"
