@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import _signal  # type: ignore[import-not-found]
 import _socket
-import gc
 import posix
 
 from . import monitor, pause, syscalls, wire
@@ -30,9 +29,6 @@ def main(fd: int) -> None:
     syscalls.prctl(syscalls.PR_SET_NAME, syscalls.name_argument("mk8s-spawner"))
     _signal.signal(_signal.SIGCHLD, _signal.SIG_IGN)  # children are reaped by the kernel
     _signal.signal(_signal.SIGINT, _signal.SIG_IGN)  # a terminal's ^C is for the kubelet, which then closes us
-    # Nothing here makes cycles; a collection would only write to pages that the children share.
-    gc.disable()
-    gc.freeze()
     while True:
         packet = wire.receive(control)
         if packet is None:
