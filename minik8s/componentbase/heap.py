@@ -10,9 +10,6 @@ import ctypes
 import gc
 import sys
 import time
-from collections.abc import Iterator
-
-from minik8s.componentbase.backoff import Backoff
 
 _LIBC = ctypes.CDLL(None)
 _PERIOD_SECONDS = 60.0
@@ -29,19 +26,15 @@ def start() -> None:
     gc.set_threshold(*_THRESHOLDS)
     collector = Collector()
     gc.callbacks.append(collector.observe)
-    _maintain(collector, Backoff(1.0, _PERIOD_SECONDS).delays(), 0.0)
+    asyncio.get_running_loop().call_later(_PERIOD_SECONDS, _maintain, collector)
 
 
-def _maintain(collector: "Collector", pauses: Iterator[float], paused: float) -> None:
-    """Return free heap pages to the kernel, soon after start and then once a minute, after a collection. On its own,
-    glibc trims only the top of the heap.
-    """
-    if paused >= _PERIOD_SECONDS:
-        collector.collect()
+def _maintain(collector: "Collector") -> None:
+    """Collect garbage and return free heap pages to the kernel, once a minute. glibc trims only the top of its heap."""
+    collector.collect()
     if hasattr(_LIBC, "malloc_trim"):  # glibc
         _LIBC.malloc_trim(0)
-    pause = next(pauses)
-    asyncio.get_running_loop().call_later(pause, _maintain, collector, pauses, pause)
+    asyncio.get_running_loop().call_later(_PERIOD_SECONDS, _maintain, collector)
 
 
 class Collector:
