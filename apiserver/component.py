@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import gc
 import logging
 import os
 import socket
@@ -18,9 +17,6 @@ from minik8s.componentbase.connection import handed_over, listen
 from minik8s.componentbase.world import MACHINE, World, enter
 
 log = logging.getLogger("apiserver")
-#: Requests allocate thousands of small objects and the cache is large, but neither has cycles. At Python's default
-#: thresholds, garbage collection costs a fifth of a write.
-_GARBAGE_THRESHOLDS = (20_000, 20, 50)
 #: During shutdown, how often newly started watches are closed.
 _LOOK_SECONDS = 0.05
 #: How long the first connections may be kept waiting for the default objects.
@@ -35,7 +31,6 @@ async def run(options: Options, world: World = MACHINE) -> int:
     enter(world)
     # Child processes (for OpenAPI) only exec, so gRPC need not prepare for a fork or log that it cannot.
     os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
-    gc.set_threshold(*_GARBAGE_THRESHOLDS)
     try:
         if options.cert_dir and not any(map(os.path.exists, (options.tls_cert_file, options.tls_private_key_file))):
             from minik8s.apiserver import selfsigned

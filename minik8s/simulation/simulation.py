@@ -307,12 +307,11 @@ class Simulation:
 @contextlib.contextmanager
 def _without_automatic_collection() -> Iterator[None]:
     """Keep the cycle collector from running at points that differ between two runs: finalizers can have effects."""
-    enabled, thresholds = gc.isenabled(), gc.get_threshold()
+    enabled = gc.isenabled()
     gc.disable()
     try:
         yield
     finally:
-        gc.set_threshold(*thresholds)  # the API server sets its own
         if enabled:
             gc.enable()
 
