@@ -124,8 +124,6 @@ def _attempt(file: str, scenario: Scenario, settings: Settings, seed: int) -> st
 def _prepare_worker() -> None:
     # Ctrl-C reaches the workers as the pool's SIGTERM, once, so that it cannot interrupt their clean-up.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
-    gc.disable()  # one collection after each seed is enough
-    gc.freeze()  # and it need not look at the imported code
 
 
 def _outcomes(options: argparse.Namespace, scenario: Scenario, settings: Settings) -> Iterator[str]:
