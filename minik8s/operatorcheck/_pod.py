@@ -92,7 +92,8 @@ class OperatorPod:
         await self._observer.client.resource("v1", "nodes").patch(_NODE, {"spec": {"taints": taints}})
 
     def listener(self) -> socket.socket:
-        return socket.create_server(("127.0.0.1" if self._spec.rootless else self._spec.host_address, 0))
+        # Without root, a relay carries a Pod's connections to some address of this machine other than loopback.
+        return socket.create_server(("0.0.0.0" if self._spec.rootless else self._spec.host_address, 0))
 
     async def start(self, port: int) -> None:
         self._incarnations += 1

@@ -188,7 +188,9 @@ def schedule(points: Sequence[Point], seed: int) -> list[Point]:
     """
     random = Random(seed)
     by_place = {(_likeness(point), point[1:]): point for point in _shuffled(points, random)}
-    ordered = sorted(_shuffled(list(by_place.values()), random), key=_hides_no_deletion)
+    first_step = {point.action: point.step for point in sorted(points, key=lambda point: -point.step)}
+    ordered = _shuffled(list(by_place.values()), random)
+    ordered.sort(key=lambda point: (_hides_no_deletion(point), point.step > first_step[point.action]))
     ordered = _in_turns(ordered, lambda point: (_likeness(point), point.step))
     ordered = _in_turns(ordered, lambda point: (_likeness(point), point.step == 0))
     ordered = _in_turns(ordered, lambda point: (CLASSES[point.fault], point.step == 0))

@@ -47,10 +47,13 @@ class Proxy:
         self._tls.verify_mode = ssl.CERT_OPTIONAL
 
     async def open(self, listener: socket.socket, handler: Handler) -> None:
-        """Serve on a bound socket until ``disconnect``."""
+        """Serve on a bound socket until ``disconnect``. One that is bound to all addresses serves only this machine."""
+        is_exposed = listener.getsockname()[0] == "0.0.0.0"
 
         def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-            if self._listener is not listener:  # the handshake outlasted its incarnation
+            ends = [(writer.get_extra_info(end) or [end])[0] for end in ("peername", "sockname")]
+            # A handshake may outlast its incarnation.
+            if self._listener is not listener or (is_exposed and ends[0] != ends[1]):
                 writer.transport.abort()
                 return
             task = asyncio.create_task(self._serve(reader, writer, handler))

@@ -203,7 +203,7 @@ def main(descriptor: str, root: str = "", network: str = "") -> None:
         if root:
             _isolate(root, bool(network))
     except OSError as error:
-        problem = f"cannot create namespaces: {str(error.strerror).lower()}"
+        problem = f"cannot create namespaces ({str(error.strerror).lower()}; mk8s doctor suggests a fix)"
     helper = _Helper()
     try:
         with contextlib.suppress(ConnectionError), socket.socket(fileno=int(descriptor)) as channel:
