@@ -1,7 +1,7 @@
 """Serializes objects, lists and watch events in each negotiated form: plain JSON, Table or PartialObjectMetadata.
 
 The plain form in the storage version joins cached bytes without decoding. The other forms decode each object once
-for all watchers whose form has the same ``key``. ``protobuf._form`` does the same for protobuf.
+for all watchers whose form has the same ``key``. ``handlers._protobuf`` does the same for protobuf.
 """
 
 from collections.abc import Sequence

@@ -14,11 +14,11 @@ from minik8s.apiserver import sockets
 from minik8s.apiserver.cacher import Change
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint
+from minik8s.apiserver.faults._protobuf import sending_protobuf
 from minik8s.apiserver.faults.injector import WRITES, Choice, Fault, Injector, Script, Target
 from minik8s.apiserver.faults.watches import FaultyWatch, wait_for_any
 from minik8s.apiserver.handlers.read import body_response
 from minik8s.apiserver.negotiation import negotiate
-from minik8s.apiserver.protobuf._transcode import sending_protobuf
 from minik8s.apiserver.queryoptions import GetOptions
 from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
 from minik8s.apiserver.responsewriters import write_response

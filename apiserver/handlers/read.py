@@ -21,7 +21,7 @@ from minik8s.apiserver.response import PROTOBUF, Response, wants_pretty
 from minik8s.apiserver.selection import Selection, select
 
 if TYPE_CHECKING:
-    from minik8s.apiserver.protobuf._form import ProtobufForm
+    from minik8s.apiserver.handlers._protobuf import ProtobufForm
 
 _PAGE = 500
 _EXPIRED_LIST = "The resourceVersion for the provided list is too old."
@@ -60,7 +60,7 @@ async def get(request: Request, endpoint: Endpoint) -> Response:
 
 def protobuf_form(endpoint: Endpoint, form: Form) -> "ProtobufForm":
     """Return the serializer for a form that was negotiated as protobuf."""
-    from minik8s.apiserver.protobuf._form import ProtobufForm  # loaded on first use
+    from minik8s.apiserver.handlers._protobuf import ProtobufForm  # loaded on first use
 
     return ProtobufForm(endpoint, form)
 

@@ -2,8 +2,8 @@
 kinds.
 
 A request body is decoded to the value that JSON would give, and then takes the same path. Objects are stored and
-cached as JSON; ``_form`` encodes each revision once for the clients that prefer protobuf. ``fields.json.gz`` holds the
-field numbers. Upstream: ``k8s.io/apimachinery/pkg/runtime/serializer/protobuf``.
+cached as JSON; ``handlers._protobuf`` encodes each revision once for the clients that prefer protobuf.
+``fields.json.gz`` holds the field numbers. Upstream: ``k8s.io/apimachinery/pkg/runtime/serializer/protobuf``.
 """
 
 from minik8s.apiserver.protobuf.decode import MEDIA_TYPE, MalformedBody, decode_body

@@ -6,8 +6,9 @@ from types import SimpleNamespace
 import pytest
 
 from minik8s.apiserver.cacher import _encodings
+from minik8s.apiserver.handlers import _protobuf
 from minik8s.apiserver.negotiation import Form
-from minik8s.apiserver.protobuf import _form, decode_body
+from minik8s.apiserver.protobuf import decode_body
 from tests.apiserver.cacher.filled import PODS, Pods
 from tests.apiserver.protobuf.client import decode_event
 from tests.steady import steady
@@ -17,19 +18,19 @@ from tests.steady import steady
 def encoded(monkeypatch):
     """Return the names of the objects that are encoded, in order."""
     names = []
-    encode_item = _form.encode_item
+    encode_item = _protobuf.encode_item
 
     def counting(message, obj):
         names.append(obj["metadata"].get("name"))
         return encode_item(message, obj)
 
-    monkeypatch.setattr(_form, "encode_item", counting)
+    monkeypatch.setattr(_protobuf, "encode_item", counting)
     return names
 
 
 def form_of(pods):
     endpoint = SimpleNamespace(resource=PODS, cache=pods, codec=pods.codec, to_served=lambda obj: obj)
-    return _form.ProtobufForm(endpoint, Form(protobuf=True))
+    return _protobuf.ProtobufForm(endpoint, Form(protobuf=True))
 
 
 def kept(pods):
