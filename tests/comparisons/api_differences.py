@@ -1,0 +1,12 @@
+"""The listed differences between the API servers, as patterns over a transcript's lines."""
+
+from tests.comparisons.comparison import Listed
+
+LISTED = [
+    Listed("a nil list or map is empty here, not null", r"^.*=(null|\[\])\n"),
+    Listed("a complete list has no empty continue token", r'^.*/metadata/continue=""\n'),
+    Listed("CSIDrivers have this field since 1.35", r"^.*preventPodSchedulingIfMissing.*\n"),
+    Listed("CSINodes have a status in 1.37", r"^.*/status=\{\}\n"),
+    Listed("a TokenRequest has no UID and no managers", r"^post/metadata/(uid|managedFields).*\n"),
+    Listed("unsupported fields warn", r"^\w+ warning .*in this cluster.*\n"),
+]

@@ -1,0 +1,356 @@
+"""Plays the steps of an API script against one server, and writes what it answers to a transcript."""
+
+import asyncio
+from contextlib import suppress
+from typing import Any, NamedTuple
+
+import aiohttp
+
+from minik8s.apimachinery.meta import Object
+from tests.apiserver.upstream.questions import PATCHES, changed
+from tests.comparisons import api_kinds, api_wire
+from tests.comparisons.api_kinds import CUSTOM, Edit, script_kinds
+from tests.comparisons.api_transcript import Transcript
+from tests.comparisons.comparison import Step
+
+_DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
+_DEADLINE_SECONDS = 90.0
+_POLL_SECONDS = 0.25
+
+
+class Response(NamedTuple):
+    status: int
+    media_type: str
+    warnings: list[str]
+    body: Any
+
+
+class _Watch(NamedTuple):
+    response: aiohttp.ClientResponse
+    step: Step
+
+
+def _edited(obj: Object, edit: Edit) -> Object:
+    for path, value in edit.items():
+        with suppress(IndexError, KeyError, AttributeError, TypeError):  # an earlier edit removed the parent
+            obj = changed(obj, {path: value})
+    return obj
+
+
+def _merge_patch(obj: Object, edit: Edit) -> Object:
+    """Return a patch with the edit's values. A list is sent whole, as it is in the edited ``obj``."""
+    obj = _edited(obj, edit)
+    patch: Object = {}
+    for path in edit:
+        source: Any = obj
+        target = patch
+        *parents, last = (part.replace("~1", "/") for part in path.split("/"))
+        for parent in parents:
+            if not isinstance(source.get(parent), dict):
+                last = parent
+                break
+            source = source[parent]
+            target = target.setdefault(parent, {})
+        target[last] = source.get(last)
+    return patch
+
+
+def _json_patch(edit: Edit) -> list[Object]:
+    return [
+        {"op": "remove", "path": f"/{path}"} if value is None else {"op": "add", "path": f"/{path}", "value": value}
+        for path, value in edit.items()
+    ]
+
+
+def _is_removed(obj: Object) -> bool:
+    """Return whether an update with this result has completed a deletion."""
+    metadata = obj["metadata"]
+    kept = metadata.get("finalizers") or metadata.get("deletionGracePeriodSeconds")
+    return "deletionTimestamp" in metadata and not kept and not obj.get("spec", {}).get("finalizers")
+
+
+def _query_values(query: dict[str, Any]) -> dict[str, Any]:
+    return {key: str(value).lower() if isinstance(value, bool) else value for key, value in query.items()}
+
+
+class Player:
+    """``run`` names the script's namespace and API group. It is also in the name and a label of every object, which
+    keeps cluster-scoped objects apart.
+    """
+
+    def __init__(self, session: aiohttp.ClientSession, plural: str, run: str) -> None:
+        self.transcript = Transcript(run)
+        self._session = session
+        self._plural = plural
+        self._kind = script_kinds()[plural]
+        self._run = run
+        self._group = f"{run}.example.com"
+        self._definition = api_kinds.definition(self._group)
+        self._definition_path = f"{_DEFINITIONS}/{self._definition['metadata']['name']}"
+        self._first: dict[str, Object] = {}
+        self._revisions: list[int] = []
+        self._watches: list[_Watch] = []
+        self._markers = 0
+
+    async def set_up(self) -> None:
+        if self._kind.namespaced:
+            await self._must("POST", "/api/v1/namespaces", {"metadata": {"name": self._run}})
+        if self._plural == CUSTOM:
+            await self._define("POST", _DEFINITIONS)
+
+    async def play(self, step: Step) -> None:
+        verb = step["verb"]
+        if verb == "redefine":
+            await self._redefine(step)
+        elif verb == "watch":
+            await self._watch(step)
+        elif verb == "list":
+            await self._list(step)
+        else:
+            response = await self._request(step)
+            if verb in ("update", *PATCHES) and response.status == 200 and _is_removed(response.body):
+                del response.body["metadata"]["resourceVersion"]  # a listed difference: here it is the deletion's
+            else:
+                self._remember(step, response)
+            self._record(verb, response)
+
+    async def finish(self) -> None:
+        """Record the rest of every watch, and the stored objects."""
+        await self._drain_watches()
+        await self._list({})
+
+    async def tear_down(self) -> None:
+        for watch in self._watches:
+            watch.response.close()
+        if self._plural == CUSTOM:
+            for obj in (await self._send("GET", self._path({}))).body.get("items", []):
+                if obj["metadata"].get("finalizers"):
+                    patch = [{"op": "remove", "path": "/metadata/finalizers"}]
+                    path = f"{self._path({})}/{obj['metadata']['name']}"
+                    await self._send("PATCH", path, patch, media_type=PATCHES["json"])
+            await self._send("DELETE", self._definition_path)
+        elif self._plural == "services":  # node ports are few
+            await self._send("DELETE", self._path({}))
+
+    def _api_version(self, step: Step) -> str:
+        if self._plural == CUSTOM:
+            return f"{self._group}/{step.get('version', 'v1')}"
+        return self._kind.sample["apiVersion"]
+
+    def _path(self, step: Step) -> str:
+        version = self._api_version(step)
+        parts = ["/apis" if "/" in version else "/api", version]
+        parts += ["namespaces", self._run] if self._kind.namespaced else []
+        parts += [self._plural, "name" in step and f"{self._run}-{step['name']}", step.get("subresource")]
+        return "/".join(filter(None, parts))
+
+    def _sample(self, step: Step) -> Object:
+        metadata = {"name": f"{self._run}-{step['name']}"}
+        subresource = step.get("subresource")
+        if subresource == "scale":
+            return {"apiVersion": "autoscaling/v1", "kind": "Scale", "metadata": metadata, "spec": {}}
+        if subresource in api_kinds.POSTED:
+            return api_kinds.POSTED[subresource] | {"metadata": metadata}
+        labelled = metadata | {"labels": {"run": self._run}}
+        sample = self._kind.sample | {"apiVersion": self._api_version(step), "metadata": labelled}
+        return changed(sample, {"involvedObject/namespace": self._run}) if "involvedObject" in sample else sample
+
+    async def _base(self, step: Step) -> Object:
+        """Return the object that a step edits, or takes its precondition from."""
+        path = self._path(step)
+        if step.get("base") == "current":
+            current = await self._send("GET", path)
+            self._record("current", current)
+            if current.status == 200:
+                self._first.setdefault(path, current.body)
+                return current.body
+        if step.get("base") == "first" and path in self._first:
+            return self._first[path]
+        return self._sample(step)
+
+    def _selecting(self, step: Step) -> dict[str, Any]:
+        query = dict(step.get("query", {}))
+        if excluded := query.pop("exclude", None):
+            query["fieldSelector"] = f"metadata.name!={self._run}-{excluded}"
+        if not self._kind.namespaced:
+            query["labelSelector"] = ",".join(filter(None, (f"run={self._run}", query.get("labelSelector"))))
+        if "since" in step and self._revisions:
+            query["resourceVersion"] = self._revisions[max(-1 - step["since"], -len(self._revisions))]
+        elif "since" in step:
+            query.pop("resourceVersionMatch", None)
+        return query
+
+    def _accept(self, step: Step, *, is_list: bool = False) -> str:
+        return api_wire.accept_header(step.get("accept", "json"), is_list=is_list, is_custom=self._plural == CUSTOM)
+
+    async def _request(self, step: Step) -> Response:
+        verb = step["verb"]
+        path = self._path(step)
+        edit = step.get("edit", {})
+        sent: dict[str, Any] = {"query": step.get("query", {}), "accept": self._accept(step)}
+        if verb == "get":
+            return await self._send("GET", path, **sent)
+        if verb in ("delete", "deletecollection"):
+            return await self._delete(step)
+        if self._plural == "services" and "subresource" in step:
+            existing = await self._send("GET", path)
+            if existing.status == 404:  # a listed difference: upstream would create the Service
+                return existing
+        base = await self._base(step)
+        if verb in PATCHES:
+            bodies = {"json": _json_patch(edit), "apply": _edited(base, edit)}
+            body = bodies.get(verb, _merge_patch(base, edit))
+            return await self._send("PATCH", path, body, media_type=PATCHES[verb], **sent)
+        if verb == "create":
+            path = path.rpartition("/")[0]
+        method = "PUT" if verb == "update" else "POST"
+        return await self._send(method, path, _edited(base, edit), form=step.get("send", "json"), **sent)
+
+    async def _delete(self, step: Step) -> Response:
+        query = {} if "name" in step else self._selecting(step)
+        options = dict(step.get("options", {}))
+        if field := step.get("precondition"):
+            options["preconditions"] = {field: (await self._base(step))["metadata"].get(field, "1")}
+        form = step.get("send", "json")
+        if form == "query":
+            return await self._send("DELETE", self._path(step), query=query | options, accept=self._accept(step))
+        body = {"apiVersion": "v1", "kind": "DeleteOptions", **options}
+        return await self._send("DELETE", self._path(step), body, form=form, query=query, accept=self._accept(step))
+
+    def _remember(self, step: Step, response: Response) -> None:
+        if response.status >= 300 or step["verb"] in ("get", "delete", "deletecollection", "post"):
+            return
+        if "dryRun" not in step.get("query", {}):
+            self._first.setdefault(self._path(step), response.body)
+            self._revisions = sorted({*self._revisions, int(response.body["metadata"]["resourceVersion"])})
+
+    async def _list(self, step: Step) -> None:
+        query = self._selecting(step)
+        if query.get("resourceVersionMatch") == "NotOlderThan":
+            await self._catch_up(step)
+        while True:
+            page = await self._send("GET", self._path(step), query=query, accept=self._accept(step, is_list=True))
+            token = page.body.get("metadata", {}).get("continue")
+            if page.status != 200 or not query.keys() & {"labelSelector", "fieldSelector"}:
+                self._record("list", page)
+            else:  # where the pages of a selection end is up to the server
+                for item in page.body.get("items") or page.body.get("rows") or []:
+                    self.transcript.add("item", item)
+            if not token:
+                return
+            query = {k: v for k, v in query.items() if not k.startswith("resourceVersion")} | {"continue": token}
+
+    async def _catch_up(self, step: Step) -> None:
+        """Wait until the watch cache has every write so far, as a consistent list does."""
+        await self._must("GET", self._path(step), query={"labelSelector": "run=none"})
+
+    async def _watch(self, step: Step) -> None:
+        await self._catch_up(step)
+        query = _query_values(self._selecting(step) | {"watch": True})
+        response = await self._session.get(self._path(step), params=query, headers={"Accept": self._accept(step)})
+        self.transcript.note(f"watch {response.status} {response.headers.get('Content-Type')}")
+        self._watches.append(_Watch(response, step))
+
+    async def _drain_watches(self) -> None:
+        """Create a marker object that every watch selects, and record the events before it."""
+        if not self._watches:
+            return
+        self._markers += 1
+        marker = _edited(self._sample({"name": f"z{self._markers}"}), {"metadata/labels/tier": "web"})
+        await self._must("POST", self._path({}), marker)
+        for watch in self._watches:
+            async with asyncio.timeout(_DEADLINE_SECONDS):
+                await self._record_events(watch, marker["metadata"]["name"])
+
+    async def _record_events(self, watch: _Watch, marker: str) -> None:
+        """Record events up to the marker's. Periodic bookmarks depend on time, so only their place is checked."""
+        has_bookmarks = watch.step.get("query", {}).get("allowWatchBookmarks")
+        # A listed difference: upstream marks the end of the initial events even if the client did not ask for them.
+        is_streaming_list = watch.step.get("query", {}).get("sendInitialEvents")
+        bookmark = 0
+        async for event in api_wire.events(watch.response):
+            obj = event["object"]
+            metadata = (obj["rows"][0]["object"] if obj.get("rows") else obj).get("metadata", {})
+            revision = int(metadata.get("resourceVersion") or 0)
+            if metadata.get("name") == marker:
+                return
+            if has_bookmarks:
+                obj.pop("columnDefinitions", None)  # they come with the first event, which may be a bookmark
+            if event["type"] == "BOOKMARK":
+                bookmark = revision
+                ends_list = is_streaming_list and metadata.get("annotations") and obj["kind"] != "Table"
+                if has_bookmarks and not ends_list:
+                    continue
+                obj = {key: obj[key] for key in ("apiVersion", "kind", "metadata")}  # upstream adds zero values
+            elif 0 < revision <= bookmark:
+                self.transcript.note("the next event is older than the last bookmark")
+            self.transcript.add(event["type"], obj)
+        self.transcript.note("the watch has ended")
+
+    async def _redefine(self, step: Step) -> None:
+        """Change the CRD, and start a new watch. A listed difference: only upstream would end the old ones."""
+        await self._drain_watches()
+        versions = self._definition["spec"]["versions"]
+        for index, version in enumerate(versions):
+            if version["name"] == step.get("version", "v1"):
+                versions[index] = _edited(version, step["edit"])
+            elif "storage" in step["edit"]:
+                version["storage"] = False
+        await self._define("PATCH", self._definition_path)
+        for watch in self._watches:
+            watch.response.close()
+        self._watches = []
+        self._revisions = []  # upstream's new watch cache has no history
+        await self._watch({})
+
+    async def _define(self, method: str, path: str) -> None:
+        """Write the CRD with a new printer column, and wait until both versions show that."""
+        self._markers += 1
+        column = {"name": f"C{self._markers}", "type": "integer", "jsonPath": ".spec.size"}
+        for version in self._definition["spec"]["versions"]:
+            version["additionalPrinterColumns"] = [column]
+        media_type = PATCHES["merge"] if method == "PATCH" else api_wire.JSON
+        await self._must(method, path, self._definition, media_type=media_type)
+        async with asyncio.timeout(_DEADLINE_SECONDS):
+            for version in ("v1", "v2"):
+                step = {"version": version, "accept": "table"}
+                while True:
+                    table = await self._send("GET", self._path(step), accept=self._accept(step))
+                    if column["name"] in (each["name"] for each in table.body.get("columnDefinitions", [])):
+                        break
+                    await asyncio.sleep(_POLL_SECONDS)
+
+    def _record(self, label: str, response: Response) -> None:
+        self.transcript.note(f"{label} {response.status} {response.media_type}")
+        for warning in sorted(response.warnings):
+            self.transcript.note(f"{label} warning {warning}")
+        self.transcript.add(label, response.body)
+
+    async def _must(self, method: str, path: str, body: Any = None, **more: Any) -> None:
+        response = await self._send(method, path, body, **more)
+        assert response.status < 300, f"{method} {path}: {response}"
+
+    async def _send(
+        self,
+        method: str,
+        path: str,
+        body: Any = None,
+        *,
+        form: str = "json",
+        media_type: str = "",
+        query: dict[str, Any] | None = None,
+        accept: str = api_wire.JSON,
+    ) -> Response:
+        headers = {"Accept": accept, "Content-Type": media_type or api_wire.MEDIA_TYPES[form]}
+        data = None if body is None else api_wire.encoded(body, form)
+        params = _query_values(query or {})
+        async with asyncio.timeout(_DEADLINE_SECONDS):
+            while True:
+                async with self._session.request(method, path, data=data, params=params, headers=headers) as response:
+                    raw = await response.read()
+                # Upstream answers 429 while a watch cache starts, and 504 while one lags.
+                if response.status not in (429, 504) or method != "GET":
+                    break
+                await asyncio.sleep(_POLL_SECONDS)
+        decoded = api_wire.decoded(raw, response.content_type)
+        return Response(response.status, response.content_type, response.headers.getall("Warning", []), decoded)

@@ -1,0 +1,147 @@
+"""Generates scripts of API requests. A script works on up to three objects of one kind.
+
+A step has a ``kind`` and a ``verb``, and may have:
+
+- ``name``, ``subresource``, ``query``, and for the custom kind a ``version``;
+- ``edit``: what to change, and for an update ``base``: the ``current`` object, the ``first`` one seen, or the ``sample``;
+- ``send`` and ``accept``: the encodings, JSON by default;
+- ``since``: a resourceVersion, as the number of writes to go back.
+"""
+
+from random import Random
+from typing import Any
+
+from tests.comparisons import api_kinds
+from tests.comparisons.api_kinds import CUSTOM, Edit, script_kinds
+from tests.comparisons.comparison import Script, Step
+
+_STEPS = 20
+#: Besides an equal share for every kind.
+_FAVOURITES = [CUSTOM] * 6 + ["pods"] * 6 + ["deployments", "services", "namespaces"] * 2
+_VERBS = {
+    "create": 3, "get": 2, "list": 2, "watch": 2, "update": 5, "merge": 3, "strategic": 2, "json": 2, "apply": 6,
+    "delete": 3, "deletecollection": 0.5, "post": 2, "redefine": 1,
+}  # fmt: skip
+#: A listed difference: upstream 1.34 lets their writers own fields that it discards. So they are sent no others.
+_NARROW = ("ephemeralcontainers", "resize")
+_SELECTORS = [{}, {}, {"labelSelector": "tier=web"}, {"labelSelector": "tier notin (db)"}, {"exclude": "a"}]
+_DELETE_OPTIONS: list[dict[str, Any]] = [
+    *({"propagationPolicy": policy} for policy in ("Orphan", "Background", "Foreground")),
+    *({"gracePeriodSeconds": seconds} for seconds in (0, 0, 900, 2000)),
+    *({"orphanDependents": orphan} for orphan in (True, False)),
+    {"dryRun": ["All"]},
+]
+
+
+def generate(random: Random) -> Script:
+    generator = _Generator(random, random.choice([*script_kinds(), *_FAVOURITES]))
+    verbs = random.choices(list(generator.verbs), list(generator.verbs.values()), k=_STEPS - 2)
+    return [generator.step(verb) for verb in ("watch", "create", *verbs)]
+
+
+class _Generator:
+    def __init__(self, random: Random, plural: str) -> None:
+        self._random = random
+        self._plural = plural
+        self._kind = script_kinds()[plural]
+        self._posted = [each for each in self._kind.subresources if each in api_kinds.POSTED]
+        self._edited = [each for each in self._kind.subresources if each not in api_kinds.POSTED]
+        self._has_two_versions = plural == CUSTOM and self._chance(0.5)
+        possible = {"post": bool(self._posted), "redefine": plural == CUSTOM}
+        self.verbs = {verb: weight for verb, weight in _VERBS.items() if possible.get(verb, True)}
+
+    def step(self, verb: str) -> Step:
+        step: Step = {"kind": self._plural, "verb": verb}
+        if self._has_two_versions and self._chance(0.4):
+            step["version"] = "v2"
+        if verb == "redefine":
+            return step | {"edit": self._random.choice(api_kinds.DEFINITION_EDITS)}
+        if verb in ("list", "watch"):
+            step |= self._collection_read(verb)
+        elif verb == "deletecollection":
+            step |= {"query": dict(self._random.choice(_SELECTORS))} | self._deletion()
+        else:
+            step |= {"name": self._random.choice("aaaaabbc")} | self._object_request(verb)
+        forms = ["json"] * 4 + ["protobuf"] * 2 + ["yaml"] * (verb != "watch")
+        forms += ["table", "metadata"] * (verb in ("get", "list", "watch") and "subresource" not in step)
+        step["accept"] = self._random.choice(forms)
+        if self._plural == CUSTOM and step.get("subresource") == "scale":
+            # Listed differences: upstream has no protobuf here, and its apply drops other managers or fails.
+            step["accept"] = step["accept"].replace("protobuf", "json")
+            if verb == "apply":
+                return self.step(verb)
+        return {key: value for key, value in step.items() if value != {} and (key, value) != ("accept", "json")}
+
+    def _chance(self, probability: float) -> bool:
+        return self._random.random() < probability
+
+    def _encoding(self) -> Step:
+        others = ["yaml"] if self._plural == CUSTOM else ["yaml", "protobuf", "protobuf"]
+        return {"send": self._random.choice(others)} if self._chance(0.4) else {}
+
+    def _collection_read(self, verb: str) -> Step:
+        query: dict[str, Any] = dict(self._random.choice(_SELECTORS))
+        step: Step = {"query": query}
+        if self._chance(0.4):
+            step["since"] = self._random.randrange(4)
+        if verb == "list":
+            if self._chance(0.4):
+                query["limit"] = self._random.choice((1, 2))
+            if "since" in step:
+                query["resourceVersionMatch"] = "Exact" if step["since"] else "NotOlderThan"
+        elif "since" not in step and self._chance(0.4):
+            query |= {"sendInitialEvents": True, "resourceVersionMatch": "NotOlderThan", "allowWatchBookmarks": True}
+        elif self._chance(0.5):
+            query["allowWatchBookmarks"] = True
+        return step
+
+    def _deletion(self) -> Step:
+        options: dict[str, Any] = {}
+        for each in self._random.sample(_DELETE_OPTIONS, self._random.choice((0, 1, 1, 2))):
+            options |= each
+        return {"options": options} | ({"send": "query"} if self._chance(0.2) else self._encoding())
+
+    def _object_request(self, verb: str) -> Step:
+        if verb == "delete":
+            step = self._deletion()
+            if step.get("send") != "query" and self._chance(0.2):
+                step["precondition"] = self._random.choice(("uid", "resourceVersion"))
+                step["base"] = self._random.choice(("current", "first"))
+            return step
+        if verb == "post":
+            return {"subresource": self._random.choice(self._posted), "query": self._write_options(verb)}
+        step = {}
+        if verb != "create" and self._edited and self._chance(0.35):
+            step["subresource"] = self._random.choice(self._edited)
+        if verb == "get":
+            return step
+        if step.get("subresource") in _NARROW:
+            edit = self._random.choice(api_kinds.SUBRESOURCE_EDITS[step["subresource"]])
+            return step | {"verb": "update", "base": "current", "edit": edit, "query": self._write_options("update")}
+        step |= {"edit": self._edit(step.get("subresource", "")), "query": self._write_options(verb)}
+        if verb == "update":
+            step["base"] = self._random.choice(("current", "current", "current", "first", "sample"))
+        return step | self._encoding() if verb in ("create", "update") else step
+
+    def _write_options(self, verb: str) -> dict[str, Any]:
+        query: dict[str, Any] = {}
+        if verb == "apply" or self._chance(0.5):
+            query["fieldManager"] = self._random.choice(("ann", "bob"))
+        if verb == "apply" and self._chance(0.4):
+            query["force"] = True
+        if self._chance(0.1):
+            query["dryRun"] = "All"
+        if self._chance(0.15):
+            query["fieldValidation"] = self._random.choice(("Strict", "Warn", "Ignore"))
+        return query
+
+    def _edit(self, subresource: str) -> Edit:
+        kind = self._kind
+        edit: Edit = {}
+        if subresource:
+            edit |= self._random.choice(api_kinds.SUBRESOURCE_EDITS.get(subresource) or kind.status_edits or [{}])
+        if subresource != "scale":
+            pools = [pool for pool in (api_kinds.METADATA_EDITS, kind.edits) * 3 + (kind.status_edits,) if pool]
+            for _ in range(self._random.choice((0, 1) if subresource else (0, 1, 1, 2, 2))):
+                edit |= self._random.choice(self._random.choice(pools))
+        return edit

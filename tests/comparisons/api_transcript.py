@@ -1,0 +1,87 @@
+"""Writes responses as lines of ``path=value``, without what differs between two runs of the same server."""
+
+import re
+from collections.abc import Iterator
+from typing import Any
+
+import orjson
+
+from tests.apiserver.upstream.facts import mask
+
+_UID = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}")
+_MASKS = [
+    (re.compile(pattern), replacement)
+    for pattern, replacement in (
+        (r"\b(?!2020)\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z", "<time>"),
+        (r"(?<![\w.])10\.96\.\d+\.\d+", "<address>"),
+        (r"(?m)(odePort=|\d:)3\d{4}\b", r"\1<port>"),
+        (r'(?m)(continue|token)=".+"$', r"\1=<token>"),
+        (r'(?m)(cells/\d+=)"(\d+[smhdy])+"$', r"\1<age>"),
+        (r"((?:precondition|record) \(|ResourceVersion in \w+(?: meta)?: )\d+\b(?!-)", r"\1<version>"),
+    )
+]
+
+
+class Transcript:
+    """UIDs and objects' resourceVersions are numbered in the order in which they first appear. So a write that changes
+    the resourceVersion on only one side is a difference.
+    """
+
+    def __init__(self, run: str) -> None:
+        self._run = run
+        self._uids: dict[str, int] = {}
+        self._versions: dict[str, int] = {}
+        self._lines: list[str] = []
+
+    def note(self, line: str) -> None:
+        self._lines.append(line)
+
+    def add(self, prefix: str, value: Any) -> None:
+        self._lines += self._flattened(prefix, value)
+
+    def take(self) -> str:
+        """Return what was added since the last call."""
+        text = "\n".join(self._lines).replace(self._run, "RUN") + "\n"
+        self._lines = []
+        text = _UID.sub(lambda uid: f"<uid {self._uids.setdefault(uid[0], len(self._uids))}>", text)
+        for pattern, replacement in _MASKS:
+            text = pattern.sub(replacement, text)
+        return text
+
+    def _flattened(self, path: str, value: Any) -> Iterator[str]:
+        if isinstance(value, dict) and value:
+            for key, inner in sorted(self._stable(path, value).items()):
+                yield from self._flattened(f"{path}/{key}", inner)
+        elif isinstance(value, list) and value:
+            for index, inner in enumerate(value):
+                yield from self._flattened(f"{path}/{index}", inner)
+        else:
+            yield f"{path}={orjson.dumps(value).decode()}"
+
+    def _stable(self, path: str, value: dict[str, Any]) -> dict[str, Any]:
+        value = dict(value)
+        if version := value.get("resourceVersion"):
+            # That of a list or a bookmark is the store's, which other scripts advance too.
+            value["resourceVersion"] = self._versions.setdefault(version, len(self._versions)) if "name" in value else 0
+        if value.get("managedFields") and path.endswith("metadata"):
+            value["managedFields"] = _by_manager(value["managedFields"])
+        if value.get("kind") == "Status" and "message" in value:
+            value["message"] = mask(value["message"])
+        if value.get("causes"):
+            causes = (f"{each.get('reason')} {each.get('field')}: {each.get('message')}" for each in value["causes"])
+            value["causes"] = sorted(set(map(mask, causes)))  # upstream repeats some
+        if value.get("kind") == "Namespace" and "finalizers" in value.get("metadata", {}):
+            # Upstream rebuilds them from a Go map when it deletes a namespace.
+            value["metadata"] = value["metadata"] | {"finalizers": sorted(value["metadata"]["finalizers"])}
+        if value.get("columnDefinitions"):
+            value["columnDefinitions"] = [column["name"] for column in value["columnDefinitions"]]
+        return value
+
+
+def _by_manager(entries: list[dict[str, Any]]) -> dict[str, Any]:
+    """Key ``managedFields`` by their identity, because their order depends on the second in which they were written."""
+    keys = ("manager", "operation", "apiVersion", "subresource")
+    return {
+        ",".join(entry.get(key, "").replace("/", ".") for key in keys): {k: entry[k] for k in entry if k not in keys}
+        for entry in entries
+    }

@@ -1,0 +1,101 @@
+"""Compares kube-apiserver with our API server: responses, stored objects and watch streams.
+
+One pair of servers plays all scripts. :mod:`.api_scripts` generates them, and :mod:`.api_player` plays them.
+"""
+
+import asyncio
+import ssl
+import sys
+from collections.abc import AsyncIterator, Iterator
+from contextlib import AsyncExitStack, asynccontextmanager
+from pathlib import Path
+from random import Random
+
+import aiohttp
+
+from tests.apiserver.harness import TOKEN, ApiServer, Pki, Process, Store
+from tests.apiserver.upstream.answers import FLAGS
+from tests.apiserver.upstream.write import RealApiServer
+from tests.comparisons import api_scripts
+from tests.comparisons.api_differences import LISTED
+from tests.comparisons.api_player import Player
+from tests.comparisons.clusters import leave_the_network
+from tests.comparisons.comparison import Comparison, Difference, Script, Step, Targets
+
+#: Without a default route, kube-apiserver finds no address to advertise.
+_WITHOUT_NETWORK = ("--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none")
+#: kube-apiserver streams lists only from etcd 3.5.13 or later, which neither Debian nor conda-forge has. So it gets
+#: our store, which answers progress requests, under that version.
+_STORE_AS_NEWER = (
+    "import runpy; from minik8s.etcd_raft.server import config; config.VERSION = '3.5.13'; "
+    "runpy.run_module('minik8s.etcd_raft', run_name='__main__')"
+)
+
+
+class NewerStore(Store):
+    def start(self) -> None:
+        self.folder.mkdir(parents=True, exist_ok=True)
+        peer = f"http://127.0.0.1:{self.peer_port}"
+        flags = [
+            "--name=s1", f"--data-dir={self.folder / 'data'}", f"--listen-client-urls={self.url}",
+            f"--listen-peer-urls={peer}", f"--initial-cluster=s1={peer}",
+        ]  # fmt: skip
+        self.process = Process("store", [sys.executable, "-c", _STORE_AS_NEWER, *flags], self.folder)
+
+
+def session(url: str, ca: Path) -> aiohttp.ClientSession:
+    connector = aiohttp.TCPConnector(ssl=ssl.create_default_context(cafile=ca), limit=0)
+    headers = {"Authorization": f"Bearer {TOKEN}", "User-Agent": "player"}
+    return aiohttp.ClientSession(url, connector=connector, headers=headers, timeout=aiohttp.ClientTimeout())
+
+
+class ApiComparison(Comparison):
+    parallel = 16
+    listed = LISTED
+
+    def generate(self, random: Random) -> Script:
+        return api_scripts.generate(random)
+
+    @asynccontextmanager
+    async def targets(self, real: Path, folder: Path) -> AsyncIterator[Targets]:
+        leave_the_network()
+        RealApiServer.binary = str(real / "kube-apiserver")
+        pki = Pki(folder / "pki")
+        servers = (
+            RealApiServer(folder / "real", NewerStore(folder / "real/store"), pki, *FLAGS, *_WITHOUT_NETWORK),
+            ApiServer(folder / "ours", Store(folder / "ours/store", "etcd_raft"), pki, *FLAGS),
+        )
+        async with AsyncExitStack() as stack:
+            for server in servers:
+                for process in (server.store, server):
+                    stack.callback(process.stop)
+                    process.start()
+            yield Targets(*[await stack.enter_async_context(session(server.url, pki.ca)) for server in servers])
+
+    async def compare(self, targets: Targets, script: Script, name: str) -> Difference | None:
+        players = [Player(target, script[0]["kind"], name) for target in targets]
+        try:
+            await asyncio.gather(*(player.set_up() for player in players))
+            for count, step in enumerate(script, 1):
+                await asyncio.gather(*(player.play(step) for player in players))
+                if difference := self._difference(count, players):
+                    return difference
+            await asyncio.gather(*(player.finish() for player in players))
+            return self._difference(len(script), players)
+        finally:
+            await asyncio.gather(*(player.tear_down() for player in players))
+
+    def _difference(self, steps: int, players: list[Player]) -> Difference | None:
+        real, ours = (player.transcript.take() for player in players)
+        return None if real == ours else self.difference(steps, real, ours)
+
+    def simpler(self, step: Step) -> Iterator[Step]:
+        for key in ("accept", "send", "version"):
+            if key in step:
+                yield {k: v for k, v in step.items() if k != key}
+        for key in ("edit", "query", "options"):
+            for dropped in step.get(key, {}):
+                yield step | {key: {k: v for k, v in step[key].items() if k != dropped}}
+
+
+COMPARISON = ApiComparison()
