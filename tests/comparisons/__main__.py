@@ -57,7 +57,7 @@ async def _compare(comparison: Comparison, given, folder: Path) -> list[Outcome]
 
 def main() -> int:
     given = _arguments()
-    signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))  # so that the targets are stopped
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the targets are stopped
     comparison = import_module(f"tests.comparisons.{given.name}").COMPARISON
     folder = Path(tempfile.mkdtemp(prefix="mk8s-cmp-"))
     print(f"logs, and the scripts that differ: {folder}", flush=True)

@@ -20,7 +20,7 @@ trap 'note TERM `alive`; rm /ctl/$0.alive; exit $ON_TERM' TERM
 note start
 {
   echo "arguments: $*"; echo "id: `id -u` `id -g` `id -G`"; echo "cwd: $PWD umask: `umask`"; uname -n
-  tr '\n\0' '~\n' < /proc/$$/environ | sort
+  env -0 | tr '\n\0' '~\n' | sort
   grep -E '^(Cap|NoNewPrivs|Seccomp:)' /proc/self/status
   cut -d' ' -f5,6 /proc/self/mountinfo | cut -d, -f1 | grep -vE '^/(usr|sys/fs/cgroup/)' | sort
   grep -v '^#' /etc/hosts; grep -v options /etc/resolv.conf; grep options /etc/resolv.conf | tr ' ' '\n' | sort
