@@ -81,10 +81,7 @@ def preload(module: str) -> None:
     """Import a shared module with the garbage collector off, since it would only scan objects that it cannot free."""
     gc.disable()
     lazyimport.install()
-    imported = importlib.import_module(module)
-    if module == "ssl":
-        # OpenSSL builds its tables of algorithms for the first context. (It reseeds its generator after a fork.)
-        imported.SSLContext(imported.PROTOCOL_TLS_CLIENT)
+    importlib.import_module(module)
 
 
 def fork(process: Process, log: Path, record: Callable[[int], None], gate: int = -1, predecessor: int = 0) -> int:
