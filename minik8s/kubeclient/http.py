@@ -32,9 +32,6 @@ _IDLE_SECONDS = 60.0
 _FRESH_SECONDS = 0.05
 #: The limit on concurrent requests; further ones queue. Streams are long-lived and do not count.
 MAX_IN_FLIGHT = 64
-#: A TLS handshake costs as much as twenty requests, so a burst of requests opens only this many connections at a
-#: time, and those that wait take what has become idle. None waits for its turn longer than this.
-_DIALS, _DIAL_QUEUE_SECONDS = 2, 0.5
 #: Buffered bytes of a stream at which reading pauses and resumes.
 _HIGH_WATER, _LOW_WATER = 1 << 20, 1 << 18
 #: A connection is not reused after a stream of this size: its TLS buffers, at both ends, never shrink.
@@ -191,7 +188,6 @@ class HttpClient(Transport):
         self._open: set[_Connection] = set()
         self._closed = False
         self._turns = asyncio.Semaphore(MAX_IN_FLIGHT)
-        self._dials = asyncio.Semaphore(_DIALS)
 
     def clock(self) -> float:
         return asyncio.get_running_loop().time()
@@ -286,17 +282,7 @@ class HttpClient(Transport):
     async def _acquire(self) -> _Connection:
         if self._closed:
             raise ConnectError("the client is closed")
-        if connection := self._reuse():
-            return connection
-        try:
-            async with asyncio.timeout(_DIAL_QUEUE_SECONDS):
-                await self._dials.acquire()
-        except TimeoutError:
-            return self._reuse() or await self._dial()
-        try:
-            return self._reuse() or await self._dial()
-        finally:
-            self._dials.release()
+        return self._reuse() or await self._dial()
 
     def _reuse(self) -> _Connection | None:
         now = self.clock()

@@ -92,26 +92,6 @@ async def test_concurrent_requests_use_separate_connections() -> None:
     assert server.connections == 5
 
 
-async def test_a_burst_of_quick_requests_shares_connections(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("minik8s.kubeclient.http._DIAL_QUEUE_SECONDS", 60.0)
-    async with serving(saying(OK)) as (client, server):
-        await asyncio.gather(*(get(client, timeout=60) for _ in range(60)))
-    assert server.connections < 30
-
-
-async def test_connection_attempts_that_hang_do_not_block_a_later_one(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("minik8s.kubeclient.http._DIAL_QUEUE_SECONDS", 0.01)
-    async with serving(saying(OK)) as (client, _):
-        attempts = iter([asyncio.Event().wait, asyncio.Event().wait, client._connect])
-        monkeypatch.setattr(client, "_connect", lambda: next(attempts)())
-        hanging = [asyncio.create_task(get(client)) for _ in range(2)]
-        await asyncio.sleep(0)
-        assert (await get(client, timeout=60)).content == b"ok"
-        for task in hanging:
-            task.cancel()
-        await asyncio.gather(*hanging, return_exceptions=True)
-
-
 async def test_request_line_headers_and_body_are_encoded() -> None:
     async with serving(saying(OK)) as (client, server):
         await client.request(
