@@ -25,7 +25,8 @@ def now() -> datetime:
 
 def certificate(*, authority: bool, hours: int = 2, key: Any = KEY) -> str:
     builder = x509.CertificateBuilder(NAME, NAME, key.public_key(), x509.random_serial_number())
-    builder = builder.not_valid_before(now()).not_valid_after(now() + timedelta(hours=hours))
+    start = now()
+    builder = builder.not_valid_before(start).not_valid_after(start + timedelta(hours=hours))
     signed = builder.add_extension(x509.BasicConstraints(authority, None), True).sign(KEY, hashes.SHA256())
     return signed.public_bytes(serialization.Encoding.PEM).decode()
 
@@ -103,12 +104,13 @@ def test_pod_certificate_request_needs_a_strong_key_and_an_allowed_lifetime() ->
 
 def issued(text: str) -> Object:
     condition = {"type": "Issued", "status": "True", "reason": "Ok", "message": "", "lastTransitionTime": _time(0)}
-    times = {"notBefore": _time(0), "beginRefreshAt": _time(1), "notAfter": _time(2)}
+    start = x509.load_pem_x509_certificate(text.encode()).not_valid_before_utc
+    times = {"notBefore": _time(0, start), "beginRefreshAt": _time(1, start), "notAfter": _time(2, start)}
     return {"conditions": [condition], "certificateChain": text, **times}
 
 
-def _time(hours: int) -> str:
-    return (now() + timedelta(hours=hours)).strftime("%Y-%m-%dT%H:%M:%SZ")
+def _time(hours: int, start: datetime | None = None) -> str:
+    return ((start or now()) + timedelta(hours=hours)).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 def test_issued_pod_certificate_must_match_the_request() -> None:
