@@ -37,7 +37,7 @@ async def write_response(request: Request, response: Response | Stream, metrics:
             audit.emit("ResponseStarted")
         request.release_seats()
     else:
-        if response.content_type == JSON:
+        if response.content_type == JSON and len(response.body):  # a redirect has no body to convert
             if audit is not None:
                 audit.record_response(response.body)
             accept = request.header(b"accept")

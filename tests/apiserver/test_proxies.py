@@ -290,3 +290,8 @@ async def test_every_method_reaches_pods_and_services_with_and_without_a_path(ap
             assert (bare.status_code, bare.headers["location"]) == (301, f"{base}/{target}/proxy/?a=b")
         else:
             assert (bare.status_code, backend.heads[-1].split()[:2]) == (418, [method, "/?a=b"])
+
+
+@pytest.mark.parametrize("accept", ["application/vnd.kubernetes.protobuf, */*", "application/yaml"])
+async def test_redirect_to_the_proxy_root_does_not_depend_on_the_accepted_encoding(api, base, accept) -> None:
+    assert (await api.http.get(f"{base}/pods/p/proxy", headers={"accept": accept})).status_code == 301
