@@ -33,6 +33,7 @@ class ClusterFlags(Protocol):
     config: str | None
     timeout: float | None
     wait: bool
+    upstream: list[str]
     listen: list[str]
     boot: bool
 
