@@ -55,6 +55,8 @@ class PlainForm:
         many = resource.list_kind.encode()
         self._object = b'{"kind":"%s","apiVersion":"%s",' % (kind, version)
         self._list = b'{"kind":"%s","apiVersion":"%s","metadata":' % (many, version)
+        # As upstream, the items of a list name their kind and version only if the kind is a custom one.
+        self._item = b"{" if resource.definition is None else self._object
         self._bookmark = b'{"type":"BOOKMARK","object":%s"metadata":' % self._object
         self._events = {
             name: b'{"type":"%s","object":%s' % (name.encode(), self._object)
@@ -74,7 +76,7 @@ class PlainForm:
         start = self._list + orjson.dumps(metadata)
         if not bodies:
             return start + b',"items":[]}\n'
-        return Pieces(start + b',"items":[{', b",{", bodies, b"]}\n")
+        return Pieces(start + b',"items":[' + self._item, b"," + self._item, bodies, b"]}\n")
 
     def event(self, event_type: str, body: bytes) -> bytes:
         return b"%b%b}\n" % (self._events[event_type], self._served(body))

@@ -38,6 +38,7 @@ _ANSWER_WITH_OBJECT = frozenset(
         "resourceclaims.resource.k8s.io",
         "resourceclaimtemplates.resource.k8s.io",
         "resourceslices.resource.k8s.io",
+        "namespaces",
         "pods",
         "services",
         "serviceaccounts",
@@ -71,7 +72,7 @@ async def delete(request: Request, endpoint: Endpoint, chain: Chain) -> Response
     obj, gone = await delete_object(request, endpoint, chain, info.namespace, info.name, options, dry_run=dry_run)
     if gone and endpoint.resource.group_resource not in _ANSWER_WITH_OBJECT:
         return json_response(success(endpoint, obj), request)
-    asked_to_wait = options.get("orphanDependents") is False or options.get("propagationPolicy") == "Foreground"
+    asked_to_wait = options.get("orphanDependents") is False  # as upstream, a Foreground deletion gets 200
     return object_response(request, endpoint, obj, 202 if not gone and asked_to_wait else 200)
 
 
@@ -244,23 +245,28 @@ async def _decide(
     await chain.validate(attributes)
     new = copy_of(current)
     endpoint.strategy.before_delete(new)
-    if endpoint.resource.storage_prefix == "namespaces" and (new.get("spec") or {}).get("finalizers"):
-        return _terminate_namespace(endpoint, new, options), False
+    if endpoint.resource.storage_prefix == "namespaces":
+        if not metadata.get("deletionTimestamp"):
+            return _terminate_namespace(endpoint, new, options), False
+        if (new.get("spec") or {}).get("finalizers"):
+            return current, False
     graceful, pending = _grace(endpoint, new, options)
     if pending:
         return current, False
     finalizers = _finalizers(endpoint, new, options)
-    if finalizers != (metadata.get("finalizers") or []):
-        new["metadata"]["finalizers"] = finalizers
-    if graceful:
-        if finalizers or new["metadata"]["deletionGracePeriodSeconds"] > 0:
-            return new, False
+    if not graceful and not finalizers:
         return new, True
-    if finalizers:
+    _set_finalizers(new, finalizers)
+    if not graceful:
         _mark(new)
-        return new, False
-    new["metadata"].pop("finalizers", None)
-    return new, True
+    return new, not finalizers and new["metadata"]["deletionGracePeriodSeconds"] == 0
+
+
+def _set_finalizers(obj: Object, finalizers: list[str]) -> None:
+    if finalizers:
+        obj["metadata"]["finalizers"] = finalizers
+    else:
+        obj["metadata"].pop("finalizers", None)
 
 
 def _check_preconditions(endpoint: Endpoint, metadata: Object, preconditions: Object) -> None:
@@ -362,13 +368,11 @@ def _terminate_namespace(endpoint: Endpoint, obj: Object, options: Object) -> Ob
     """Mark a namespace as Terminating. It is removed once its controller has emptied it and cleared
     ``spec.finalizers``.
     """
-    metadata = obj["metadata"]
-    if not metadata.get("deletionTimestamp"):
-        metadata["deletionTimestamp"] = meta.now_rfc3339()
+    obj["metadata"]["deletionTimestamp"] = meta.now_rfc3339()
     obj.setdefault("status", {})["phase"] = "Terminating"
-    finalizers = _finalizers(endpoint, obj, options)
-    if finalizers:
-        metadata["finalizers"] = finalizers
+    if options.get("orphanDependents") is False:  # for other kinds this means Background
+        options = {"propagationPolicy": "Foreground"}
+    _set_finalizers(obj, _finalizers(endpoint, obj, options))
     return obj
 
 

@@ -64,8 +64,8 @@ async def update(
         if error.code != 404 or check_create is None or not endpoint.strategy.allow_create_on_update:
             raise
         new = sent or await read()
-        if new["metadata"].get("uid") or new["metadata"].get("resourceVersion") not in (None, "", "0"):
-            raise
+        check_uid(endpoint, new, {"metadata": {"namespace": info.namespace, "name": info.name}})
+        new["metadata"].pop("resourceVersion", None)
         if check := check_create(request):
             await check
         created = await create_object(request, endpoint, chain, new, options, lease=lease)
@@ -129,7 +129,7 @@ def check_uid(endpoint: Endpoint, new: Object, current: Object) -> None:
         key = endpoint.store.prefix + endpoint.storage_key(endpoint.key(now.get("namespace", ""), now["name"]))
         why = (
             f"StorageError: invalid object, Code: 4, Key: {key}, ResourceVersion: 0, AdditionalErrorMsg: "
-            f"Precondition failed: UID in precondition: {uid}, UID in object meta: {now.get('uid')}"
+            f"Precondition failed: UID in precondition: {uid}, UID in object meta: {now.get('uid', '')}"
         )
         raise errors.conflict(endpoint.resource, now["name"], why)
 

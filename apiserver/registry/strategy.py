@@ -129,7 +129,7 @@ class Strategy:
         ``rest.BeforeCreate``.
         """
         metadata = obj["metadata"]
-        for field in ("deletionTimestamp", "deletionGracePeriodSeconds", "selfLink", "generation"):
+        for field in ("deletionTimestamp", "deletionGracePeriodSeconds", "selfLink"):
             metadata.pop(field, None)
         metadata["uid"] = meta.new_uid()
         metadata["creationTimestamp"] = now or meta.now_rfc3339()

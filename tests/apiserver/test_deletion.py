@@ -74,7 +74,7 @@ async def test_foreground_and_orphan_deletion_add_garbage_collector_finalizers(a
     path = f"/apis/apps/v1/namespaces/{namespace}/deployments"
     await api.create(path, deployment("fore"))
     body = {"kind": "DeleteOptions", "apiVersion": "v1", "propagationPolicy": "Foreground"}
-    marked = await api.call("DELETE", f"{path}/fore", body, 202)
+    marked = await api.call("DELETE", f"{path}/fore", body, 200)
     assert marked["metadata"]["finalizers"] == ["foregroundDeletion"]
     await api.create(path, deployment("orphan"))
     marked = await api.call("DELETE", f"{path}/orphan", {"propagationPolicy": "Orphan"})

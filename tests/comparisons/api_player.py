@@ -151,6 +151,8 @@ class Player:
             return {"apiVersion": "autoscaling/v1", "kind": "Scale", "metadata": metadata, "spec": {}}
         if subresource in api_kinds.POSTED:
             return api_kinds.POSTED[subresource] | {"metadata": metadata}
+        if subresource and self._plural == CUSTOM:
+            return self._kind.sample | {"apiVersion": self._api_version(step), "metadata": metadata}
         labelled = metadata | {"labels": {"run": self._run}}
         sample = self._kind.sample | {"apiVersion": self._api_version(step), "metadata": labelled}
         return changed(sample, {"involvedObject/namespace": self._run}) if "involvedObject" in sample else sample
@@ -352,5 +354,7 @@ class Player:
                 if response.status not in (429, 504) or method != "GET":
                     break
                 await asyncio.sleep(_POLL_SECONDS)
+        if response.status == 404 and self._plural == CUSTOM and path.endswith(("/status", "/scale")):
+            return Response(404, "", [], {})  # a listed difference: plain text here, if the CRD lacks the subresource
         decoded = api_wire.decoded(raw, response.content_type)
         return Response(response.status, response.content_type, response.headers.getall("Warning", []), decoded)

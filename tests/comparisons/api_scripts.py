@@ -115,6 +115,10 @@ class _Generator:
             step["subresource"] = self._random.choice(self._edited)
         if verb == "get":
             return step
+        if self._plural == CUSTOM and step.get("subresource") == "status":
+            # A listed difference: upstream 1.34 lets the writer own the metadata that it discards. So none is sent.
+            step |= {"edit": self._random.choice(self._kind.status_edits), "query": self._write_options(verb)}
+            return step | {"base": "current"} if verb == "update" else step
         if step.get("subresource") in _NARROW:
             edit = self._random.choice(api_kinds.SUBRESOURCE_EDITS[step["subresource"]])
             return step | {"verb": "update", "base": "current", "edit": edit, "query": self._write_options("update")}

@@ -46,10 +46,8 @@ class EndpointSliceStrategy(Strategy):
     def prepare_for_update(self, new: Object, old: Object) -> None:
         """Increment the generation when anything that consumers read changes, since an EndpointSlice has no spec."""
         counted = ("endpoints", "ports", "addressType")
-        meta_counted = ("labels", "annotations")
-        changed = any(new.get(f) != old.get(f) for f in counted)
-        changed = changed or any(new["metadata"].get(f) != old["metadata"].get(f) for f in meta_counted)
-        if changed:
+        relabelled = new["metadata"].get("labels") != old["metadata"].get("labels")
+        if relabelled or any(new.get(f) != old.get(f) for f in counted):
             new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
 
     def rules(self, obj: Object) -> list[FieldError]:

@@ -6,6 +6,7 @@ from minik8s.apimachinery import errors, meta
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_value
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.podresources import qos_class
+from minik8s.apiserver.registry import objectmeta
 from minik8s.apiserver.registry.kinds.pod_annotations import MIRROR, validate_annotations_update
 from minik8s.apiserver.registry.kinds.pod_rules import validate_pod
 
@@ -52,6 +53,7 @@ def keep_all_but_ephemeral_containers(new: Object, old: Object) -> None:
     spec = {k: v for k, v in old["spec"].items() if k != "ephemeralContainers"}
     new["spec"] = {**spec, "ephemeralContainers": wanted} if wanted else spec
     new["status"] = old.get("status") or {}
+    objectmeta.keep_for_status(new["metadata"], old["metadata"])
 
 
 def validate_ephemeral_containers_update(new: Object, old: Object) -> list[FieldError]:
@@ -88,6 +90,7 @@ def keep_all_but_resources(new: Object, old: Object) -> None:
         if spec.get(field):
             spec[field] = [_resized(c, wanted.get(c.get("name"))) for c in spec[field]]
     new["spec"], new["status"] = spec, old.get("status") or {}
+    objectmeta.keep_for_status(new["metadata"], old["metadata"])
 
 
 def _resized(container: Object, wanted: Object | None) -> Object:

@@ -440,11 +440,8 @@ class CSIDriverStrategy(Strategy):
         spec.setdefault("fsGroupPolicy", "ReadWriteOnceWithFSType")
 
     def prepare_for_update(self, new: Object, old: Object) -> None:
-        """Increment the generation only if ``tokenRequests``, ``requiresRepublish`` or ``seLinuxMount`` changed, which
-        kubelets must notice.
-        """
-        counted = ("tokenRequests", "requiresRepublish", "seLinuxMount")
-        if any(new["spec"].get(f) != old["spec"].get(f) for f in counted):
+        """Increment the generation when the spec changes. As upstream, a new CSIDriver has none."""
+        if new["spec"] != old["spec"]:
             new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
 
     def rules(self, obj: Object) -> list[FieldError]:

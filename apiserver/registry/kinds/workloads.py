@@ -446,7 +446,7 @@ class ControllerRevisionStrategy(Strategy):
 
 
 class PodTemplateStrategy(Strategy):
-    has_generation = False
+    has_generation = True
     columns = (
         NAME,
         Column("Containers", each_container("name", "template"), description="The template's container names."),
@@ -456,6 +456,10 @@ class PodTemplateStrategy(Strategy):
 
     def default(self, obj: Object) -> None:
         default_template(obj.setdefault("template", {}))
+
+    def prepare_for_update(self, new: Object, old: Object) -> None:
+        if new.get("template") != old.get("template"):
+            new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
 
     def rules(self, obj: Object) -> list[FieldError]:
         return validate_template(obj.get("template") or {}, "template")

@@ -1,0 +1,76 @@
+# Shrunk scripts that once showed a difference. The lines of each transcript that match `keep` are in api_recordings.txt.
+the items of a custom list name their kind:
+  kind: lamps
+  keep: 'items/0/(kind|apiVersion)'
+  steps: [{verb: create, name: a}, {verb: list, version: v2}, {verb: deletecollection}]
+only orphanDependents=false is answered with 202:
+  kind: configmaps
+  keep: '^delete \d'
+  steps:
+    - {verb: create, name: a, edit: {metadata/finalizers: [a.io/x]}}
+    - {verb: delete, name: a, options: {propagationPolicy: Foreground}}
+    - {verb: delete, name: a, options: {orphanDependents: false}}
+a removed object is returned as it was stored:
+  kind: serviceaccounts
+  keep: '^delete( |/metadata/finalizers)'
+  steps:
+    - {verb: create, name: a, edit: {metadata/finalizers: [orphan]}}
+    - {verb: delete, name: a, options: {propagationPolicy: Background}}
+only the first deletion of a namespace sets its policy:
+  kind: namespaces
+  keep: '^delete( |/metadata/finalizers|/status/phase)'
+  steps:
+    - {verb: create, name: a}
+    - {verb: delete, name: a, options: {orphanDependents: false}}
+    - {verb: delete, name: a, options: {propagationPolicy: Orphan}}
+a namespace without finalizers is marked before it is removed:
+  kind: namespaces
+  keep: '^(delete|get)( |/status/phase)'
+  steps:
+    - {verb: create, name: a}
+    - {verb: update, name: a, subresource: finalize, base: current, edit: {spec/finalizers: []}}
+    - {verb: delete, name: a}
+    - {verb: get, name: a}
+    - {verb: delete, name: a}
+    - {verb: get, name: a}
+finalize writes and validates metadata:
+  kind: namespaces
+  keep: '^update( |/metadata/labels/tier)'
+  steps:
+    - {verb: create, name: a}
+    - {verb: update, name: a, subresource: finalize, edit: {metadata/labels/tier: web}}
+    - {verb: update, name: a, subresource: finalize, edit: {metadata/labels/tier: not valid}}
+an update creates an object unless it names a UID:
+  kind: leases
+  keep: '^update( |/reason)'
+  steps:
+    - {verb: create, name: a}
+    - {verb: delete, name: a}
+    - {verb: update, name: a, base: first}
+    - {verb: update, name: a, base: first, edit: {metadata/uid: null}}
+a kind that counts no generation keeps the client's:
+  kind: configmaps
+  keep: '^create/metadata/generation'
+  steps: [{verb: create, name: a, edit: {metadata/generation: 7}}]
+an EndpointSlice's generation counts labels and not annotations:
+  kind: endpointslices
+  keep: '^merge/metadata/generation'
+  steps:
+    - {verb: create, name: a}
+    - {verb: merge, name: a, edit: {metadata/annotations/note: "1"}}
+    - {verb: merge, name: a, edit: {metadata/labels/tier: web}}
+a CSIDriver's generation counts its whole spec:
+  kind: csidrivers
+  keep: '^merge/metadata/generation'
+  steps: [{verb: create, name: a}, {verb: merge, name: a, edit: {spec/podInfoOnMount: true}}]
+a PodTemplate's generation counts its template:
+  kind: podtemplates
+  keep: '/metadata/generation'
+  steps: [{verb: create, name: a}, {verb: merge, name: a, edit: {template/spec/hostname: h}}]
+a pod's subresources leave its metadata alone:
+  kind: pods
+  keep: '^strategic( |/metadata/labels)'
+  steps:
+    - {verb: create, name: a}
+    - {verb: strategic, name: a, subresource: ephemeralcontainers, edit: {metadata/labels/tier: web}}
+    - {verb: strategic, name: a, subresource: resize, edit: {metadata/labels/tier: db}}
