@@ -9,5 +9,6 @@ LISTED = [
     Listed("CSINodes have a status in 1.37", r"^.*/status=\{\}\n"),
     Listed("a TokenRequest has no UID and no managers", r"^post/metadata/(uid|managedFields).*\n"),
     Listed("a create whose name is taken gets no warnings", r"^(create 409 .*\n)(create warning .*\n)+", r"\1"),
+    Listed("upstream names a key without its prefix in a dry run", "Key: /registry/", "Key: /"),
     Listed("unsupported fields warn", r"^\w+ warning .*in this cluster.*\n"),
 ]
