@@ -33,6 +33,8 @@ _MAX_LOG, _MAX_STREAMS = 2000, 10_000
 #: Their writes happen at no fixed point of a reconciliation, so they are counted only when a rule names them.
 _UNCOUNTED = ("events", "leases")
 _SERVICE_ACCOUNT = "system:serviceaccount:"
+#: The User-Agent of the cluster's supervisor, which watches with the administrator's certificate.
+_SUPERVISOR = "mk8s-supervisor"
 
 
 class _Document(BaseModel):
@@ -220,7 +222,7 @@ class Injector:
         }
 
     def _is_program(self, target: Target) -> bool:
-        spare = tuple(self.settings.spare)
+        spare = (*self.settings.spare, _SUPERVISOR)
         return not (target.is_component or target.user in spare or target.agent.startswith(spare))
 
     def _is_client(self, client: str, target: Target) -> bool:

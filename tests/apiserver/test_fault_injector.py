@@ -36,3 +36,11 @@ def test_at_the_default_rate_expiries_pause_until_client_go_has_reset_its_back_o
     assert drawn(faults) == []
     now = 130.0
     assert drawn(faults) == ["expire"] * 2
+
+
+def test_the_supervisor_is_no_program_under_test():
+    faults = configured(close=1)
+    watch = EVENT._replace(agent="mk8s-supervisor")
+    faults.count(watch)
+    assert faults.status()["requests"] == 0
+    assert faults.choose(watch, EVENT_FAULTS) is None

@@ -59,8 +59,9 @@ def ask(home: Home, port: int, path: str, timeout: float = 2.0) -> "ssl.SSLSocke
         made.load_cert_chain(home.pki / "admin.crt", home.pki / "admin.key")
         return made
 
+    client = BlockingClient(f"https://127.0.0.1:{port}", context, headers={"user-agent": "mk8s-supervisor"})
     try:
-        connection = BlockingClient(f"https://127.0.0.1:{port}", context).send_get(path, timeout)
+        connection = client.send_get(path, timeout)
     except TransportError as error:
         raise (error.__cause__ if isinstance(error.__cause__, OSError) else TimeoutError(str(error))) from None
     assert isinstance(connection, ssl.SSLSocket)
