@@ -49,7 +49,7 @@ def _flags_of_ours(config: Cluster, upstream: dict[str, str]) -> list[tuple[Comp
     """List the configuration's sets of flags, except those that only upstream's binaries get."""
 
     def is_ours(component: str, node: Node) -> bool:
-        chosen = {**config.upstream, **node.upstream, **upstream}
+        chosen = dict[str, str]([*config.upstream.items(), *node.upstream.items(), *upstream.items()])
         return not upstream.get(f"{component}-{node.name}", chosen.get(component))
 
     nodes = config.nodes or [Node()]
