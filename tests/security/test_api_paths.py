@@ -66,7 +66,7 @@ def misshapen(kind: Resource) -> Iterator[str]:
 class Judge:
     """An authorizer that allows everything and remembers what it was asked."""
 
-    asks = False
+    has_webhook = False
 
     def __init__(self) -> None:
         self.asked: list[Action] = []
