@@ -16,11 +16,11 @@ async def test_pod_security_is_enforced_in_a_namespace_not_yet_cached() -> None:
     """The namespace was just created through another API server; without its labels everything would be allowed."""
     labelled = {"metadata": {"name": "new", "labels": {"pod-security.kubernetes.io/enforce": "baseline"}}}
 
-    async def live(key: str) -> tuple[Any, int] | None:
+    async def read_from_store(key: str) -> tuple[Any, int] | None:
         return (labelled, 7) if key == "new" else None
 
     unseen = SimpleNamespace(body=lambda key: None, get=lambda key: None)
-    plugin = PodSecurity(SimpleNamespace(live=live), unseen, lambda namespace: [])  # type: ignore[arg-type]
+    plugin = PodSecurity(SimpleNamespace(read_from_store=read_from_store), unseen, lambda namespace: [])  # type: ignore[arg-type]
     pods = lookup("", "v1", "pods")
     assert pods is not None
     pod = {"metadata": {"name": "p"}, "spec": {"hostPID": True, "containers": []}}

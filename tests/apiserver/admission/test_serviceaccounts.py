@@ -95,7 +95,7 @@ async def test_error_names_the_missing_service_account() -> None:
     async def nothing(key: str) -> None:
         return None
 
-    plugin._context.endpoint("", "serviceaccounts").live = nothing
+    plugin._context.endpoint("", "serviceaccounts").read_from_store = nothing
     with pytest.raises(StatusError) as refused:
         await plugin.admit(attributes)
     text = 'error looking up service account default/other: serviceaccount "other" not found'
