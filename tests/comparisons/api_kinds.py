@@ -65,7 +65,6 @@ _STATUS_EDITS: dict[str, list[Edit]] = {
     CUSTOM: [{"status/replicas": 2}, {"status/free": {"a": 1}}, {"status": None}],
 }
 SUBRESOURCE_EDITS: dict[str, list[Edit]] = {
-    "scale": [{"spec/replicas": count} for count in (0, 1, 3, -1)],
     "finalize": [{"spec/finalizers": []}, {"spec/finalizers": ["a.io/x"]}],
     "approval": [{"status/conditions": [_READY | {"type": verdict}]} for verdict in ("Approved", "Denied")],
     "ephemeralcontainers": [{"spec/ephemeralContainers": [{"name": name, "image": "i"}]} for name in "de"],
@@ -161,7 +160,9 @@ def script_kinds() -> dict[str, Kind]:
     found = {}
     for plural, kind in kinds().items():
         if plural not in _SHARED + _LISTED:
-            subresources = tuple(s for s in kind.resource.subresources if s in (*SUBRESOURCE_EDITS, *POSTED, "status"))
+            subresources = tuple(
+                s for s in kind.resource.subresources if s in (*SUBRESOURCE_EDITS, *POSTED, "status", "scale")
+            )
             edits = [edit for edit in kind.odd if _is_usable(plural, edit)]
             statuses = _STATUS_EDITS.get(plural, [])
             found[plural] = Kind(kind.sample, kind.resource.namespaced, subresources, edits, statuses)

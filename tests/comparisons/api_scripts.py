@@ -8,6 +8,7 @@ A step has a ``kind`` and a ``verb``, and may have:
 - ``since``: a resourceVersion, as the number of writes to go back.
 """
 
+import itertools
 from random import Random
 from typing import Any
 
@@ -44,6 +45,7 @@ class _Generator:
         self._random = random
         self._plural = plural
         self._kind = script_kinds()[plural]
+        self._counts = itertools.count(10)
         self._posted = [each for each in self._kind.subresources if each in api_kinds.POSTED]
         self._edited = [each for each in self._kind.subresources if each not in api_kinds.POSTED]
         self._has_two_versions = plural == CUSTOM and self._chance(0.5)
@@ -141,11 +143,13 @@ class _Generator:
 
     def _edit(self, subresource: str) -> Edit:
         kind = self._kind
+        if subresource == "scale":
+            # Always a new count. A listed difference: upstream rewrites managedFields even if the count stays.
+            return {"spec/replicas": -1 if self._chance(0.1) else next(self._counts)}
         edit: Edit = {}
         if subresource:
             edit |= self._random.choice(api_kinds.SUBRESOURCE_EDITS.get(subresource) or kind.status_edits or [{}])
-        if subresource != "scale":
-            pools = [pool for pool in (api_kinds.METADATA_EDITS, kind.edits) * 3 + (kind.status_edits,) if pool]
-            for _ in range(self._random.choice((0, 1) if subresource else (0, 1, 1, 2, 2))):
-                edit |= self._random.choice(self._random.choice(pools))
+        pools = [pool for pool in (api_kinds.METADATA_EDITS, kind.edits) * 3 + (kind.status_edits,) if pool]
+        for _ in range(self._random.choice((0, 1) if subresource else (0, 1, 1, 2, 2))):
+            edit |= self._random.choice(self._random.choice(pools))
         return edit
