@@ -223,7 +223,8 @@ class Player:
         if response.status >= 300 or step["verb"] in ("get", "delete", "deletecollection", "post"):
             return
         if "dryRun" not in step.get("query", {}):
-            self._first.setdefault(self._path(step), response.body)
+            if step.get("accept") != "protobuf":  # that has lost its zero values
+                self._first.setdefault(self._path(step), response.body)
             self._revisions = sorted({*self._revisions, int(response.body["metadata"]["resourceVersion"])})
 
     async def _list(self, step: Step) -> None:

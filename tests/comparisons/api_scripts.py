@@ -67,7 +67,7 @@ class _Generator:
         forms = ["json"] * 4 + ["protobuf"] * 2 + ["yaml"] * (verb != "watch")
         forms += ["table", "metadata"] * (verb in ("get", "list", "watch") and "subresource" not in step)
         step["accept"] = self._random.choice(forms)
-        if self._plural == CUSTOM and step.get("subresource") == "scale":
+        if self._plural == CUSTOM and (verb == "delete" or step.get("subresource") == "scale"):
             # Listed differences: upstream has no protobuf here, and its apply drops other managers or fails.
             step["accept"] = step["accept"].replace("protobuf", "json")
             if verb == "apply":
