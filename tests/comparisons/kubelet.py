@@ -33,7 +33,7 @@ _MASKS = (
     (r"side-(real|ours)", "<side>"),
 )
 #: A state with one of these is on its way to another.
-_PASSING = re.compile(r"CrashLoopBackOff|^containerStatuses.*ContainerCreating|^no status", re.MULTILINE)
+_PASSING = re.compile(r"CrashLoopBackOff|^containerStatuses.*ContainerCreating|^no status|^pending:", re.MULTILINE)
 
 
 @dataclass
@@ -72,6 +72,7 @@ class Player:
         self._directory = node.folder / name
         self._status = {}
         self._phases = []
+        self._hooked = []
         self.changed = time.monotonic()
         node.players[name] = self
 
@@ -83,6 +84,7 @@ class Player:
 
     async def start(self, script):
         spec = pods.pod_spec(script, str(self._directory)) | {"nodeName": self._node.name}
+        self._hooked = [step["name"] for step in script if "postStart" in step]
         self._directory.mkdir(parents=True)
         self._directory.chmod(0o777)
         for container in (*spec["initContainers"], *spec["containers"]):
@@ -120,6 +122,9 @@ class Player:
         ]
         for file in sorted((*self._directory.glob("*.seen"), *self._directory.glob("*.trace"))):
             lines += [f"{file.name}: {line}" for line in file.read_text().splitlines()]
+        lines += [f"pending: {file.name}" for file in sorted(self._directory.glob("*.liveness"))]
+        traces = (self._directory / f"{name}.trace" for name in self._hooked)
+        lines += [f"pending: {file.name}" for file in traces if file.exists() and file.read_text().endswith("start\n")]
         text = "\n".join(lines).replace(self._name, "<pod>")
         for pattern, mask in _MASKS:
             text = re.sub(pattern, mask, text)
