@@ -42,6 +42,7 @@ async def _compare(comparison: Comparison, given, folder: Path) -> list[Outcome]
             (folder / f"{outcome.seed}.json").write_text(f"[\n{steps}\n]\n")
             print(steps, outcome.detail, sep="\n", flush=True)
 
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, asyncio.current_task().cancel)
     async with comparison.targets(given.real.resolve(), folder) as targets:
         engine = Engine(comparison, targets, given.shrink)
         if given.replay:
@@ -57,7 +58,6 @@ async def _compare(comparison: Comparison, given, folder: Path) -> list[Outcome]
 
 def main() -> int:
     given = _arguments()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the targets are stopped
     comparison = import_module(f"tests.comparisons.{given.name}").COMPARISON
     folder = Path(tempfile.mkdtemp(prefix="mk8s-cmp-"))
     print(f"logs, and the scripts that differ: {folder}", flush=True)
