@@ -16,6 +16,7 @@ _NOT_WRITTEN: dict[tuple[str, str], FieldSet] = {
     ("APIService", "status"): fields("spec", "metadata"),
     ("CertificateSigningRequest", ""): fields("spec", "status"),
     ("CertificateSigningRequest", "approval"): fields("spec", "status.certificate"),
+    ("CertificateSigningRequest", "status"): fields("spec", "status.conditions"),
     ("Deployment", "status"): fields("spec", "metadata.labels"),
     ("FlowSchema", "status"): fields("spec", "metadata"),
     ("Namespace", "finalize"): fields("status"),
@@ -39,7 +40,7 @@ def field_manager(resource: Resource, strategy: Strategy, subresource: str = "")
         status = fields("spec", "metadata") if custom else fields("spec")
         usual = {"status": status, "": fields("status") if strategy.has_status else {}}
         not_written = usual.get(subresource, {})
-    versions = _versions(resource)
+    versions = served_versions(resource)
     return FieldManager(
         schema_for(resource),
         resource.group,
@@ -52,7 +53,7 @@ def field_manager(resource: Resource, strategy: Strategy, subresource: str = "")
     )
 
 
-def _versions(resource: Resource) -> dict[str, Resource]:
+def served_versions(resource: Resource) -> dict[str, Resource]:
     """Return every served version of a resource, by API version."""
     return {r.api_version: r for r in served() if r.storage_prefix == resource.storage_prefix}
 
@@ -65,6 +66,6 @@ def _converter(versions: dict[str, Resource]) -> Converter:
         if source is not target:
             obj = CONVERSIONS[source].to_stored(obj) if source in CONVERSIONS else obj
             obj = CONVERSIONS[target].to_served(obj) if target in CONVERSIONS else obj
-        return obj, schema_for(target)
+        return {**obj, "apiVersion": wanted}, schema_for(target)
 
     return convert

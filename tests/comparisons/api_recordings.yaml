@@ -67,6 +67,25 @@ a PodTemplate's generation counts its template:
   kind: podtemplates
   keep: '/metadata/generation'
   steps: [{verb: create, name: a}, {verb: merge, name: a, edit: {template/spec/hostname: h}}]
+the writer of a certificate request's status owns no conditions:
+  kind: certificatesigningrequests
+  keep: '^merge( |.*f:conditions|/status/conditions/0/type)'
+  steps:
+    - {verb: create, name: a}
+    - {verb: merge, name: a, subresource: status, edit: {status/conditions: [{type: Other, status: "True"}]}}
+a manager may apply in another version than before:
+  kind: lamps
+  keep: '^apply( |/apiVersion|/spec/word)'
+  steps:
+    - {verb: apply, name: a, version: v2, query: {fieldManager: bob}, edit: {spec/word: a}}
+    - {verb: apply, name: a, query: {fieldManager: bob}}
+scaling in one version keeps the managers of another:
+  kind: lamps
+  keep: '^get/.*/f:(run|replicas)='
+  steps:
+    - {verb: create, name: a}
+    - {verb: merge, name: a, version: v2, subresource: scale, edit: {spec/replicas: 5}}
+    - {verb: get, name: a}
 a pod's subresources leave its metadata alone:
   kind: pods
   keep: '^strategic( |/metadata/labels)'

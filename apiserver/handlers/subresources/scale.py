@@ -19,6 +19,7 @@ from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.decode import Options
 from minik8s.apiserver.handlers.patch import applies, read_patch
 from minik8s.apiserver.handlers.update import admitted_update, check_name, check_uid
+from minik8s.apiserver.managedfields import served_versions
 from minik8s.apiserver.registry.scale import validate_scale
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response
@@ -91,6 +92,7 @@ async def _apply(request: Request, endpoint: Endpoint, context: Context) -> Resp
 
 async def _write(request: Request, endpoint: Endpoint, context: Context, wanted: Wanted, options: Options) -> Response:
     info, scaling, api_version = request.info, endpoint.strategy.scaling, endpoint.resource.api_version
+    versions = served_versions(endpoint.resource)
     before = len(request.warnings)
 
     async def modify(current: Object) -> Object:
@@ -100,10 +102,10 @@ async def _write(request: Request, endpoint: Endpoint, context: Context, wanted:
         metadata = new["metadata"]
         try:
             shown = scaling.before(current)
-            shown["metadata"]["managedFields"] = to_scale(owners, api_version, scaling.replicas)
+            shown["metadata"]["managedFields"] = to_scale(owners, api_version, scaling.replicas, versions)
             scale = wanted(shown)
             scalers = scale["metadata"].get("managedFields") or []
-            left = to_object(owners, scalers, api_version, scaling.replicas)
+            left = to_object(owners, scalers, api_version, scaling.replicas, versions)
             metadata["managedFields"] = left
         except ManagedFieldsError as error:
             raise errors.StatusError(500, "", f"failed to decode managed fields: {error}") from None

@@ -4,6 +4,7 @@ A manager that writes the scale subresource owns the parent's replicas field, an
 Scale lose it in the parent too.
 """
 
+from collections.abc import Collection
 from typing import Any
 
 from minik8s.apimachinery.apply import fieldset, managed
@@ -16,18 +17,23 @@ REPLICAS: Path = ("f:spec", "f:replicas")
 Entries = list[dict[str, Any]]
 
 
-def to_scale(entries: Entries, api_version: str, path: Path = REPLICAS) -> Entries:
-    """Derive the managedFields of a Scale from its parent's. Raises ManagedFieldsError."""
+def to_scale(entries: Entries, api_version: str, path: Path = REPLICAS, versions: Collection[str] = ()) -> Entries:
+    """Derive the managedFields of a Scale from its parent's. Raises ManagedFieldsError.
+
+    ``versions`` are the parent's other API versions, whose managers count too.
+    """
     in_scale = fieldset.from_paths([REPLICAS])
     shown = {
         manager: Owned(in_scale, SCALE_VERSION, owned.time)
         for manager, owned in managed.decode(entries, trusted=True).items()
-        if owned.api_version == api_version and fieldset.has(owned.fields, path)
+        if owned.api_version in (api_version, *versions) and fieldset.has(owned.fields, path)
     }
     return managed.encode(shown)
 
 
-def to_object(entries: Entries, scale_entries: Entries, api_version: str, path: Path = REPLICAS) -> Entries:
+def to_object(
+    entries: Entries, scale_entries: Entries, api_version: str, path: Path = REPLICAS, versions: Collection[str] = ()
+) -> Entries:
     """Return the parent's managedFields after a write to its Scale. Raises ManagedFieldsError."""
     scalers = {
         manager._replace(api_version=api_version if manager.api_version else ""): owned
@@ -37,7 +43,7 @@ def to_object(entries: Entries, scale_entries: Entries, api_version: str, path: 
     out: Managed = {}
     ours = managed.decode(entries, trusted=True)
     for manager, owned in ours.items():
-        if owned.api_version != api_version:
+        if owned.api_version not in (api_version, *versions):
             continue
         if fieldset.has(owned.fields, path) and scalers.pop(manager, None) is None:
             owned = managed.with_fields(owned, fieldset.difference(owned.fields, replicas))
