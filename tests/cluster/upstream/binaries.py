@@ -85,7 +85,7 @@ def check_supervision(cluster, programs):
 
     before = rows()
     assert {os.readlink(f"/proc/{row['pid']}/exe") for row in before} == set(map(os.path.realpath, programs))
-    for row in before:
+    for row in reversed(before):  # the API server last: without it, the leaders exit by themselves
         assert cluster.mk8s("logs", f"component/{row['name']}")
         cluster.mk8s("kill", row["name"])
     cluster.mk8s("up", "--name", cluster.name)
