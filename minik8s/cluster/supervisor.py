@@ -45,6 +45,8 @@ STABLE = 10.0
 GRACE = 6.0
 #: Seconds until the first certificate check; by then ``up`` has written ``cluster.json``.
 _FIRST_RENEWAL_CHECK = 5.0
+_ORPHAN_CHECK = 2.0
+_DAY = 86_400.0
 #: Seconds between a client's connect and its request; a starved client needs many.
 _REQUEST_TIMEOUT = 20.0
 
@@ -97,6 +99,7 @@ class Supervisor:
         self._preload_seconds = 0.0
         #: Periodic task -> when it is next due. Each task returns the seconds until its next run.
         self.chores: dict[Callable[[], float], float] = {lambda: logrotate.rotation_task(home.logs): 0.0}
+        self.chores[self._stop_if_orphaned] = time.monotonic() + _ORPHAN_CHECK
 
     # -- main loop --
 
@@ -158,6 +161,14 @@ class Supervisor:
                 self._start(entry)
         if self._gate and self._api_ready():
             self._open_gate()
+
+    def _stop_if_orphaned(self) -> float:
+        """Stop if the cluster was removed before any component started, as when its creator is killed during ``up``."""
+        if any(entry.process for entry in self.managed.values()):
+            return _DAY
+        if not self.home.path.exists():
+            self.stopping = True
+        return _ORPHAN_CHECK
 
     def _timeout(self) -> float:
         if self._gate:

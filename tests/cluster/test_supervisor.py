@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import signal
 import socket
 import subprocess
@@ -238,3 +239,15 @@ def test_a_component_has_none_of_the_supervisors_files_open(toys: Toys) -> None:
     assert sorted(os.listdir(f"/proc/{a.pid}/fd")) == ["0", "1", "2"]
     assert Path(f"/proc/{a.pid}/comm").read_text() == "a\n"
     assert Path(f"/proc/{a.pid}/cmdline").read_bytes().startswith(b"python -m toyprocess [a]")
+
+
+def test_supervisor_without_components_exits_when_its_cluster_is_removed(tmp_path: Path) -> None:
+    toys = Toys(tmp_path)
+    toys.plan()
+    toys.start()
+    try:
+        shutil.rmtree(toys.home.path)
+        eventually(lambda: toys.child.poll() is not None, "the supervisor exits")
+        assert toys.child.returncode == 0
+    finally:
+        toys.child.kill()
