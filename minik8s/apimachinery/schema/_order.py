@@ -6,7 +6,7 @@ from typing import Any
 
 #: Maps each key of a JSON object to the index of its first and last occurrence, and its value.
 _Members = dict[str, tuple[int, int, Any]]
-_STEP = re.compile(r"[^.\[\]]+")
+_SEPARATOR = re.compile(r"[.\[\]]")
 
 
 def in_body_order(body: bytes, messages: list[str]) -> list[str]:
@@ -27,13 +27,16 @@ def _position(value: Any, message: str) -> list[int]:
     """Return the indexes that lead to a message's field. A key with a dot in it gets the position of its parent."""
     kind, _, path = message.removesuffix('"').partition(' field "')
     position = []
-    for step in _STEP.finditer(path):
-        if isinstance(value, list) and step[0].isdecimal() and len(step[0]) < 10 and int(step[0]) < len(value):
-            position.append(int(step[0]))
+    steps = _SEPARATOR.split(path)
+    for number, step in enumerate(steps, 1):
+        if not step:
+            continue
+        if isinstance(value, list) and step.isdecimal() and len(step) < 10 and int(step) < len(value):
+            position.append(int(step))
             value = value[position[-1]]
-        elif isinstance(value, dict) and step[0] in value:
-            first, last, value = value[step[0]]
-            position.append(first if kind == "unknown" and step.end() == len(path) else last)
+        elif isinstance(value, dict) and step in value:
+            first, last, value = value[step]
+            position.append(first if kind == "unknown" and number == len(steps) else last)
         else:
             break
     return position
