@@ -115,7 +115,7 @@ def test_warning_headers_are_bounded_in_size() -> None:
     class Request:
         warnings = [f'unknown field "{i}{"x" * 1000}"' for i in range(1000)]
         scope: Object = {}
-        flow = ()
+        flow_headers = ()
 
         @staticmethod
         def header(name: bytes) -> str:

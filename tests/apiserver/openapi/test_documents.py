@@ -202,7 +202,8 @@ def test_documented_delete_responses_match_the_handlers() -> None:
         answer = item.get("delete", {}).get("responses", {}).get("200", {}).get("schema", {}).get("$ref")
         if answer and not answer.endswith(".v1.Status"):
             documented.add(resource.group_resource)
-    assert documented == _ANSWER_WITH_OBJECT
+    # kube-apiserver, too, documents a Status for a namespace and returns the object.
+    assert documented == _ANSWER_WITH_OBJECT - {"namespaces"}
 
 
 def test_every_enum_with_meanings_is_in_the_schemas():
