@@ -27,6 +27,7 @@ FIRST = (
     "tests/apiserver/kubectl_matrix",
     "tests/e2e",
     "tests/security",
+    "tests/operatorcheck",
     "tests/addons/dashboard",
     "tests/test_packaging.py",
     "tests/anyday",

@@ -6,6 +6,7 @@ import shlex
 import signal
 import subprocess
 import sys
+from functools import partial
 from pathlib import Path
 from xml.etree import ElementTree
 
@@ -80,7 +81,11 @@ class Check:
         command = [sys.executable, "-P", "-m", "minik8s", "operator", "check", f"--setup={HERE / 'widgets.yaml'}"]
         command += ["--apply=sample.yaml", "--settle=0.4s", "--json=out.json", "--junit=out.xml", *arguments]
         pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
-        return subprocess.Popen(command, cwd=self.folder, env=self.variables, text=True, **pipes)
+        # A script's background job ignores SIGINT, and the child would inherit that.
+        interruptible = partial(signal.signal, signal.SIGINT, signal.SIG_DFL)
+        return subprocess.Popen(
+            command, cwd=self.folder, env=self.variables, text=True, preexec_fn=interruptible, **pipes
+        )
 
     def run(self, *arguments, code):
         with self.start(*arguments) as process:
