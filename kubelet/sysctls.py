@@ -27,6 +27,8 @@ SAFE = {
     "net.ipv4.tcp_keepalive_probes": (4, 5),
     "net.ipv4.tcp_rmem": (0, 0),
     "net.ipv4.tcp_wmem": (0, 0),
+    "net.ipv4.tcp_slow_start_after_idle": (4, 15),
+    "net.ipv4.tcp_notsent_lowat": (4, 6),
 }
 _PREFIXES = {"kernel.shm": "ipc", "kernel.msg": "ipc", "fs.mqueue.": "ipc", "net.": "net"}
 _SEGMENT = r"[a-z0-9](?:[-_a-z0-9]*[a-z0-9])?"

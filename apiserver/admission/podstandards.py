@@ -75,6 +75,10 @@ def _not_on_windows(check: CheckPod) -> CheckPod:
     return lambda metadata, spec: None if _windows(spec) else check(metadata, spec)
 
 
+def _not_in_user_namespace(check: CheckPod) -> CheckPod:
+    return lambda metadata, spec: None if spec.get("hostUsers") is False else check(metadata, spec)
+
+
 # --- baseline ---------------------------------------------------------------------------------------------------
 
 _APPARMOR_ANNOTATION = "container.apparmor.security.beta.kubernetes.io/"
@@ -242,6 +246,7 @@ _SYSCTLS_1_29 = _SYSCTLS_1_27 | {
     "net.ipv4.tcp_keepalive_probes",
 }  # fmt: skip
 _SYSCTLS_1_32 = _SYSCTLS_1_29 | {"net.ipv4.tcp_rmem", "net.ipv4.tcp_wmem"}
+_SYSCTLS_1_37 = _SYSCTLS_1_32 | {"net.ipv4.tcp_slow_start_after_idle", "net.ipv4.tcp_notsent_lowat"}
 
 
 def _sysctls(allowed: frozenset[str]) -> CheckPod:
@@ -372,7 +377,7 @@ def _seccomp_restricted(metadata: Object, spec: Object) -> Violation | None:
 
 BASELINE, RESTRICTED = "baseline", "restricted"
 #: The newest version whose rules are known; a later one, or "latest", means this one.
-NEWEST = 34
+NEWEST = 37
 
 CHECKS = (
     Check("appArmorProfile", BASELINE, (Version(0, _apparmor),)),
@@ -382,7 +387,7 @@ CHECKS = (
     Check("hostPorts", BASELINE, (Version(0, _host_ports),)),
     Check("hostProbesAndHostLifecycle", BASELINE, (Version(34, _probe_hosts),)),
     Check("privileged", BASELINE, (Version(0, _privileged),)),
-    Check("procMount", BASELINE, (Version(0, _proc_mount),)),
+    Check("procMount", BASELINE, (Version(0, _proc_mount), Version(35, _not_in_user_namespace(_proc_mount)))),
     Check("seLinuxOptions", BASELINE, (Version(0, _selinux(_SELINUX_1_0)), Version(31, _selinux(_SELINUX_1_31)))),
     Check("seccompProfile_baseline", BASELINE, (Version(0, _seccomp_annotations), Version(19, _seccomp_baseline))),
     Check(
@@ -393,6 +398,7 @@ CHECKS = (
             Version(27, _sysctls(_SYSCTLS_1_27)),
             Version(29, _sysctls(_SYSCTLS_1_29)),
             Version(32, _sysctls(_SYSCTLS_1_32)),
+            Version(37, _sysctls(_SYSCTLS_1_37)),
         ),
     ),
     Check("windowsHostProcess", BASELINE, (Version(0, _host_process),)),
@@ -409,9 +415,14 @@ CHECKS = (
             Version(25, _not_on_windows(_capabilities_restricted), ("capabilities_baseline",)),
         ),
     ),
+    Check("procMount_restricted", RESTRICTED, (Version(35, _proc_mount, ("procMount",)),)),
     Check("restrictedVolumes", RESTRICTED, (Version(0, _restricted_volumes, ("hostPathVolumes",)),)),
-    Check("runAsNonRoot", RESTRICTED, (Version(0, _run_as_non_root),)),
-    Check("runAsUser", RESTRICTED, (Version(23, _run_as_user),)),
+    Check(
+        "runAsNonRoot",
+        RESTRICTED,
+        (Version(0, _run_as_non_root), Version(35, _not_in_user_namespace(_run_as_non_root))),
+    ),
+    Check("runAsUser", RESTRICTED, (Version(23, _run_as_user), Version(35, _not_in_user_namespace(_run_as_user)))),
     Check(
         "seccompProfile_restricted",
         RESTRICTED,

@@ -266,7 +266,6 @@ PODS: dict[str, tuple[Object, Object, str]] = {
     "a kernel parameter": (
         {}, asking(sysctls=[{"name": "kernel.core_pattern", "value": "|/x"}]), "forbidden sysctls (kernel.core_pattern)",
     ),
-    "all of /proc": (asking(procMount="Unmasked"), {"hostUsers": False}, 'procMount (container "c" must not set'),
     "every system call": ({}, asking(seccompProfile={"type": "Unconfined"}), "seccompProfile (pod must not set"),
     "no AppArmor": ({}, asking(appArmorProfile={"type": "Unconfined"}), "forbidden AppArmor profile (pod must not set"),
     "another SELinux type": ({}, asking(seLinuxOptions={"type": "spc_t"}), "seLinuxOptions (pod set forbidden"),

@@ -156,6 +156,8 @@ def test_init_and_ephemeral_containers_are_checked() -> None:
         (pod(context={"sysctls": [{"name": "net.ipv4.ip_local_reserved_ports", "value": "1"}]}), 27),
         (pod(context={"sysctls": [{"name": "net.ipv4.tcp_fin_timeout", "value": "1"}]}), 29),
         (pod(context={"sysctls": [{"name": "net.ipv4.tcp_wmem", "value": "1"}]}), 32),
+        (pod(with_context(procMount="Unmasked"), hostUsers=False), 35),
+        (pod(context={"sysctls": [{"name": "net.ipv4.tcp_notsent_lowat", "value": "1"}]}), 37),
     ],
 )
 def test_newer_baseline_versions_allow_more(spec: Object, changed_in: int) -> None:
@@ -176,6 +178,19 @@ def test_newer_restricted_versions_add_checks_and_exempt_windows_pods() -> None:
     assert reasons(22) == ["allowPrivilegeEscalation != false", "unrestricted capabilities", "seccompProfile"]
     assert "runAsUser=0" in reasons(23)
     assert reasons(25, os={"name": "windows"}) == ["runAsUser=0"]
+
+
+def test_a_pod_with_a_user_namespace_may_run_as_root_since_1_35() -> None:
+    root = with_context(runAsUser=0, runAsNonRoot=False)
+    assert said("restricted", pod(root, hostUsers=False)) == []
+    assert len(said("restricted", pod(root, hostUsers=False), 34)) == 2
+    assert len(said("restricted", pod(root, hostUsers=True))) == 2
+
+
+@pytest.mark.parametrize("host_users", [False, True])
+def test_restricted_level_forbids_an_unmasked_proc_in_any_namespace(host_users: bool) -> None:
+    [violation] = said("restricted", pod(with_context(procMount="Unmasked"), hostUsers=host_users))
+    assert violation.startswith("procMount")
 
 
 def test_old_versions_check_profile_annotations_instead_of_fields() -> None:
