@@ -13,6 +13,7 @@ from minik8s.kubelet.cri.native.cgroups import Cgroups, detect
 from minik8s.kubelet.cri.native.places import cgroup_key
 from minik8s.kubelet.cri.shim import syscalls
 
+_LISTENER_SECONDS = 120.0
 #: Directories that no flag moves. Each kubelet gets its own, so that it disturbs no other on this machine.
 _FIXED_DIRECTORIES = ("/var/lib/kubelet/device-plugins", "/var/log/containers")
 #: The kubelet sets these for the whole machine unless they already have these values. It is shown files that do.
@@ -45,12 +46,18 @@ def prepare(flags: list[str]) -> list[str]:
     return added
 
 
-def _await_listener(path: Path) -> None:
+def _await_listener(path: Path, seconds: float = _LISTENER_SECONDS) -> None:
+    """Wait until a process listens on the socket ``path``. Raise RuntimeServiceError if none does in time."""
     print(f"waiting for {path}", file=sys.stderr, flush=True)
+    deadline = time.monotonic() + seconds
     while True:
         with socket.socket(socket.AF_UNIX) as probe:
             if probe.connect_ex(str(path)) == 0:
                 return
+        if time.monotonic() >= deadline:
+            raise RuntimeServiceError(
+                f"nothing listens on {path} after {seconds:g} s: see `mk8s status`, and the log of the node's containerd"
+            )
         time.sleep(0.1)
 
 
