@@ -161,10 +161,12 @@ class _Step:
         final.pop("lastTransitionTime", None)
         final["lastProbeTime"] = stamp
         meta.set_condition(self.status, final, stamp)
+        if self.spec.get("completions") != 0:  # a suspended Job has lost the start time that a finished one needs
+            self.status.setdefault("startTime", self.before.get("startTime") or stamp)
         if not succeeded:
             self.plan.events.append(("Warning", target["reason"], target["message"]))
             return
-        self.status["completionTime"] = stamp
+        self.status["completionTime"] = max(stamp, self.status.get("startTime", ""))  # the clock may have gone back
         if self.spec.get("completions") is not None and found.succeeded > self.spec["completions"]:
             message = "Too many succeeded pods running after completion count reached"
             self.plan.events.append(("Warning", "TooManySucceededPods", message))

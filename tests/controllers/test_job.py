@@ -8,6 +8,7 @@ import pytest
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.registry.kinds._job_status import validate_job_status
 from minik8s.controllers.job import failure, indexes
 from minik8s.controllers.job.plan import end_of, reconcile
 from minik8s.controllers.job.pod import FINALIZER, INDEX, make
@@ -182,6 +183,7 @@ def _play(seen: Object, fails: float, rng: random.Random) -> tuple[Object, int]:
         plan = reconcile(copy.deepcopy(seen), [copy.deepcopy(p) for p in pods.values()], NOW)
         try:
             write(True)
+            assert validate_job_status({**seen, "status": plan.status}, seen) == []
             seen["status"] = plan.status
             for one in (*plan.release, *plan.drop):
                 write(True)

@@ -3,9 +3,10 @@
 import pytest
 
 from minik8s.apimachinery import meta
+from minik8s.apiserver.registry.kinds._job_status import validate_job_status
 from minik8s.controllers.job import failure
 from minik8s.controllers.job.backoff import FAILURES
-from minik8s.controllers.job.plan import reconcile
+from minik8s.controllers.job.plan import end_of, reconcile
 from tests.controllers.objects import NOW, stamp
 from tests.controllers.test_job import job, own
 
@@ -185,6 +186,21 @@ def test_a_terminating_job_only_releases_its_pods(suspend):
 def test_a_job_is_complete_only_when_no_pod_runs_any_more(pods, finished):
     plan = reconcile({**job(completions=1), "status": {"succeeded": 1}}, pods, NOW)
     assert ("completionTime" in plan.status) is finished
+
+
+@pytest.mark.parametrize(
+    ("suspend", "status"),
+    [
+        (True, {"succeeded": 1}),
+        (True, {"failed": 7, "startTime": stamp(500)}),
+        (False, {"succeeded": 1, "startTime": "2999-01-01T00:00:00Z"}),
+    ],
+)
+def test_the_api_server_accepts_the_end_of_a_job_that_is_suspended_or_began_in_the_future(suspend, status):
+    before = {**job(completions=1, suspend=suspend), "status": status}
+    after = {**before, "status": reconcile(before, [], NOW).status}
+    assert end_of(after) is not None
+    assert validate_job_status(after, before) == []
 
 
 def test_resuming_a_job_restarts_its_clock():

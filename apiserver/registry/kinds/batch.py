@@ -9,6 +9,7 @@ from minik8s.apimachinery.poddefaults import default_template
 from minik8s.apimachinery.selectors import validate_label_selector
 from minik8s.apimachinery.table import Column, at
 from minik8s.apiserver.registry import objectmeta
+from minik8s.apiserver.registry.kinds._job_status import validate_job_status
 from minik8s.apiserver.registry.kinds.job_rules import validate_job_spec
 from minik8s.apiserver.registry.kinds.templated import (
     CONTAINERS,
@@ -101,6 +102,9 @@ class JobStrategy(Workload):
             found.append(invalid_value("spec.template", spec["template"], IMMUTABLE))
         fields = ("completionMode", "podFailurePolicy", "backoffLimitPerIndex", "managedBy", "successPolicy")
         return found + unchanged(spec, before, "spec", *fields)
+
+    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+        return validate_job_status(new, old)
 
     def selectable_fields(self, obj: Object) -> dict[str, str]:
         succeeded = (obj.get("status") or {}).get("succeeded", 0)

@@ -7,7 +7,8 @@ from typing import Any
 
 import pytest
 
-from tests.apiserver.registry.made import changed, create, pod, refusals, row, update, update_refusals
+from minik8s.apiserver.registry.kinds._job_status import validate_job_status
+from tests.apiserver.registry.made import changed, create, pod, refusals, row, status_refusals, update, update_refusals
 
 
 def job(**spec: Any) -> dict[str, Any]:
@@ -91,3 +92,13 @@ def test_job_and_cronjob_table_rows_have_the_expected_cells() -> None:
     assert row(create(job(parallelism=2)))[2] == "0/1 of 2"
     cron = create(cron_job(timeZone="UTC"))
     assert row(cron)[:7] == ["c", "*/5 * * * *", "UTC", "False", 0, "<none>", "60s"]
+
+
+def test_only_suspending_or_resuming_a_job_moves_its_start_time() -> None:
+    suspended = {"type": "Suspended", "status": "True"}
+    old = create(job()) | {"status": {"startTime": "2024-01-01T00:00:00Z", "conditions": [suspended]}}
+    assert status_refusals(old, status__startTime=None) == [
+        "status.startTime: Invalid value: null: field is immutable for unsuspended job once set"
+    ]
+    resumed = {"startTime": "2024-01-02T00:00:00Z", "conditions": [suspended | {"status": "False"}]}
+    assert validate_job_status(old | {"status": resumed}, old) == []

@@ -1,0 +1,194 @@
+"""Validation of a Job's status, which an external controller (``spec.managedBy``) may write too.
+
+Most rules apply only when a field that they read changes, so that a status which already breaks one can still be
+updated. Upstream: ``ValidateJobStatusUpdate`` and ``getStatusValidationOptions``.
+"""
+
+from collections.abc import Iterator
+
+from minik8s.apimachinery import meta
+from minik8s.apimachinery.errors import OMITTED, FieldError, duplicate, invalid_value, required
+from minik8s.apimachinery.meta import Object
+from minik8s.apiserver.registry.kinds.job_rules import count_indexes
+from minik8s.apiserver.registry.kinds.templated import non_negative
+
+_COMPLETE = "Complete"
+_FAILED = "Failed"
+_FAILURE_TARGET = "FailureTarget"
+_CRITERIA_MET = "SuccessCriteriaMet"
+_FINISHED = frozenset((_COMPLETE, _FAILED))
+
+
+def validate_job_status(new: Object, old: Object) -> list[FieldError]:
+    update = _StatusUpdate(new, old)
+    return [
+        *non_negative(update.status, "status", "active", "succeeded", "failed", "ready", "terminating"),
+        *update.uncounted_pods(),
+        *update.conditions(),
+        *update.completion_time(),
+        *update.finished_job(),
+        *update.indexes(),
+        *update.ready_pods(),
+        *update.transitions(),
+    ]
+
+
+def _conditions(status: Object, state: str = "True") -> set[str]:
+    return {each.get("type", "") for each in status.get("conditions") or () if each.get("status") == state}
+
+
+def _invalid_conditions(detail: str) -> FieldError:
+    return invalid_value("status.conditions", OMITTED, detail)
+
+
+def _intervals(text: str, completions: int) -> list[range]:
+    """Return the well-formed intervals of a list such as ``1,3-5``."""
+    found = []
+    for interval in text.split(","):
+        try:
+            count = count_indexes(interval, completions)
+        except ValueError:
+            continue
+        if count:
+            start = int(interval.partition("-")[0])
+            found.append(range(start, start + count))
+    return found
+
+
+def _first_overlap(completed: list[range], failed: list[range]) -> int | None:
+    i = j = 0
+    while i < len(completed) and j < len(failed):
+        start = max(completed[i].start, failed[j].start)
+        if start in completed[i] and start in failed[j]:
+            return start
+        if completed[i].start <= failed[j].start:
+            i += 1
+        else:
+            j += 1
+    return None
+
+
+class _StatusUpdate:
+    def __init__(self, new: Object, old: Object) -> None:
+        self.spec: Object = new.get("spec") or {}
+        self.status: Object = new.get("status") or {}
+        self.before: Object = old.get("status") or {}
+        self.true = _conditions(self.status)
+        self.were_true = _conditions(self.before)
+
+    def _changed(self, *names: str) -> bool:
+        """Return whether one of these fields, or the truth of one of these conditions, has changed."""
+        flipped = self.true ^ self.were_true
+        return any(name in flipped or self.status.get(name) != self.before.get(name) for name in names)
+
+    def _invalid(self, field: str, detail: str) -> FieldError:
+        return invalid_value(f"status.{field}", self.status.get(field), detail)
+
+    def uncounted_pods(self) -> Iterator[FieldError]:
+        seen = set()
+        for outcome in ("succeeded", "failed"):
+            for i, uid in enumerate((self.status.get("uncountedTerminatedPods") or {}).get(outcome) or ()):
+                path = f"status.uncountedTerminatedPods.{outcome}[{i}]"
+                if not uid:
+                    yield invalid_value(path, uid, "must not be empty")
+                elif uid in seen:
+                    yield duplicate(path, uid)
+                seen.add(uid)
+
+    def conditions(self) -> Iterator[FieldError]:
+        true = self.true
+        for other in (_FAILED, _FAILURE_TARGET):
+            if {_COMPLETE, other} <= true and self._changed(_COMPLETE, other):
+                yield _invalid_conditions(f"cannot set Complete=True and {other}=true conditions")
+            if {_CRITERIA_MET, other} <= true:
+                yield _invalid_conditions(f"cannot set SuccessCriteriaMet=True and {other}=true conditions")
+        if _FAILED in true and _FAILURE_TARGET not in true and self._changed(_FAILED, "failedIndexes"):
+            yield _invalid_conditions("cannot set Failed=True condition without the FailureTarget=true condition")
+        if _COMPLETE not in true or _CRITERIA_MET in true:
+            return
+        if self._changed(_COMPLETE, _CRITERIA_MET):
+            detail = "cannot set Complete=True condition without the SuccessCriteriaMet=true condition"
+            yield _invalid_conditions(detail)
+        if "successPolicy" in self.spec:
+            detail = "cannot set Complete=True for Job with SuccessPolicy unless SuccessCriteriaMet=True"
+            yield _invalid_conditions(detail)
+
+    def completion_time(self) -> Iterator[FieldError]:
+        start = self.status.get("startTime")
+        end = self.status.get("completionTime")
+        if self._changed(_COMPLETE, "completionTime"):
+            if end and _COMPLETE not in self.true:
+                detail = "cannot set completionTime when there is no Complete=True condition"
+                yield self._invalid("completionTime", detail)
+            elif not end and _COMPLETE in self.true:
+                yield required("status.completionTime", "completionTime is required for Complete jobs")
+        is_backwards = start and end and meta.parse_time(end) < meta.parse_time(start)
+        if is_backwards and self._changed("startTime", "completionTime"):
+            yield self._invalid("completionTime", "must be equal to or after `startTime`")
+
+    def finished_job(self) -> Iterator[FieldError]:
+        if not self.true & _FINISHED:
+            return
+        is_new = not self.were_true & _FINISHED
+        for field in ("active", "terminating"):
+            if self.status.get(field, 0) > 0 and (is_new or self._changed(field)):
+                yield self._invalid(field, f"{field}>0 is invalid for finished job")
+        never_starts = self.spec.get("suspend") and self.spec.get("completions") == 0
+        if not self.status.get("startTime") and not never_starts and (is_new or self._changed("startTime")):
+            yield required("status.startTime", "startTime is required for finished job")
+        uncounted = "uncountedTerminatedPods"
+        if any((self.status.get(uncounted) or {}).values()) and (is_new or self._changed(uncounted)):
+            yield self._invalid(uncounted, "must be empty for finished job")
+
+    def indexes(self) -> Iterator[FieldError]:
+        completed = self.status.get("completedIndexes") or ""
+        failed = self.status.get("failedIndexes")
+        if completed and self._changed("completedIndexes"):
+            yield from self._index_format("completedIndexes")
+            if self.spec.get("completionMode") != "Indexed":
+                detail = "cannot set non-empty completedIndexes when non-indexed completion mode"
+                yield self._invalid("completedIndexes", detail)
+        if failed is not None and self._changed("failedIndexes"):
+            if "backoffLimitPerIndex" in self.spec:
+                yield from self._index_format("failedIndexes")
+            else:
+                detail = "cannot set non-null failedIndexes when backoffLimitPerIndex is null"
+                yield self._invalid("failedIndexes", detail)
+        if failed and self._changed("completedIndexes", "failedIndexes"):
+            completions = self.spec.get("completions", 0)
+            index = _first_overlap(_intervals(completed, completions), _intervals(failed, completions))
+            if index is not None:
+                yield self._invalid("failedIndexes", f"failedIndexes and completedIndexes overlap at index: {index}")
+
+    def _index_format(self, field: str) -> Iterator[FieldError]:
+        if "completions" in self.spec:
+            try:
+                count_indexes(self.status[field], self.spec["completions"])
+            except ValueError as error:
+                yield self._invalid(field, f"error parsing {field}: {error}")
+
+    def ready_pods(self) -> Iterator[FieldError]:
+        ready = self.status.get("ready")
+        if ready is not None and ready > self.status.get("active", 0) and self._changed("ready", "active"):
+            yield self._invalid("ready", "cannot set more ready pods than active")
+
+    def transitions(self) -> Iterator[FieldError]:
+        disabled = self.were_true - self.true
+        for condition in (_FAILED, _COMPLETE, _FAILURE_TARGET):
+            if condition in disabled:
+                yield _invalid_conditions(f"cannot disable the terminal {condition}=True condition")
+        if _CRITERIA_MET in disabled:
+            yield _invalid_conditions("cannot disable the SuccessCriteriaMet=True condition")
+        if _COMPLETE in self.were_true and _CRITERIA_MET in self.true - self.were_true:
+            yield _invalid_conditions("cannot set SuccessCriteriaMet=True for Job already has Complete=true conditions")
+        spec = self.spec
+        # Scaling such a Job down forgets the indexes that it no longer has.
+        is_elastic = spec.get("completionMode") == "Indexed" and spec.get("completions") == spec.get("parallelism")
+        for counter in ("failed",) if is_elastic else ("failed", "succeeded"):
+            if (count := self.status.get(counter, 0)) < self.before.get(counter, 0):
+                yield invalid_value(f"status.{counter}", count, f"cannot decrease the {counter} counter")
+        if self.before.get("completionTime") and self.status.get("completionTime") and self._changed("completionTime"):
+            yield self._invalid("completionTime", "field is immutable")
+        resumes = "Suspended" in self.were_true and "Suspended" in _conditions(self.status, "False")
+        if self.before.get("startTime") and self._changed("startTime") and not (spec.get("suspend") or resumes):
+            yield self._invalid("startTime", "field is immutable for unsuspended job once set")
