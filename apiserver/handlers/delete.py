@@ -50,6 +50,8 @@ _ANSWER_WITH_OBJECT = frozenset(
 )
 #: Kinds whose default propagation policy is Orphan, as upstream, for backward compatibility.
 _ORPHANING = ("jobs.batch", "replicationcontrollers")
+#: Kinds whose storage upstream checks a deletion's preconditions itself, in other words.
+_OWN_PRECONDITIONS = ("namespaces", "customresourcedefinitions.apiextensions.k8s.io")
 _PODS_STAY = (
     "child pods are preserved by default when jobs are deleted; "
     "set propagationPolicy=Background to remove them or set propagationPolicy=Orphan to suppress this warning"
@@ -270,6 +272,11 @@ def _set_finalizers(obj: Object, finalizers: list[str]) -> None:
 
 
 def _check_preconditions(endpoint: Endpoint, metadata: Object, preconditions: Object) -> None:
+    if endpoint.resource.group_resource in _OWN_PRECONDITIONS:
+        for field, label in (("uid", "UID"), ("resourceVersion", "ResourceVersion")):
+            if (wanted := preconditions.get(field)) not in (None, metadata[field]):
+                why = f"{label} in precondition: {wanted}, {label} in object meta: {metadata[field]}"
+                raise errors.conflict(endpoint.resource, metadata["name"], f"Precondition failed: {why}")
     uid, version = preconditions.get("uid"), preconditions.get("resourceVersion")
     if uid is not None and uid != metadata.get("uid"):
         why = (
@@ -314,11 +321,11 @@ def _grace(endpoint: Endpoint, obj: Object, options: Object) -> tuple[bool, bool
         return False, False
     if metadata.get("deletionTimestamp"):
         given = metadata.get("deletionGracePeriodSeconds")
-        if given is None:
+        if not given:
             return False, False
-        if requested is None or period >= given:
-            # A grace period can only be shortened.
-            return (False, given > 0 or bool(metadata.get("finalizers"))) if given == 0 else (False, True)
+        if requested is None or requested >= given:
+            return False, True  # a grace period can only be shortened
+        period = requested
         due = meta.parse_time(metadata["deletionTimestamp"]) - given + period
         if due < current_world().time():
             # The shortened period has already passed; the kubelet still gets one second.

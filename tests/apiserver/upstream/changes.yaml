@@ -67,8 +67,8 @@
   question: 'broken YAML$|a kind that is a number$|create as protobuf$|patch .\w+. with (null|an object|nothing)$|delete with (an array|another kind|text for its time)$'
 - why: the same refusal, but with one cause more or less
   question: 'ip="x"$|aggregationRule=.*"X"|versions/0/name="V_1"$|auditAnnotations=.*a b|spec/matchConditions=|update spec/schedulingGates=|^events: create from an empty|update data=null$|^jobs: create with a (bad|long) name$|addressType="IPv6"$|^resourceclaims: update spec/devices|^lamps: create with no name$'
-- why: the same refusal, but an empty value, a path, a kind or a precondition is written otherwise
-  question: '^(customresourcedefinitions|ingressclasses|lamps): \w+ (from an empty object|spec=null|another kind|its kind|nope)$|spec/rules=\[\]$|^runtimeclasses: .*tolerations|params.a == 1|^(namespaces|customresourcedefinitions): delete with another (uid|version)$'
+- why: the same refusal, but an empty value, a path or a kind is written otherwise
+  question: '^(customresourcedefinitions|ingressclasses|lamps): \w+ (from an empty object|spec=null|another kind|its kind|nope)$|spec/rules=\[\]$|^runtimeclasses: .*tolerations|params.a == 1'
 - why: a warning is missing, or one too many
   question: '^endpoints: patch as|^pods: create .*(apparmor|"containerPort": 81)|^jobs: delete all|"format": "nope"'
 - why: a definition that is deleted has a grace period of zero, and its status changes no labels
