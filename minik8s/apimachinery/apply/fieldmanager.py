@@ -393,6 +393,7 @@ def equal_ignoring_timestamps(old: Object, new: Object) -> bool:
     if len(ours) != len(theirs):
         return False
     pairs = zip(ours, theirs, strict=True)
-    if any(a != b and {**a, "time": None} != {**b, "time": None} for a, b in pairs):
+    # Entries are sorted by time, so a new timestamp may also have moved one.
+    if any(a != b and all({**a, "time": 0} != {**c, "time": 0} for c in theirs) for a, b in pairs):
         return False
     return _same_content(old, new)

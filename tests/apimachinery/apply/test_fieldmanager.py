@@ -462,6 +462,15 @@ def test_timestamp_only_change_is_detected() -> None:
     assert not equal_ignoring_timestamps(live, stored(deployment(replicas=1)))
 
 
+def test_entries_that_a_timestamp_has_only_reordered_are_equal() -> None:
+    def managed(*entries: tuple[str, str]) -> Object:
+        return {"metadata": {"managedFields": [{"manager": name, "time": time} for name, time in entries]}}
+
+    before = managed(("ann", T[1]), ("bob", T[2]))
+    assert equal_ignoring_timestamps(before, managed(("bob", T[2]), ("ann", T[3])))
+    assert not equal_ignoring_timestamps(before, managed(("bob", T[2]), ("cat", T[3])))
+
+
 def test_managed_fields_over_a_pods_life_cycle() -> None:
     pod = {"metadata": {"name": "p"}, "spec": {"containers": [{"name": "c", "image": "i"}]}}
     created = PODS.update(None, stored(pod, "", POD), "kube-controller-manager", now=T[1])
