@@ -29,7 +29,7 @@ def _arguments():
     parser.add_argument("--seeds", type=int, default=100, help="how many seeds")
     parser.add_argument("--minutes", type=float, default=float("inf"), help="start no seed after this time")
     parser.add_argument("--parallel", type=int, help="scripts that run at once")
-    parser.add_argument("--shrink", type=int, default=30, metavar="RUNS", help="most runs for shrinking one script")
+    parser.add_argument("--shrink", type=int, metavar="RUNS", help="most runs for shrinking one script")
     parser.add_argument("--replay", type=Path, nargs="+", metavar="FILE", help="play saved scripts instead of seeds")
     return parser.parse_args()
 
@@ -44,7 +44,7 @@ async def _compare(comparison: Comparison, given, folder: Path) -> list[Outcome]
 
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, asyncio.current_task().cancel)
     async with comparison.targets(given.real.resolve(), folder) as targets:
-        engine = Engine(comparison, targets, given.shrink)
+        engine = Engine(comparison, targets, comparison.shrink_runs if given.shrink is None else given.shrink)
         if given.replay:
             scripts = enumerate(json.loads(file.read_text()) for file in given.replay)
             outcomes = await asyncio.gather(*itertools.starmap(engine.judge, scripts))

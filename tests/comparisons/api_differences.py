@@ -1,6 +1,8 @@
-"""The listed differences between the API servers, as patterns over a transcript's lines."""
+"""The listed differences between the API servers: patterns over a transcript's lines, and tests of both sides."""
 
-from tests.comparisons.comparison import Listed
+import re
+
+from tests.comparisons.comparison import Difference, Listed, Step
 
 LISTED = [
     Listed("a nil list or map is empty here, not null", r"^.*=(null|\[\])\n"),
@@ -15,3 +17,21 @@ LISTED = [
     Listed("the same refusal in other words", r"(<value>|spec.dataSource)(?=: must match dataSourceRef)"),
     Listed("unsupported fields warn", r"^\w+ warning .*in this cluster.*\n"),
 ]
+
+
+def is_newer_upstream(label: str, difference: Difference) -> bool:
+    """Return whether two responses differ only in that upstream's has a later resourceVersion."""
+    version = re.compile(rf"^{label}/metadata/resourceVersion=(\d+)$", re.MULTILINE)
+    real, ours = (version.search(text) for text in (difference.real, difference.ours))
+    if not (real and ours and int(real[1]) > int(ours[1])):
+        return False
+    return version.sub("", difference.real) == version.sub("", difference.ours)
+
+
+def is_empty_dry_run(step: Step, difference: Difference) -> bool:
+    """Return whether both servers accepted the dry run of a deletion, and upstream returned an object with no name."""
+    if step["verb"] != "delete" or "dryRun" not in step.get("options", {}):
+        return False
+    real, ours = (re.sub(r"(?m)^delete/.*\n", "", text) for text in (difference.real, difference.ours))
+    is_empty = not re.search(r'(?m)^delete/(metadata/name=|kind="Status")', difference.real)
+    return is_empty and real == ours

@@ -42,6 +42,12 @@ _CONDITIONS: list[Edit] = [
 ]
 _REPLICAS: list[Edit] = [{"status/replicas": 2}, {"status/observedGeneration": 1}, *_CONDITIONS]
 _ADDRESS: Edit = {"status/loadBalancer": {"ingress": [{"hostname": "a.example"}]}}
+
+
+def _job_conditions(*types: str) -> Edit:
+    return {"status/conditions": [_READY | {"type": type_} for type_ in types]}
+
+
 _STATUS_EDITS: dict[str, list[Edit]] = {
     "pods": [*({"status/phase": phase} for phase in ("Running", "Succeeded", "Failed")), *_CONDITIONS],
     "deployments": _REPLICAS,
@@ -49,7 +55,14 @@ _STATUS_EDITS: dict[str, list[Edit]] = {
     "statefulsets": _REPLICAS,
     "replicationcontrollers": _REPLICAS,
     "daemonsets": [{"status/numberReady": 1}, *_CONDITIONS],
-    "jobs": [{"status/active": 1}, {"status/failed": 1}, {"status/startTime": _TIME}],
+    "jobs": [
+        *({f"status/{counter}": 1} for counter in ("active", "ready", "succeeded", "failed", "terminating")),
+        *({f"status/{field}": _TIME} for field in ("startTime", "completionTime")),
+        *(_job_conditions(*types) for types in (["Suspended"], ["FailureTarget"], ["Failed"], ["Complete"])),
+        _job_conditions("FailureTarget", "Failed") | {"status/startTime": _TIME},
+        _job_conditions("SuccessCriteriaMet", "Complete") | {"status/startTime": _TIME, "status/completionTime": _TIME},
+        {"status/completedIndexes": "0"},
+    ],
     "cronjobs": [{"status/lastScheduleTime": _TIME}],
     "services": [_ADDRESS, *_CONDITIONS],
     "ingresses": [_ADDRESS],

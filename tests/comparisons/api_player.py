@@ -1,6 +1,8 @@
 """Plays the steps of an API script against one server, and writes what it answers to a transcript."""
 
 import asyncio
+import itertools
+from collections.abc import AsyncIterator
 from contextlib import suppress
 from typing import Any, NamedTuple
 
@@ -69,6 +71,11 @@ def _is_removed(obj: Object) -> bool:
     return "deletionTimestamp" in metadata and not kept and not obj.get("spec", {}).get("finalizers")
 
 
+def _metadata(event: Object) -> Object:
+    obj = event["object"]
+    return (obj["rows"][0]["object"] if obj.get("rows") else obj).get("metadata", {})
+
+
 def _query_values(query: dict[str, Any]) -> dict[str, Any]:
     return {key: str(value).lower() if isinstance(value, bool) else value for key, value in query.items()}
 
@@ -89,6 +96,8 @@ class Player:
         self._definition_path = f"{_DEFINITIONS}/{self._definition['metadata']['name']}"
         self._first: dict[str, Object] = {}
         self._revisions: list[int] = []
+        self._defined_at = 0
+        self._collection_deletions: list[range] = []
         self._watches: list[_Watch] = []
         self._markers = 0
 
@@ -106,6 +115,10 @@ class Player:
             await self._watch(step)
         elif verb == "list":
             await self._list(step)
+        elif verb == "deletecollection":
+            start = await self._catch_up(step)
+            self._record(verb, await self._request(step))
+            self._collection_deletions.append(range(start + 1, await self._catch_up(step) + 1))
         else:
             response = await self._request(step)
             if verb in ("update", *PATCHES) and response.status == 200 and _is_removed(response.body):
@@ -220,12 +233,14 @@ class Player:
         return await self._send("DELETE", self._path(step), body, form=form, query=query, accept=self._accept(step))
 
     def _remember(self, step: Step, response: Response) -> None:
-        if response.status >= 300 or step["verb"] in ("get", "delete", "deletecollection", "post"):
+        if response.status >= 300 or step["verb"] in ("get", "delete", "post"):
             return
         if "dryRun" not in step.get("query", {}):
             if step.get("accept") != "protobuf":  # that has lost its zero values
                 self._first.setdefault(self._path(step), response.body)
-            self._revisions = sorted({*self._revisions, int(response.body["metadata"]["resourceVersion"])})
+            revision = int(response.body["metadata"]["resourceVersion"])
+            if revision > self._defined_at:  # a listed difference: upstream's history begins with the CRD's last change
+                self._revisions = sorted({*self._revisions, revision})
 
     async def _list(self, step: Step) -> None:
         query = self._selecting(step)
@@ -243,16 +258,20 @@ class Player:
                 return
             query = {k: v for k, v in query.items() if not k.startswith("resourceVersion")} | {"continue": token}
 
-    async def _catch_up(self, step: Step) -> None:
-        """Wait until the watch cache has every write so far, as a consistent list does."""
-        await self._must("GET", self._path(step), query={"labelSelector": "run=none"})
+    async def _catch_up(self, step: Step) -> int:
+        """Wait until the watch cache has every write so far, as a consistent list does. Return the store's revision."""
+        listed = await self._must("GET", self._path(step), query={"labelSelector": "run=none"})
+        return int(listed["metadata"]["resourceVersion"])
 
     async def _watch(self, step: Step) -> None:
         await self._catch_up(step)
         query = _query_values(self._selecting(step) | {"watch": True})
         response = await self._session.get(self._path(step), params=query, headers={"Accept": self._accept(step)})
         self.transcript.note(f"watch {response.status} {response.headers.get('Content-Type')}")
-        self._watches.append(_Watch(response, step))
+        if response.status == 200:
+            self._watches.append(_Watch(response, step))
+        else:
+            self.transcript.add("watch", api_wire.decoded(await response.read(), response.content_type))
 
     async def _drain_watches(self) -> None:
         """Create a marker object that every watch selects, and record the events before it."""
@@ -266,14 +285,29 @@ class Player:
                 await self._record_events(watch, marker["metadata"]["name"])
 
     async def _record_events(self, watch: _Watch, marker: str) -> None:
-        """Record events up to the marker's. Periodic bookmarks depend on time, so only their place is checked."""
+        events = [event async for event in self._events_before(watch, marker)]
+        # A listed difference: here the objects of a collection are deleted concurrently.
+        for deletion, group in itertools.groupby(events, self._collection_deletion_of):
+            for event in sorted(group, key=lambda event: _metadata(event).get("name", "")) if deletion else group:
+                spec = event["object"].get("spec", {})
+                if self._plural == "services" and spec.get("type") == "ExternalName":
+                    spec.pop("internalTrafficPolicy", None)  # a listed difference: upstream hides it only in reads
+                self.transcript.add(event["type"], event["object"])
+
+    def _collection_deletion_of(self, event: Object) -> range | None:
+        revision = int(_metadata(event).get("resourceVersion") or 0)
+        found = (revisions for revisions in self._collection_deletions if revision in revisions)
+        return next(found, None) if event["type"] in ("MODIFIED", "DELETED") else None
+
+    async def _events_before(self, watch: _Watch, marker: str) -> AsyncIterator[Object]:
+        """Yield events up to the marker's. Periodic bookmarks depend on time, so only their place is checked."""
         has_bookmarks = watch.step.get("query", {}).get("allowWatchBookmarks")
         # A listed difference: upstream marks the end of the initial events even if the client did not ask for them.
         is_streaming_list = watch.step.get("query", {}).get("sendInitialEvents")
         bookmark = 0
         async for event in api_wire.events(watch.response):
             obj = event["object"]
-            metadata = (obj["rows"][0]["object"] if obj.get("rows") else obj).get("metadata", {})
+            metadata = _metadata(event)
             revision = int(metadata.get("resourceVersion") or 0)
             if metadata.get("name") == marker:
                 return
@@ -286,8 +320,8 @@ class Player:
                     continue
                 obj = {key: obj[key] for key in ("apiVersion", "kind", "metadata")}  # upstream adds zero values
             elif 0 < revision <= bookmark:
-                self.transcript.note("the next event is older than the last bookmark")
-            self.transcript.add(event["type"], obj)
+                self.transcript.note(f"a {event['type']} event is older than the last bookmark")
+            yield event | {"object": obj}
         self.transcript.note("the watch has ended")
 
     async def _redefine(self, step: Step) -> None:
@@ -303,7 +337,7 @@ class Player:
         for watch in self._watches:
             watch.response.close()
         self._watches = []
-        self._revisions = []  # upstream's new watch cache has no history
+        self._revisions = []
         await self._watch({})
 
     async def _define(self, method: str, path: str) -> None:
@@ -322,6 +356,7 @@ class Player:
                     if column["name"] in (each["name"] for each in table.body.get("columnDefinitions", [])):
                         break
                     await asyncio.sleep(_POLL_SECONDS)
+                self._defined_at = await self._catch_up(step)
 
     def _record(self, label: str, response: Response) -> None:
         self.transcript.note(f"{label} {response.status} {response.media_type}")
@@ -329,9 +364,10 @@ class Player:
             self.transcript.note(f"{label} warning {warning}")
         self.transcript.add(label, response.body)
 
-    async def _must(self, method: str, path: str, body: Any = None, **more: Any) -> None:
+    async def _must(self, method: str, path: str, body: Any = None, **more: Any) -> Any:
         response = await self._send(method, path, body, **more)
         assert response.status < 300, f"{method} {path}: {response}"
+        return response.body
 
     async def _send(
         self,

@@ -93,3 +93,63 @@ a pod's subresources leave its metadata alone:
     - {verb: create, name: a}
     - {verb: strategic, name: a, subresource: ephemeralcontainers, edit: {metadata/labels/tier: web}}
     - {verb: strategic, name: a, subresource: resize, edit: {metadata/labels/tier: db}}
+another deletion of a pod without a grace period changes its policy:
+  kind: pods
+  keep: '^(delete|get)( |/metadata/finalizers)'
+  steps:
+    - {verb: create, name: a, edit: {metadata/finalizers: [orphan]}}
+    - {verb: delete, name: a}
+    - {verb: delete, name: a, options: {propagationPolicy: Foreground}}
+    - {verb: delete, name: a, options: {propagationPolicy: Background}}
+    - {verb: get, name: a}
+a terminating pod that has finished gets the grace period that is asked for:
+  kind: pods
+  keep: '^delete/metadata/deletionGrace'
+  steps:
+    - {verb: create, name: a, edit: {spec/nodeName: n}}
+    - {verb: delete, name: a, options: {gracePeriodSeconds: 2000}}
+    - {verb: merge, name: a, subresource: status, edit: {status/phase: Failed}}
+    - {verb: delete, name: a, options: {gracePeriodSeconds: 3000}}
+    - {verb: delete, name: a, options: {gracePeriodSeconds: 900}}
+a Job's counters and times:
+  kind: jobs
+  keep: &causes '^merge( |/details/causes)'
+  steps:
+    - {verb: create, name: a}
+    - {verb: merge, name: a, subresource: status, edit: {status/active: -1, status/terminating: -1, status/ready: 1}}
+    - {verb: merge, name: a, subresource: status, edit: {status/uncountedTerminatedPods: {succeeded: [a, ""], failed: [a]}}}
+    - {verb: merge, name: a, subresource: status, edit: {status/failed: 2, status/succeeded: 2, status/startTime: &day2 "2020-01-02T00:00:00Z"}}
+    - {verb: merge, name: a, subresource: status, edit: {status/failed: 1, status/succeeded: null, status/startTime: &day3 "2020-01-03T00:00:00Z"}}
+    - {verb: merge, name: a, subresource: status, edit: {status/completionTime: "2020-01-01T00:00:00Z"}}
+    - {verb: merge, name: a, subresource: status, edit: {status/completedIndexes: "0", status/failedIndexes: ""}}
+    - {verb: merge, name: a, edit: {spec/suspend: true}}
+    - {verb: merge, name: a, subresource: status, edit: {status/startTime: null}}
+a Job's conditions:
+  kind: jobs
+  keep: *causes
+  steps:
+    - {verb: create, name: a}
+    - verb: merge
+      name: a
+      subresource: status
+      edit:
+        status/conditions: [&complete {type: Complete, status: "True"}, &failed {type: Failed, status: "True"}]
+        status/active: 1
+        status/terminating: 1
+        status/uncountedTerminatedPods: {failed: [a]}
+    - verb: merge
+      name: a
+      subresource: status
+      edit: {status/conditions: [&met {type: SuccessCriteriaMet, status: "True"}, {type: FailureTarget, status: "True"}, *complete, *failed]}
+    - {verb: merge, name: a, subresource: status, edit: {status/conditions: [*met, *complete], status/startTime: *day2, status/completionTime: *day2}}
+    - {verb: merge, name: a, subresource: status, edit: {status/completionTime: *day3}}
+    - {verb: merge, name: a, subresource: status, edit: {status/conditions: null}}
+a Job's indexes:
+  kind: jobs
+  keep: *causes
+  steps:
+    - {verb: create, name: a, edit: {spec/completionMode: Indexed, spec/completions: 6, spec/parallelism: 6, spec/backoffLimitPerIndex: 1}}
+    - {verb: merge, name: a, subresource: status, edit: {status/completedIndexes: "2,1", status/failedIndexes: "6"}}
+    - {verb: merge, name: a, subresource: status, edit: {status/completedIndexes: "0,2-4", status/failedIndexes: "1,x,3-5"}}
+    - {verb: merge, name: a, subresource: status, edit: {status/completedIndexes: "0,2", status/failedIndexes: "1", status/succeeded: 2}}
+    - {verb: merge, name: a, subresource: status, edit: {status/completedIndexes: "0", status/succeeded: 1}}

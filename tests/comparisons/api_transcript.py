@@ -9,6 +9,9 @@ import orjson
 from tests.apiserver.upstream.facts import mask
 
 _UID = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}")
+_GENERATION = "deprecated.daemonset.template.generation"
+#: v1.37 words this refusal otherwise than 1.34.
+_START_TIME = re.compile(r"(FieldValue\w+ )?status\.startTime: [^,]* for unsuspended job( once set)?")
 _MASKS = [
     (re.compile(pattern), replacement)
     for pattern, replacement in (
@@ -66,16 +69,25 @@ class Transcript:
         if value.get("managedFields") and path.endswith("metadata"):
             value["managedFields"] = _by_manager(value["managedFields"])
         if value.get("kind") == "Status" and "message" in value:
-            value["message"] = mask(value["message"])
+            value["message"] = _masked(value["message"])
         if value.get("causes"):
             causes = (f"{each.get('reason')} {each.get('field')}: {each.get('message')}" for each in value["causes"])
-            value["causes"] = sorted(set(map(mask, causes)))  # upstream repeats some
+            value["causes"] = sorted(set(map(_masked, causes)))  # upstream repeats some
         if value.get("kind") == "Namespace" and "finalizers" in value.get("metadata", {}):
             # Upstream rebuilds them from a Go map when it deletes a namespace.
             value["metadata"] = value["metadata"] | {"finalizers": sorted(value["metadata"]["finalizers"])}
+        if value.get("kind") == "PartialObjectMetadata" and _GENERATION in value["metadata"].get("annotations", ()):
+            # A listed difference: upstream takes a DaemonSet's metadata from its internal type, which lacks this.
+            metadata = value["metadata"] = dict(value["metadata"])
+            if others := {k: v for k, v in metadata.pop("annotations").items() if k != _GENERATION}:
+                metadata["annotations"] = others
         if value.get("columnDefinitions"):
             value["columnDefinitions"] = [column["name"] for column in value["columnDefinitions"]]
         return value
+
+
+def _masked(message: str) -> str:
+    return mask(_START_TIME.sub("status.startTime: Invalid value: is immutable", message))
 
 
 def _by_manager(entries: list[dict[str, Any]]) -> dict[str, Any]:

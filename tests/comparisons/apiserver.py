@@ -15,9 +15,10 @@ import aiohttp
 
 from tests.apiserver.harness import TOKEN, ApiServer, Pki, Process, Store
 from tests.apiserver.upstream.answers import FLAGS
+from tests.apiserver.upstream.questions import PATCHES
 from tests.apiserver.upstream.write import RealApiServer
 from tests.comparisons import api_scripts
-from tests.comparisons.api_differences import LISTED
+from tests.comparisons.api_differences import LISTED, is_empty_dry_run, is_newer_upstream
 from tests.comparisons.api_player import Player
 from tests.comparisons.clusters import leave_the_network
 from tests.comparisons.comparison import Comparison, Difference, Script, Step, Targets
@@ -51,6 +52,7 @@ def session(url: str, ca: Path) -> aiohttp.ClientSession:
 
 class ApiComparison(Comparison):
     parallel = 16
+    shrink_runs = 100
     listed = LISTED
 
     def generate(self, random: Random) -> Script:
@@ -73,28 +75,50 @@ class ApiComparison(Comparison):
             yield Targets(*[await stack.enter_async_context(session(server.url, pki.ca)) for server in servers])
 
     async def compare(self, targets: Targets, script: Script, name: str) -> Difference | None:
-        players = [Player(target, script[0]["kind"], name) for target in targets]
-        try:
-            await asyncio.gather(*(player.set_up() for player in players))
-            for count, step in enumerate(script, 1):
-                await asyncio.gather(*(player.play(step) for player in players))
-                if difference := self._difference(count, players):
+        """Play a script. If upstream alone stores an unchanged object, start again without that step, because every
+        later resourceVersion and watch would differ.
+        """
+        steps = dict(enumerate(script, 1))
+        while True:
+            run = f"{name}x{len(script) - len(steps):02}"
+            players = [Player(target, script[0]["kind"], run) for target in targets]
+            try:
+                await asyncio.gather(*(player.set_up() for player in players))
+                difference = await self._play(players, steps, len(script))
+                if difference is None or not await self._is_idle_write(players, script, difference):
                     return difference
-            await asyncio.gather(*(player.finish() for player in players))
-            return self._difference(len(script), players)
-        finally:
-            await asyncio.gather(*(player.tear_down() for player in players))
+                del steps[difference.steps]
+            finally:
+                await asyncio.gather(*(player.tear_down() for player in players))
+
+    async def _play(self, players: list[Player], steps: dict[int, Step], last: int) -> Difference | None:
+        for count, step in steps.items():
+            await asyncio.gather(*(player.play(step) for player in players))
+            difference = self._difference(count, players)
+            if difference and not is_empty_dry_run(step, difference):
+                return difference
+        await asyncio.gather(*(player.finish() for player in players))
+        return self._difference(last, players)
+
+    async def _is_idle_write(self, players: list[Player], script: Script, difference: Difference) -> bool:
+        """Return whether only upstream stored a write, and both servers still hold the same object."""
+        step = script[difference.steps - 1]
+        if step["verb"] not in ("update", *PATCHES) or not is_newer_upstream(step["verb"], difference):
+            return False
+        await asyncio.gather(*(player.play({"verb": "get", "name": step["name"]}) for player in players))
+        stored = self._difference(difference.steps, players)
+        return stored is not None and is_newer_upstream("get", stored)
 
     def _difference(self, steps: int, players: list[Player]) -> Difference | None:
         real, ours = (player.transcript.take() for player in players)
         return None if real == ours else self.difference(steps, real, ours)
 
     def simpler(self, step: Step) -> Iterator[Step]:
-        for key in ("accept", "send", "version"):
-            if key in step:
+        for key in ("accept", "send", "version", "since", "precondition", "edit", "query", "options"):
+            if key in step and (key, step["verb"]) != ("edit", "redefine"):
                 yield {k: v for k, v in step.items() if k != key}
         for key in ("edit", "query", "options"):
-            for dropped in step.get(key, {}):
+            for dropped in step[key] if len(step.get(key, ())) > 1 else ():
                 yield step | {key: {k: v for k, v in step[key].items() if k != dropped}}
 
 

@@ -54,6 +54,8 @@ class Difference:
 class Comparison(ABC):
     #: How many scripts run at once by default. They share one pair of targets, so each needs names of its own.
     parallel = 1
+    #: The most runs that the shrinker spends on a difference by default.
+    shrink_runs = 30
     listed: Sequence[Listed] = ()
 
     @abstractmethod

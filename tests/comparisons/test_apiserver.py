@@ -5,9 +5,11 @@ from random import Random
 
 from tests.apiserver.harness import ApiServer, Pki, Store
 from tests.apiserver.upstream.answers import FLAGS
+from tests.comparisons.api_differences import is_empty_dry_run, is_newer_upstream
 from tests.comparisons.api_recordings import RECORDED, play_all
 from tests.comparisons.api_transcript import Transcript
 from tests.comparisons.apiserver import COMPARISON, session
+from tests.comparisons.comparison import Difference
 
 
 def test_a_seed_gives_the_same_script_and_it_survives_saving():
@@ -24,6 +26,25 @@ def test_transcripts_differ_if_only_one_side_wrote():
 
     assert transcript("5", "6") == transcript("80", "91")
     assert transcript("5", "6") != transcript("80", "80")
+
+
+def test_only_upstream_may_store_a_write_that_changes_nothing():
+    def response(version, size=1):
+        return f"merge 200\nmerge/metadata/resourceVersion={version}\nmerge/spec/size={size}\n"
+
+    assert is_newer_upstream("merge", Difference(1, response(2), response(1)))
+    assert not is_newer_upstream("merge", Difference(1, response(1), response(2)))
+    assert not is_newer_upstream("merge", Difference(1, response(2, size=5), response(1)))
+
+
+def test_only_an_empty_answer_to_an_accepted_dry_run_is_excused():
+    step = {"verb": "delete", "options": {"dryRun": ["All"]}}
+    empty = 'delete 200\ndelete/kind="Job"\n'
+    status = 'delete 200\ndelete/kind="Status"\n'
+    assert is_empty_dry_run(step, Difference(1, empty, status))
+    assert not is_empty_dry_run({"verb": "delete"}, Difference(1, empty, status))
+    assert not is_empty_dry_run(step, Difference(1, empty, status.replace("200", "409")))
+    assert not is_empty_dry_run(step, Difference(1, empty + 'delete/metadata/name="a"\n', status))
 
 
 async def test_scripts_that_once_differed_show_what_upstream_showed(tmp_path):

@@ -2,10 +2,12 @@
 
 import asyncio
 from contextlib import nullcontext
+from dataclasses import replace
 from random import Random
 
-from tests.comparisons.comparison import Comparison, Listed, Targets
+from tests.comparisons.comparison import Comparison, Difference, Listed, Targets
 from tests.comparisons.engine import Engine, summary
+from tests.comparisons.shrinker import shrink
 
 
 class Sums(Comparison):
@@ -42,6 +44,17 @@ def test_a_difference_is_shrunk_to_the_step_that_causes_it():
     first = next(outcome for outcome in outcomes_of(forgets_sevens) if outcome.verdict == "differs")
     assert first.script == [{"add": 7}]
     assert first.detail.splitlines()[-2:] == ["-sum 7", "+sum 0"]
+
+
+def test_twenty_steps_shrink_to_the_four_that_matter_within_thirty_runs():
+    needed = [{"step": number} for number in (0, 6, 11, 15)]
+    difference = Difference(20, "a", "b")
+
+    async def attempt(script):
+        return replace(difference, steps=len(script)) if all(step in script for step in needed) else None
+
+    script = [{"step": number} for number in range(20)]
+    assert asyncio.run(shrink(script, difference, attempt, lambda step: iter(()), 30))[0] == needed
 
 
 def test_a_seed_differs_exactly_when_its_script_meets_the_fault():
