@@ -50,10 +50,11 @@ class Change:
     """A change event: ``entry`` replaced ``previous`` at ``revision``. One of them is None for a creation or a
     deletion.
 
-    ``encoded`` caches the event's bytes for each representation that a watcher needs.
+    ``type`` is the type of the event for a watcher without a selector. ``encoded`` caches the event's bytes for each
+    representation that a watcher needs.
     """
 
-    __slots__ = ("at", "encoded", "entry", "key", "previous", "revision", "size")
+    __slots__ = ("at", "encoded", "entry", "key", "previous", "revision", "size", "type")
 
     def __init__(self, key: str, entry: Entry | None, previous: Entry | None, revision: int, at: float) -> None:
         self.key = key
@@ -64,4 +65,8 @@ class Change:
         changed = entry or previous
         assert changed is not None, "an object comes, changes or goes"
         self.size = len(changed.body)
+        if entry is None:
+            self.type = "DELETED"
+        else:
+            self.type = "ADDED" if previous is None else "MODIFIED"
         self.encoded: dict[Any, bytes] = {}

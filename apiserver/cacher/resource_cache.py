@@ -6,7 +6,7 @@ no lock is needed and a watch that starts between two changes misses none.
 
 import sys
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Any
 
 from minik8s.apimachinery.errors import StatusError
@@ -35,6 +35,7 @@ _WINDOW_BYTES_AN_OBJECT = 2048
 #: The age at which any change leaves the history, and an unused index is dropped. The store may compact it by then.
 _IDLE_SECONDS = 300.0
 _SNAPSHOTS = 32
+_NAME = "metadata.name"
 
 
 class ResourceCache:
@@ -180,34 +181,38 @@ class ResourceCache:
         self.history.changes.append(change)
         self.history.size += change.size
         self._trim(change.at)
+        attributes = self.attributes
+        rebody = self._rebody
         for watcher in self._interested(change):
-            watcher.offer(change, self.attributes, self._rebody)
+            watcher.offer(change, attributes, rebody)
         change.encoded.clear()  # a watch that resumes later encodes again; the window stays small
 
     def _rebody(self, entry: Entry, revision: int) -> bytes:
         return self.codec.rebody(entry.body, revision)
 
-    def _interested(self, change: Change) -> Iterator[Watcher]:
-        """Yield the watchers whose scope and index include the changed object."""
+    def _interested(self, change: Change) -> list[Watcher]:
+        """Return the watchers whose scope and index include the changed object."""
         key = change.key
-        if self._watchers:
-            namespace, slash, _ = key.rpartition("/")
-            scopes = ("", namespace + "/", key) if slash else ("", key)
-            for scope in scopes:
-                yield from list(self._watchers.get(scope, ()))  # a slow watcher may unregister itself meanwhile
+        namespace, slash, name = key.rpartition("/")
+        watchers: list[Watcher] = []
+        for scope in ("", namespace + "/", key) if slash else ("", key):
+            watchers += self._watchers.get(scope, ())
         if self._by_term:
-            for term in self._terms(change):
-                yield from [watcher for watcher in self._by_term.get(term, ()) if key.startswith(watcher.scope)]
+            for term in self._terms(change, name):
+                if term in self._by_term:
+                    watchers += [watcher for watcher in self._by_term[term] if key.startswith(watcher.scope)]
+        return watchers
 
-    def _terms(self, change: Change) -> dict[Term, None]:
+    def _terms(self, change: Change, name: str) -> dict[Term, None]:
         """Return the terms that the old or the new object satisfies, for the indexes that watchers use."""
         terms: dict[Term, None] = {}
-        for entry in (change.entry, change.previous):
-            if entry is not None:
-                attributes = self.attributes(entry)
-                for name in self._watched_indexes:
-                    for value in index_values(name, attributes):
-                        terms[name, value] = None
+        for index in self._watched_indexes:
+            if index == _NAME:
+                terms[index, name] = None  # the key has it, so the object is not decoded
+                continue
+            for entry in filter(None, (change.entry, change.previous)):
+                for value in index_values(index, self.attributes(entry)):
+                    terms[index, value] = None
         return terms
 
     def _tags(self, change: Change) -> set[str]:

@@ -174,7 +174,12 @@ class Watcher:
         self, changes: list[Change], attributes: Callable[[Entry], Attributes], rebody: Callable[[Entry, int], bytes]
     ) -> None:
         """Start with the events for earlier changes. They are encoded as the client reads, however many."""
-        self._begin(changes, lambda change, form: self._event(change, attributes, rebody, form, {}))
+
+        def event(change: Change, representation: Representation) -> bytes:
+            event_type = self._event_type(change, attributes)
+            return self._encode(event_type, change, rebody, representation) if event_type else b""
+
+        self._begin(changes, event)
 
     def _begin(self, items: list[_T], encode: Callable[[_T, Representation], bytes]) -> None:
         def events(representation: Representation) -> Iterator[bytes]:
@@ -215,44 +220,41 @@ class Watcher:
         """
         if change.revision <= self._since:
             return
-        data = self._event(change, attributes, rebody, self._representation, change.encoded)
-        if data:
-            self._representation = self._representation.following
-            self.put(data)
-
-    def _event(
-        self,
-        change: Change,
-        attributes: Callable[[Entry], Attributes],
-        rebody: Callable[[Entry, int], bytes],
-        representation: Representation,
-        encoded: dict[object, bytes],
-    ) -> bytes:
-        """Return the event for a change, or empty bytes if it is not selected. ``encoded`` caches the results."""
-        entry = change.entry
-        previous = change.previous
-        matches = self._matches
-        matches_now = entry is not None and (matches is None or matches(attributes(entry)))
-        matched_before = previous is not None and (matches is None or matches(attributes(previous)))
-        if matches_now:
-            event_type = "MODIFIED" if matched_before else "ADDED"
-        elif matched_before:
-            event_type = "DELETED"
-        else:
-            return b""
+        event_type = change.type if self._matches is None else self._event_type(change, attributes)
+        if not event_type:
+            return
+        representation = self._representation
         key = (event_type, representation.key)
-        data = encoded.get(key)
+        data = change.encoded.get(key)
         if data is None:
-            if event_type == "DELETED":
-                assert previous is not None, "what matched before was there before"
-                body = rebody(previous, change.revision)
-            else:
-                assert entry is not None, "what matches now is there"
-                body = entry.body
-            data = representation.event(event_type, body)
-            if self._outbox.stamp is not None and representation.is_json:
-                data = self._outbox.stamp(data, change.revision)
-            encoded[key] = data
+            data = self._encode(event_type, change, rebody, representation)
+            change.encoded[key] = data
+        self._representation = representation.following
+        self.put(data)
+
+    def _event_type(self, change: Change, attributes: Callable[[Entry], Attributes]) -> str:
+        """Return the type of the event that the selector makes of a change, or "" if it is not selected."""
+        matches = self._matches
+        if matches is None:
+            return change.type
+        matches_now = change.entry is not None and matches(attributes(change.entry))
+        matched_before = change.previous is not None and matches(attributes(change.previous))
+        if matches_now:
+            return "MODIFIED" if matched_before else "ADDED"
+        return "DELETED" if matched_before else ""
+
+    def _encode(
+        self, event_type: str, change: Change, rebody: Callable[[Entry, int], bytes], representation: Representation
+    ) -> bytes:
+        if event_type == "DELETED":
+            assert change.previous is not None, "what matched before was there before"
+            body = rebody(change.previous, change.revision)
+        else:
+            assert change.entry is not None, "what matches now is there"
+            body = change.entry.body
+        data = representation.event(event_type, body)
+        if self._outbox.stamp is not None and representation.is_json:
+            data = self._outbox.stamp(data, change.revision)
         return data
 
     def put(self, data: bytes) -> None:
