@@ -55,12 +55,16 @@ class DeleteResult:
 class TxnResult:
     """The result of a transaction. ``responses`` are in the order of the operations in the branch that ran."""
 
-    __slots__ = ("responses", "revision", "succeeded")
+    __slots__ = ("_response", "revision", "succeeded")
 
     def __init__(self, response: Any, revision: int = 0) -> None:
         self.succeeded: bool = response.succeeded
         self.revision: int = response.header.revision or revision
-        self.responses: list[Any] = [_response(op, self.revision) for op in response.responses]
+        self._response = response
+
+    @property
+    def responses(self) -> list[Any]:
+        return [_response(op, self.revision) for op in self._response.responses]
 
 
 def _response(op: Any, revision: int) -> "RangeResult | PutResult | DeleteResult | TxnResult":

@@ -4,7 +4,8 @@ The ``check_*`` functions need only the request and run before it is proposed. C
 apply time, before the first change, so a rejected request changes nothing.
 """
 
-from collections.abc import Iterable, Sequence
+import operator
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -81,9 +82,13 @@ class KVExecutor:
     def txn(self, request: Any) -> Applied:
         self.txns += 1
         path: list[bool] = []
-        self._choose(request, path)
-        self._check_branch(request, iter(path), puts=True)
-        self._check_branch(request, iter(path), puts=False)
+        puts: list[Any] = []
+        ranges: list[Any] = []
+        self._choose(request, path, puts, ranges)
+        for put in puts:  # as in etcd 3.5, all puts are checked first
+            self._check_put(put)
+        for read in ranges:
+            self.store.check_revision(read.revision)
         with self.store.writing() as write:
             body = self._run(request, iter(path), write)
         return Applied(body, write.revision, write.changes)
@@ -147,20 +152,30 @@ class KVExecutor:
 
     # ---- conditions and checks against the state
 
-    def _choose(self, request: Any, path: list[bool]) -> None:
+    def _choose(self, request: Any, path: list[bool], puts: list[Any], ranges: list[Any]) -> None:
         """Decide which branch of a transaction runs, and likewise for each transaction nested in that branch.
 
         Appends one value per transaction to ``path``, depth first: True for the success branch, False for the
-        failure branch. All comparisons see the state before the transaction.
+        failure branch. The requests that will run are appended to ``puts`` and ``ranges``. All comparisons see the
+        state before the transaction.
         """
-        succeeded = all(self._holds(compare) for compare in request.compare)
+        succeeded = all(map(self._holds, request.compare))
         path.append(succeeded)
         for op in request.success if succeeded else request.failure:
-            if op.WhichOneof("request") == "request_txn":
-                self._choose(op.request_txn, path)
+            kind = op.WhichOneof("request")
+            if kind == "request_put":
+                puts.append(op.request_put)
+            elif kind == "request_range":
+                ranges.append(op.request_range)
+            elif kind == "request_txn":
+                self._choose(op.request_txn, path, puts, ranges)
 
     def _holds(self, compare: Any) -> bool:
-        found = self.store.range(compare.key, compare.range_end).kvs
+        if compare.range_end:
+            found = self.store.range(compare.key, compare.range_end).kvs
+        else:
+            newest = self.store.newest(compare.key)
+            found = [] if newest is None else [newest]
         if not found:
             # For a missing key, value comparisons always fail and revisions are 0.
             return compare.target != pb.Compare.VALUE and _compare(compare, KeyValue())
@@ -170,22 +185,6 @@ class KVExecutor:
         if (request.ignore_value or request.ignore_lease) and self.store.newest(request.key) is None:
             raise errors.KEY_NOT_FOUND
         self.lessor.check(request.lease)
-
-    def _check_branch(self, request: Any, path: Any, *, puts: bool) -> None:
-        """Check the operations that a transaction will run against the current state, and raise ``StoreError`` if one
-        would fail.
-
-        ``path`` iterates over the branch decisions from ``_choose``. With ``puts`` only the puts are checked,
-        otherwise only the range reads: as in etcd 3.5, the caller checks all puts first.
-        """
-        for op in request.success if next(path) else request.failure:
-            kind = op.WhichOneof("request")
-            if kind == "request_range" and not puts:
-                self.store.check_revision(op.request_range.revision)
-            elif kind == "request_put" and puts:
-                self._check_put(op.request_put)
-            elif kind == "request_txn":
-                self._check_branch(op.request_txn, path, puts=puts)
 
 
 def is_read_only(request: Any) -> bool:
@@ -236,33 +235,38 @@ def check_txn(request: Any, room: int = MAX_OPS) -> None:
 
     Duplicate keys are checked last; the order decides which error is reported.
     """
-    _check_ops(request, room)
-    _check_intervals(request.success)
-    _check_intervals(request.failure)
+    if _check_ops(request, room) > 1:
+        _check_intervals(request.success)
+        _check_intervals(request.failure)
 
 
-def _check_ops(request: Any, room: int) -> None:
-    size = max(len(request.compare), len(request.success), len(request.failure))
+def _check_ops(request: Any, room: int) -> int:
+    """Check each operation alone. Return the number of puts and deletes in all branches."""
+    compares = request.compare
+    success = request.success
+    failure = request.failure
+    size = max(len(compares), len(success), len(failure))
     if size > room:
         raise errors.TOO_MANY_OPS
-    if any(not compare.key for compare in request.compare):
-        raise errors.EMPTY_KEY
-    for op in (*request.success, *request.failure):
-        _check_op(op, room - size)
-
-
-def _check_op(op: Any, room: int) -> None:
-    kind = op.WhichOneof("request")
-    if kind == "request_range":
-        check_range(op.request_range)
-    elif kind == "request_put":
-        check_put(op.request_put)
-    elif kind == "request_delete_range":
-        check_delete_range(op.request_delete_range)
-    elif kind == "request_txn":
-        _check_ops(op.request_txn, room)
-    else:
-        raise errors.KEY_NOT_FOUND  # an empty operation
+    for compare in compares:
+        if not compare.key:
+            raise errors.EMPTY_KEY
+    writes = 0
+    for op in (*success, *failure):
+        kind = op.WhichOneof("request")
+        if kind == "request_range":
+            check_range(op.request_range)
+        elif kind == "request_put":
+            check_put(op.request_put)
+            writes += 1
+        elif kind == "request_delete_range":
+            check_delete_range(op.request_delete_range)
+            writes += 1
+        elif kind == "request_txn":
+            writes += _check_ops(op.request_txn, room - size)
+        else:
+            raise errors.KEY_NOT_FOUND  # an empty operation
+    return writes
 
 
 _Interval = tuple[bytes, bytes]
@@ -346,30 +350,23 @@ def _passes(kv: KeyValue, request: Any) -> bool:
     return not (request.max_create_revision and kv.create_revision > request.max_create_revision)
 
 
+#: The field that each target compares. It has the same name in ``Compare`` and in ``KeyValue``.
+_TARGETS: dict[int, str] = {
+    pb.Compare.VERSION: "version",
+    pb.Compare.CREATE: "create_revision",
+    pb.Compare.MOD: "mod_revision",
+    pb.Compare.VALUE: "value",
+    pb.Compare.LEASE: "lease",
+}
+_OPERATORS: dict[int, Callable[[Any, Any], bool]] = {
+    pb.Compare.EQUAL: operator.eq,
+    pb.Compare.NOT_EQUAL: operator.ne,
+    pb.Compare.GREATER: operator.gt,
+    pb.Compare.LESS: operator.lt,
+}
+
+
 def _compare(compare: Any, kv: KeyValue) -> bool:
-    left: Any
-    right: Any
-    match compare.target:
-        case pb.Compare.VERSION:
-            left, right = kv.version, compare.version
-        case pb.Compare.CREATE:
-            left, right = kv.create_revision, compare.create_revision
-        case pb.Compare.MOD:
-            left, right = kv.mod_revision, compare.mod_revision
-        case pb.Compare.VALUE:
-            left, right = kv.value, compare.value
-        case pb.Compare.LEASE:
-            left, right = kv.lease, compare.lease
-        case _:
-            return True
-    match compare.result:
-        case pb.Compare.EQUAL:
-            return bool(left == right)
-        case pb.Compare.NOT_EQUAL:
-            return bool(left != right)
-        case pb.Compare.GREATER:
-            return bool(left > right)
-        case pb.Compare.LESS:
-            return bool(left < right)
-        case _:
-            return True
+    name = _TARGETS.get(compare.target)
+    holds = _OPERATORS.get(compare.result)
+    return name is None or holds is None or holds(getattr(kv, name), getattr(compare, name))

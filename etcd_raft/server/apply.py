@@ -17,7 +17,7 @@ from minik8s.etcd_raft.mvcc.backend import Backend
 from minik8s.etcd_raft.mvcc.errors import StoreError
 from minik8s.etcd_raft.mvcc.lease import Lessor
 from minik8s.etcd_raft.mvcc.store import Store
-from minik8s.etcd_raft.mvcc.txn import Applied, KVExecutor, is_read_only
+from minik8s.etcd_raft.mvcc.txn import Applied, KVExecutor
 from minik8s.etcd_raft.mvcc.watch import WatchHub
 from minik8s.etcd_raft.parity.auth import AuthStore
 from minik8s.etcd_raft.proto import internal_pb2, rpc_pb2
@@ -207,7 +207,7 @@ class Applier:
         return Result(self.state.keys.delete_range(request))
 
     def _txn(self, request: Any) -> Result:
-        if not is_read_only(request) and _contains_put(request):
+        if self.state.alarms and _contains_put(request):
             self._refuse_without_space()
         return Result(self.state.keys.txn(request))
 
