@@ -46,7 +46,8 @@ def validate(metadata: Metadata, namespaced: bool, validate_name: Callable[[str,
     if metadata.get("generation", 0) < 0:
         found.append(invalid_value("metadata.generation", metadata["generation"], NON_NEGATIVE))
     found += _shared(metadata)
-    found += _finalizers(metadata.get("finalizers") or [])
+    if finalizers := metadata.get("finalizers"):
+        found += _finalizers(finalizers)
     return found
 
 
@@ -116,8 +117,10 @@ def _shared(metadata: Metadata) -> list[FieldError]:
 def validate_labels(labels: dict[str, str], path: str) -> list[FieldError]:
     found: list[FieldError] = []
     for key, value in labels.items():
-        found += [invalid_value(path, key, p) for p in names.qualified_name(key)]
-        found += [invalid_value(path, value, p) for p in names.label_value(value)]
+        for problem in names.qualified_name(key):
+            found.append(invalid_value(path, key, problem))
+        for problem in names.label_value(value):
+            found.append(invalid_value(path, value, problem))
     return found
 
 

@@ -168,7 +168,7 @@ def http_header_name(value: str) -> list[str]:
 def env_var_name(value: str) -> list[str]:
     """Validate an environment variable name by the relaxed rule (default since v1.33): printable ASCII except '='."""
     problems = [] if value else ["environment variable name " + EMPTY]
-    if any(not " " <= c <= "~" or c == "=" for c in value):
+    if not (value.isascii() and value.isprintable()) or "=" in value:
         problems.append(
             "a valid environment variable name must consist only of printable ASCII characters other than '='"
         )

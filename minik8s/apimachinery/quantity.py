@@ -201,7 +201,8 @@ def milli(text: str | int | float) -> int:
 
 def compare(a: str, b: str) -> int:
     """Compare two quantity strings and return -1, 0 or 1."""
-    x, y = parse(a), parse(b)
+    x = parse(a)._nanos()
+    y = parse(b)._nanos()
     return (x > y) - (x < y)
 
 

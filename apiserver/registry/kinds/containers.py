@@ -111,7 +111,8 @@ def _regular(container: Object, around: PodContext, seen: set[str], path: str) -
     """Validate a container that is neither an init container nor ephemeral."""
     found = _container(container, around, path)
     found += _name_is_new(container, seen, path)
-    found += validate_lifecycle(container, around.grace_period, path)
+    if "lifecycle" in container:
+        found += validate_lifecycle(container, around.grace_period, path)
     found += validate_probes(container, path)
     found += _restart(container, path)
     return found

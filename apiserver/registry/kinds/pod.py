@@ -79,7 +79,7 @@ class PodStrategy(Strategy):
         default_pod(obj)
 
     def prepare_for_create(self, obj: Object) -> None:
-        super().prepare_for_create(obj)
+        obj["metadata"]["generation"] = 1
         merge_label_keys(obj)
         obj["status"] = {"phase": "Pending", "qosClass": qos_class(obj["spec"])}
         if obj["spec"].get("schedulingGates"):

@@ -104,21 +104,26 @@ def validate_pod_spec(
     spec: Object, path: str = "spec", pod_name: str = "", *, is_pod: bool = False
 ) -> list[FieldError]:
     volumes, found = validate_volumes(spec.get("volumes") or [], f"{path}.volumes", pod_name)
-    found += _resource_claims(spec.get("resourceClaims") or [], f"{path}.resourceClaims")
+    if claims := spec.get("resourceClaims"):
+        found += _resource_claims(claims, f"{path}.resourceClaims")
     if spec.get("resources"):
         found += validate_pod_resources(spec, f"{path}.resources")
     found += validate_containers(spec, volumes, path)
     found += validate_ephemeral_containers(spec, volumes, path)
     found += _host_network(spec, path, is_pod)
     found += _POLICIES(spec, path)
-    found += objectmeta.validate_labels(spec.get("nodeSelector") or {}, f"{path}.nodeSelector")
+    if selector := spec.get("nodeSelector"):
+        found += objectmeta.validate_labels(selector, f"{path}.nodeSelector")
     found += validate_pod_security(spec, path)
     if affinity := spec.get("affinity"):
         found += validate_affinity(affinity, f"{path}.affinity")
     found += _dns_config(spec, f"{path}.dnsConfig")
-    found += _READINESS_GATES(spec, path)
-    found += _scheduling_gates(spec.get("schedulingGates") or [], f"{path}.schedulingGates")
-    found += validate_spreading(spec.get("topologySpreadConstraints") or [], f"{path}.topologySpreadConstraints")
+    if "readinessGates" in spec:
+        found += _READINESS_GATES(spec, path)
+    if gates := spec.get("schedulingGates"):
+        found += _scheduling_gates(gates, f"{path}.schedulingGates")
+    if constraints := spec.get("topologySpreadConstraints"):
+        found += validate_spreading(constraints, f"{path}.topologySpreadConstraints")
     found += validate_host_process(spec, path)
     found += validate_host_users(spec, path)
     if "hostnameOverride" in spec:

@@ -51,7 +51,7 @@ def _placement(spec: Object) -> Iterator[str]:
 
 def _lists(spec: Object) -> Iterator[str]:
     for field, key in (("hostAliases", "ip"), ("imagePullSecrets", "name")):
-        for i, value in _repeated(spec.get(field), key):
+        for i, value in _repeated(spec[field], key) if field in spec else ():
             yield f"{field}[{i}].{key}: duplicate {key} {quote(value)}"
     for i, secret in enumerate(spec.get("imagePullSecrets") or ()):
         if not secret.get("name"):
@@ -74,7 +74,7 @@ def _fractions(resources: Object) -> Iterator[str]:
     for name in ("memory", "ephemeral-storage"):
         for field in ("limits", "requests"):
             amount = (resources.get(field) or {}).get(name)
-            if amount is not None and quantity.parse(amount).milli_value % 1000:
+            if amount is not None and quantity.milli(amount) % 1000:
                 yield f"{field}[{name}]: fractional byte value {quote(amount)} is invalid, must be an integer"
 
 

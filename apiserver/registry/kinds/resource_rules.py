@@ -48,9 +48,11 @@ def validate_resource_name(name: str, path: str) -> list[FieldError]:
 
 
 def validate_container_resource_name(name: str, path: str) -> list[FieldError]:
+    if name in _COMPUTE:
+        return []
     found = validate_resource_name(name, path)
     if "/" not in name:
-        if name not in _COMPUTE and not is_huge_pages(name):
+        if not is_huge_pages(name):
             found.append(invalid_value(path, name, "must be a standard resource for containers"))
     elif not is_native(name) and (not is_extended(name) or names.qualified_name("requests." + name)):
         found.append(invalid_value(path, name, "doesn't follow extended resource name standard"))
@@ -67,7 +69,7 @@ def validate_quota_resource_name(name: str, path: str) -> list[FieldError]:
 def validate_amount(name: str, amount: str, path: str) -> list[FieldError]:
     """Validate that a quantity is not negative, and is an integer for countable resources."""
     parsed = quantity.parse(amount)
-    found = [invalid_value(path, amount, NON_NEGATIVE)] if parsed.sign < 0 else []
+    found = [invalid_value(path, amount, NON_NEGATIVE)] if parsed.unscaled < 0 else []
     if (name in _COUNTED or is_extended(name)) and parsed.milli_value % 1000:
         found.append(invalid_value(path, amount, "must be an integer"))
     return found
@@ -98,7 +100,9 @@ def validate_resources(resources: Object, path: str, claims: frozenset[str] = fr
     given = {*limits, *requests}
     if any(map(is_huge_pages, given)) and not given & {"cpu", "memory"}:
         found.append(forbidden_field(path, "HugePages require cpu or memory"))
-    return found + _claims(resources.get("claims") or [], claims, f"{path}.claims")
+    if used := resources.get("claims"):
+        found += _claims(used, claims, f"{path}.claims")
+    return found
 
 
 def validate_pod_resources(spec: Object, path: str) -> list[FieldError]:
@@ -148,8 +152,6 @@ def _huge_pages(name: str, amount: str, path: str) -> list[FieldError]:
 
 def _claims(claims: list[Object], known: frozenset[str], path: str) -> list[FieldError]:
     """Validate that a container's resource claims are among those that its pod declares."""
-    if not claims:
-        return []
     found: list[FieldError] = []
     seen: set[str] = set()
     in_part: set[str] = set()

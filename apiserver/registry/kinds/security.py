@@ -72,7 +72,10 @@ _CHOICES = {
 
 
 def validate_pod_security(spec: Object, path: str) -> list[FieldError]:
-    context, where = spec.get("securityContext") or {}, f"{path}.securityContext"
+    context = spec.get("securityContext") or {}
+    if not context and not spec.get("shareProcessNamespace"):
+        return []
+    where = f"{path}.securityContext"
     found = _ids(context, where, "fsGroup", "runAsUser", "runAsGroup")
     for i, group in enumerate(context.get("supplementalGroups") or ()):
         if not 0 <= group <= _MAX_ID:

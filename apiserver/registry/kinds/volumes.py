@@ -105,10 +105,10 @@ def has_backsteps(where: str) -> bool:
 
 def local_path(where: str, path: str) -> list[FieldError]:
     """Validate a path inside a volume: it must be relative and contain no ``..`` segment."""
-    found = []
-    if posixpath.isabs(where):
-        found.append(invalid_value(path, where, "must be a relative path"))
-    return found + no_backsteps(where, path)
+    found = no_backsteps(where, path) if ".." in where else []
+    if where.startswith("/"):
+        found.insert(0, invalid_value(path, where, "must be a relative path"))
+    return found
 
 
 def no_backsteps(where: str, path: str) -> list[FieldError]:
@@ -181,8 +181,9 @@ def _projected(source: Object, path: str) -> list[FieldError]:
                 found += _PROJECTED[kind](inner, f"{where}.{kind}")
             elif kind == "serviceAccountToken":
                 found += _token(inner, f"{where}.{kind}", path)
-            for at, its in ((inner.get(f, ""), f"{where}.{kind}.{f}") for f in TRUST_FILES.get(kind, ())):
-                found += _free_path(at, its) + _path_is_new(at, None, paths, path)
+            for field in TRUST_FILES.get(kind, ()):
+                at = inner.get(field, "")
+                found += _free_path(at, f"{where}.{kind}.{field}") + _path_is_new(at, None, paths, path)
             for item in inner.get("items") or ():
                 found += _path_is_new(item.get("path", ""), inner.get("name"), paths, path)
         if len(given) > 1:
