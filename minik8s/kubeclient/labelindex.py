@@ -35,6 +35,8 @@ def index_selectors(lister: Lister, required: Callable[[Object], Mapping[str, st
 
 def may_select(lister: Lister, obj: Object) -> list[Object]:
     """Return the objects in the namespace of ``obj`` whose selector may match it. The caller tests each."""
+    if not lister.count():
+        return []
     return [found for value in _label_values(obj) for found in lister.by_index(_SELECTOR, value)]
 
 
