@@ -20,7 +20,8 @@ class Attributes:
 
     __slots__ = (
         "annotations", "dry_run", "is_reinvocation", "name", "namespace", "needs_reinvocation", "obj", "old",
-        "operation", "options", "reinvocation_state", "resource", "subresource", "user", "verb", "warnings",
+        "operation", "options", "reinvocation_state", "resource", "resource_path", "subresource", "user", "verb",
+        "warnings",
     )  # fmt: skip
 
     def __init__(
@@ -48,6 +49,9 @@ class Attributes:
         self.namespace = namespace
         self.name = name
         self.subresource = subresource
+        path = resource.plural if resource.definition is None else resource.group_resource
+        self.resource_path = f"{path}/{subresource}" if subresource else path
+        """Such as ``pods`` or ``pods/binding``. A custom resource includes its group, to avoid name clashes."""
         self.verb = verb or operation.lower()  # tells a patch from an update
         self.dry_run = dry_run
         self.options = options  # ``DeleteOptions``, or the ``Options`` of another write
@@ -56,14 +60,6 @@ class Attributes:
         self.reinvocation_state: dict[str, Any] | None = None  # by plugin
         self.warnings: list[str] = [] if warnings is None else warnings
         self.annotations: dict[str, str] = {} if annotations is None else annotations  # for the audit log
-
-    @property
-    def resource_path(self) -> str:
-        """Return the resource, such as ``pods`` or ``pods/binding``. A custom resource includes its group, to avoid
-        name clashes.
-        """
-        name = self.resource.plural if self.resource.definition is None else self.resource.group_resource
-        return f"{name}/{self.subresource}" if self.subresource else name
 
     def forbidden(self, reason: str) -> errors.StatusError:
         """Build the 403 for this operation, naming the object by ``generateName`` if it has no name yet."""

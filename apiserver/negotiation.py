@@ -114,6 +114,8 @@ def only_protobuf(accept: str) -> bool:
 
 def _by_quality(accept: str) -> list[tuple[str, dict[str, str]]]:
     """Return an Accept header's media types with their parameters, most preferred first."""
+    if ";" not in accept:
+        return [(media, {}) for media in map(str.strip, accept.split(",")) if media]
     clauses = []
     for part in accept.split(","):
         media, *raw = (p.strip() for p in part.split(";"))

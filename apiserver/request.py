@@ -154,6 +154,17 @@ def _parse_query(raw: bytes) -> list[tuple[str, str]]:
     return parse_qsl(raw.decode("latin-1"), keep_blank_values=True)
 
 
+def _joined(pairs: list[tuple[bytes, bytes]]) -> dict[bytes, bytes]:
+    """Return the headers by name, with the values of a repeated one joined by commas."""
+    headers = dict(pairs)
+    if len(headers) == len(pairs):
+        return headers
+    headers.clear()
+    for name, value in pairs:
+        headers[name] = headers[name] + b", " + value if name in headers else value
+    return headers
+
+
 class AuditRecorder(Protocol):
     """The interface of a request's ``audit.event.AuditContext`` that filters and response writers use to record audit
     data.
@@ -229,6 +240,8 @@ class Request:
         self._query = None
 
     def query_all(self, name: str) -> list[str]:
+        if name not in self.query:
+            return []
         return [value for key, value in _parse_query(self.scope["query_string"]) if key == name]
 
     def flag(self, name: str) -> bool:
@@ -242,10 +255,7 @@ class Request:
     def header(self, name: bytes) -> str:
         """Return a header by its lower-case name, with repeated values joined by commas; empty if absent."""
         if self._headers is None:
-            headers: dict[bytes, bytes] = {}
-            for key, value in self.scope["headers"]:
-                headers[key] = headers[key] + b", " + value if key in headers else value
-            self._headers = headers
+            self._headers = _joined(self.scope["headers"])
         return self._headers.get(name, b"").decode("latin-1")
 
     async def body(self) -> bytes:

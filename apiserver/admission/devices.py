@@ -21,6 +21,8 @@ _GROUP, _CLAIMS, _TEMPLATES = "resource.k8s.io", "resourceclaims", "resourceclai
 class AdminAccess(Plugin):
     """Allows claims with admin access to devices only in namespaces that carry the admin-access label."""
 
+    resources = frozenset({_CLAIMS, _TEMPLATES})
+
     def __init__(self, namespaces: Lister) -> None:
         self._namespaces = namespaces
 

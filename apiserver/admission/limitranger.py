@@ -16,7 +16,7 @@ ANNOTATION = "kubernetes.io/limit-ranger"
 
 
 class LimitRanger(Plugin):
-    handles = frozenset({"CREATE", "UPDATE"})
+    resources = frozenset({"pods", "persistentvolumeclaims"})
 
     def __init__(self, limit_ranges: Lister) -> None:
         self._limit_ranges = limit_ranges

@@ -26,6 +26,8 @@ class Lister:
 
     def list(self, namespace: str = "") -> list[Object]:
         """Return the objects of a namespace, or of all namespaces, sorted by name."""
+        if not len(self._cache):
+            return []
         return [self._decode(entry) for entry in self._cache.entries(f"{namespace}/" if namespace else "")]
 
     def _decode(self, entry: Entry) -> Object:

@@ -95,6 +95,8 @@ def policy_of(labels: dict[str, str], defaults: Policy) -> tuple[Policy, list[Fi
     ``defaults`` applies where a label is absent. An invalid ``enforce`` label selects the strictest level.
     """
     found: list[FieldError] = []
+    if not labels:
+        return defaults, found
     chosen: dict[str, Standard] = {}
     valid_level: set[str] = set()
     for mode in _MODES:
@@ -127,7 +129,7 @@ def _invalid_label(label: str, value: str, why: str) -> FieldError:
 
 
 class PodSecurity(Plugin):
-    handles = frozenset({"CREATE", "UPDATE"})
+    resources = frozenset({"namespaces", *(plural for _, plural in _TEMPLATES)})
 
     def __init__(
         self,

@@ -18,7 +18,7 @@ import orjson
 from minik8s.apimachinery.meta import Object, utc_text
 from minik8s.apimachinery.protowire import packed, varint
 from minik8s.apimachinery.resources import RESOURCES
-from minik8s.apimachinery.schema.depth import MAX_OBJECTS, TOO_DEEP, TOO_MANY, too_deep, too_many
+from minik8s.apimachinery.schema.depth import MAX_DEPTH, MAX_OBJECTS, TOO_DEEP, TOO_MANY, too_deep, too_many
 
 MEDIA_TYPE = "application/vnd.kubernetes.protobuf"
 MAGIC = b"k8s\0"
@@ -75,7 +75,8 @@ def decode_body(body: bytes) -> Object:
         raise MalformedBody(f"proto: {error}") from None
     if not isinstance(obj, dict):  # the envelope names a message such as Time
         raise _unregistered(api_version, kind)
-    if too_deep(obj):  # embedded raw JSON can nest further
+    # Messages nest far less than the limit, but embedded raw JSON can nest further.
+    if body.count(b"{") + body.count(b"[") > MAX_DEPTH // 2 and too_deep(obj):
         raise MalformedBody(f"proto: {TOO_DEEP}")
     if len(body) > MAX_OBJECTS and too_many(obj):
         raise MalformedBody(f"proto: {TOO_MANY}")

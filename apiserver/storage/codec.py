@@ -38,12 +38,10 @@ class Codec:
         """Encode an object as the value to store, without its resource version."""
         metadata = obj["metadata"]
         if "resourceVersion" in metadata:
-            metadata = {k: v for k, v in metadata.items() if k != "resourceVersion"}
-        ordered = {"kind": self.kind, "apiVersion": self.api_version, "metadata": metadata}
-        for key, value in obj.items():
-            if key not in ordered:
-                ordered[key] = value
-        return orjson.dumps(ordered)
+            metadata = dict(metadata)
+            del metadata["resourceVersion"]
+        first = {"kind": self.kind, "apiVersion": self.api_version, "metadata": metadata}
+        return orjson.dumps({**first, **obj, **first})  # a key keeps its first place and its last value
 
     def body(self, value: bytes, revision: int) -> bytes:
         """Convert a stored value to a response body: its JSON from ``"metadata"`` on, with ``revision`` inserted as the

@@ -18,6 +18,8 @@ _BINDINGS = {f"{sort}admissionpolicybindings": f"{sort}admissionpolicies" for so
 
 
 class ParamAuthorization(Plugin):
+    resources = frozenset({*_POLICIES, *_BINDINGS})
+
     def __init__(self, context: Context) -> None:
         self._context = context
 

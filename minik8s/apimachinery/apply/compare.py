@@ -30,7 +30,7 @@ def _map(old: dict[str, Any], new: dict[str, Any], shape: Shape, changed: FieldS
                 continue
         step, below = shape.fields.get(name) or shape.child(name)
         if before is MISSING:
-            changed[step] = _all_fields(after, below) if after else {}
+            changed[step] = _all_fields(after, below) if after and below.kind != LEAF else {}
         elif below.kind == LEAF:
             changed[step] = {}
         else:
@@ -63,9 +63,8 @@ def _all_fields(value: Any, shape: Shape) -> FieldSet:
     if kind in (STRUCT, MAP, DEDUCE):
         fields = shape.fields
         for name in sorted(value):
-            item = value[name]
             step, below = fields.get(name) or shape.child(name)
-            found[step] = _all_fields(item, below) if item and below.kind != LEAF else {}
+            found[step] = {} if below.kind == LEAF or not value[name] else _all_fields(value[name], below)
         return found
     element = shape.element
     assert element is not None

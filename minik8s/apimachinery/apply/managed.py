@@ -135,6 +135,8 @@ def capped(managed: Managed, limit: int = MAX_UPDATERS) -> Managed:
     """Return the managedFields with at most ``limit`` Update entries, by merging the oldest ones into one
     ``ancient-changes`` entry per API version.
     """
+    if len(managed) <= limit:
+        return managed
     updaters = [m for m in managed if m.operation == UPDATE]
     surplus = len(updaters) - limit
     if surplus <= 0:

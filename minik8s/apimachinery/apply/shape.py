@@ -60,7 +60,7 @@ class Shape:
     def child(self, name: str) -> tuple[str, "Shape"]:
         """Return the path element and shape of a struct field or map entry."""
         known = self.fields.get(name)
-        return known if known is not None else (element.field(name), self.element or DEDUCED)
+        return known if known is not None else ("f:" + name, self.element or DEDUCED)
 
     def identify(self, item: Any) -> str:
         """Return the path element that identifies a list item. Raises ElementError if the item has no key."""
