@@ -223,8 +223,14 @@ async def _add_ingress_class(client: "Client", done: Path) -> None:
 
 
 def _resume(interrupted: Path) -> None:
-    """Start the services that the engine stopped together with us. Each node starts those in its network namespace."""
+    """Start the services that the engine stopped together with us. Each node starts those in its network namespace.
+
+    If the engine refuses one, start the rest and exit with 1, to be restarted.
+    """
+    from docker.errors import APIError
+
     since = interrupted.stat().st_mtime - _TOGETHER_SECONDS
+    refusals = []
     with _engine() as api:
         for entry in _services(api, api.inspect_container(socket.gethostname())):
             details = api.inspect_container(entry["Id"])
@@ -232,8 +238,14 @@ def _resume(interrupted: Path) -> None:
             stopped = state["Status"] == "exited" and datetime.fromisoformat(state["FinishedAt"]).timestamp() > since
             restarts = host["RestartPolicy"]["Name"] == "unless-stopped"
             if stopped and restarts and not host["NetworkMode"].startswith("container:"):
-                print(f"starting {entry['Labels'][_SERVICE]}, which the engine stopped", flush=True)
-                api.start(entry["Id"])
+                service = entry["Labels"][_SERVICE]
+                print(f"starting {service}, which the engine stopped", flush=True)
+                try:
+                    api.start(entry["Id"])
+                except APIError as error:
+                    refusals.append(f"the Docker engine does not start {service}: {error.explanation}")
+    if refusals:
+        sys.exit("\n".join([*refusals, "If this lasts, run: docker compose up -d --force-recreate"]))
     interrupted.unlink()
 
 

@@ -1,11 +1,15 @@
-"""The kubeconfig that a Compose cluster writes next to its Compose file."""
+"""A Compose cluster's kubeconfig, and how it resumes after a crash of the engine."""
 
+import contextlib
 import os
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
 import yaml
+from docker.errors import APIError
 
+from minik8s.cluster import composed
 from minik8s.cluster.composed import write_kubeconfig
 from tests.conftest import REPOSITORY
 
@@ -58,3 +62,34 @@ def test_small_compose_override_has_one_of_each_component() -> None:
         *("pki", "admin", "etcd-0", "apiserver-0", "scheduler-0", "controllers-0", "node-1", "node-1-proxy"),
         *("ingress", "cloud"),
     }
+
+
+class EngineThatRefusesNode:
+    def __init__(self):
+        self.started = []
+
+    def containers(self, **_):
+        return [{"Id": name, "Labels": {"com.docker.compose.service": name}} for name in ("node-1", "etcd-0")]
+
+    def inspect_container(self, _):
+        return {
+            "Config": {"Labels": {"com.docker.compose.project": "p"}},
+            "State": {"Status": "exited", "FinishedAt": datetime.now(UTC).isoformat()},
+            "HostConfig": {"RestartPolicy": {"Name": "unless-stopped"}, "NetworkMode": "p_cluster"},
+        }
+
+    def start(self, name):
+        if name == "node-1":
+            raise APIError("500", explanation="id already in use")
+        self.started.append(name)
+
+
+def test_service_that_the_engine_refuses_does_not_keep_the_others_down(tmp_path, monkeypatch):
+    engine = EngineThatRefusesNode()
+    monkeypatch.setattr(composed, "_engine", lambda: contextlib.nullcontext(engine))
+    interrupted = tmp_path / "interrupted"
+    interrupted.touch()
+    with pytest.raises(SystemExit, match=r"does not start node-1: id already in use\n.*--force-recreate"):
+        composed._resume(interrupted)
+    assert engine.started == ["etcd-0"]
+    assert interrupted.exists(), "the next start tries again"

@@ -152,6 +152,7 @@ def beside_the_engine(composed: Composed) -> Iterator[None]:
     with entered(composed.engine.network):
         yield
     print(composed.compose("logs", "--no-color", "--tail", "10", check=False))  # shown only if the test failed
+    print(*(composed.engine.folder / "log").read_text().splitlines()[-150:], sep="\n")
 
 
 def test_first_up_builds_the_image_without_trying_to_pull_it(composed: Composed) -> None:
