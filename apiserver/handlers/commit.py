@@ -35,7 +35,7 @@ async def create(endpoint: Endpoint, key: str, obj: Object, *, lease: int = 0, d
             obj = copy_of(unallocated)  # discard the allocation of an earlier attempt
             extra_keys = await endpoint.allocate(obj, None)
         if dry_run:
-            if endpoint.cache.get(key) is not None or await endpoint.read_from_store(key) is not None:
+            if await endpoint.read_from_store(key) is not None:
                 raise errors.already_exists(endpoint.resource, name)
             return obj
         try:
@@ -81,7 +81,7 @@ async def update(
     last finalizer is deleted instead. With ``shed``, an object that is too large is retried without
     ``managedFields``.
     """
-    entry = endpoint.cache.get(key)
+    entry = None if dry_run else endpoint.cache.get(key)  # no swap would show a dry run that the cache is stale
     if entry is not None:
         current = endpoint.decode_entry(entry)
         revision = entry.revision

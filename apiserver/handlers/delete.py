@@ -194,6 +194,11 @@ async def delete_object(
                 raise
             continue
         if dry_run or (not gone and new == current):
+            if not fresh:  # no swap will show whether the cache was stale
+                found = await endpoint.read_from_store(key)
+                fresh = True
+                if found is None or found[1] != revision:
+                    continue
             return new, gone
         try:
             storage_key = endpoint.storage_key(key)
@@ -362,7 +367,9 @@ def _finalizers(endpoint: Endpoint, obj: Object, options: Object) -> list[str]:
         policy = "Orphan" if options["orphanDependents"] else "Background"
     if policy is None and endpoint.resource.group_resource in _ORPHANING and meta.FOREGROUND_FINALIZER not in current:
         policy = "Orphan"
-    if policy is None or endpoint.resource.storage_prefix == "events":  # events have no dependents
+    if endpoint.resource.storage_prefix == "events":  # events have no dependents
+        policy = "Background"
+    if policy is None:
         return current
     kept = [f for f in current if f not in (meta.ORPHAN_FINALIZER, meta.FOREGROUND_FINALIZER)]
     wanted = {"Orphan": meta.ORPHAN_FINALIZER, "Foreground": meta.FOREGROUND_FINALIZER}.get(policy)
