@@ -212,7 +212,7 @@ def _conditions(csr: Object, old: Object | None) -> list[FieldError]:
             found.append(not_supported(f"{where}.status", status, allowed))
         if undecided and kind in _DECISIONS and decided - {kind}:
             detail = "Approved and Denied conditions are mutually exclusive"
-            found.append(invalid_value(f"{where}.type", kind, detail))
+            found.append(invalid_value("status.conditions", kind, detail))
         if again[i] and distinct:
             found.append(duplicate(f"{where}.type", kind))
         if kind in _DECISIONS:

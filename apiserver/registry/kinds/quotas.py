@@ -184,7 +184,7 @@ class ResourceQuotaStrategy(Strategy):
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
         if sorted(new["spec"].get("scopes") or ()) != sorted(old["spec"].get("scopes") or ()):
-            return [invalid_value("spec.scopes", new["spec"].get("scopes") or [], IMMUTABLE)]
+            return [invalid_value("spec.scopes", new["spec"].get("scopes") or None, IMMUTABLE)]
         return []
 
 

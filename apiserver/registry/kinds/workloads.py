@@ -388,6 +388,11 @@ class DaemonSetStrategy(Workload):
         changed = new["spec"].get("template") != old["spec"].get("template")
         new["metadata"].setdefault("annotations", {})[_TEMPLATE_GENERATION] = str(before + changed)
 
+    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+        super().prepare_for_status_update(new, old)
+        if generation := meta.annotations(old).get(_TEMPLATE_GENERATION):  # upstream keeps it in the spec
+            new["metadata"].setdefault("annotations", {})[_TEMPLATE_GENERATION] = generation
+
     def rules(self, obj: Object) -> list[FieldError]:
         spec = obj["spec"]
         # A missing selector is reported only as a mismatch with the template's labels.

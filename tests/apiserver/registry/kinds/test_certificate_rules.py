@@ -105,7 +105,7 @@ def test_csr_approval_changes_only_conditions_and_timestamps_them() -> None:
 @pytest.mark.parametrize(
     ("conditions", "causes"),
     [
-        ([APPROVED, DENIED], ['status.conditions[1].type: Invalid value: "Denied": Approved and Denied conditions are mutually exclusive']),
+        ([APPROVED, DENIED], ['status.conditions: Invalid value: "Denied": Approved and Denied conditions are mutually exclusive']),
         ([APPROVED, APPROVED], ['status.conditions[1].type: Duplicate value: "Approved"']),
         ([{"type": "Approved", "status": "False"}], ['status.conditions[0].status: Unsupported value: "False": supported values: "True"']),
         ([{"type": "", "status": "Maybe"}], ["status.conditions[0].type: Required value", 'status.conditions[0].status: Unsupported value: "Maybe": supported values: "False", "True", "Unknown"']),
