@@ -12,8 +12,6 @@ LISTED = [
     Listed("a TokenRequest has no UID and no managers", r"^post/metadata/(uid|managedFields).*\n"),
     Listed("a create whose name is taken gets no warnings", r"^(create 409 .*\n)(create warning .*\n)+", r"\1"),
     Listed("upstream names a key without its prefix in a dry run", "Key: /registry/", "Key: /"),
-    Listed("nobody owns this annotation", r"^.*f:deprecated.daemonset.template.generation.*\n"),
-    Listed("the same for its parent", r"^.*,apps.v1,/fieldsV1/f:metadata/f:annotations/\.=.*\n"),
     Listed("the same refusal in other words", r"(<value>|spec.dataSource)(?=: must match dataSourceRef)"),
     Listed("unsupported fields warn", r"^\w+ warning .*in this cluster.*\n"),
 ]
@@ -35,3 +33,9 @@ def is_empty_dry_run(step: Step, difference: Difference) -> bool:
     real, ours = (re.sub(r"(?m)^delete/.*\n", "", text) for text in (difference.real, difference.ours))
     is_empty = not re.search(r'(?m)^delete/(metadata/name=|kind="Status")', difference.real)
     return is_empty and real == ours
+
+
+def has_lost_its_precondition(difference: Difference) -> bool:
+    """Return whether only upstream refused a deletion, for a resourceVersion precondition that it emptied itself."""
+    is_accepted = re.search(r"(?m)^delete 200 ", difference.ours)
+    return bool(is_accepted) and "Precondition failed: ResourceVersion in precondition: ," in difference.real

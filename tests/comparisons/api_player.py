@@ -86,7 +86,7 @@ class Player:
     """
 
     def __init__(self, session: aiohttp.ClientSession, plural: str, run: str) -> None:
-        self.transcript = Transcript(run)
+        self.transcript = Transcript(run, plural)
         self._session = session
         self._plural = plural
         self._kind = script_kinds()[plural]
@@ -305,17 +305,19 @@ class Player:
         # A listed difference: upstream marks the end of the initial events even if the client did not ask for them.
         is_streaming_list = watch.step.get("query", {}).get("sendInitialEvents")
         bookmark = 0
+        may_have_columns = not has_bookmarks  # they come with the first event, which may be a bookmark
         async for event in api_wire.events(watch.response):
             obj = event["object"]
             metadata = _metadata(event)
             revision = int(metadata.get("resourceVersion") or 0)
             if metadata.get("name") == marker:
                 return
-            if has_bookmarks:
-                obj.pop("columnDefinitions", None)  # they come with the first event, which may be a bookmark
+            if not may_have_columns:
+                obj.pop("columnDefinitions", None)  # a listed difference: upstream may repeat them
+            may_have_columns = False
             if event["type"] == "BOOKMARK":
                 bookmark = revision
-                ends_list = is_streaming_list and metadata.get("annotations") and obj["kind"] != "Table"
+                ends_list = is_streaming_list and "k8s.io/initial-events-end" in metadata.get("annotations", ())
                 if has_bookmarks and not ends_list:
                     continue
                 obj = {key: obj[key] for key in ("apiVersion", "kind", "metadata")}  # upstream adds zero values
@@ -329,7 +331,7 @@ class Player:
         await self._drain_watches()
         versions = self._definition["spec"]["versions"]
         for index, version in enumerate(versions):
-            if version["name"] == step.get("version", "v1"):
+            if step.get("version", "v1") in (version["name"], "both"):
                 versions[index] = _edited(version, step["edit"])
             elif "storage" in step["edit"]:
                 version["storage"] = False

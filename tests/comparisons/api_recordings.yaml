@@ -153,3 +153,21 @@ a Job's indexes:
     - {verb: merge, name: a, subresource: status, edit: {status/completedIndexes: "0,2-4", status/failedIndexes: "1,x,3-5"}}
     - {verb: merge, name: a, subresource: status, edit: {status/completedIndexes: "0,2", status/failedIndexes: "1", status/succeeded: 2}}
     - {verb: merge, name: a, subresource: status, edit: {status/completedIndexes: "0", status/succeeded: 1}}
+an Event does not wait for the garbage collector:
+  kind: events
+  keep: '^get '
+  steps: [{verb: create, name: a, edit: {metadata/finalizers: [orphan]}}, {verb: delete, name: a}, {verb: get, name: a}]
+a DaemonSet's status cannot drop its template generation:
+  kind: daemonsets
+  keep: '^update/metadata/annotations'
+  steps: [{verb: create, name: a}, {verb: update, name: a, subresource: status}]
+a certificate request cannot be both approved and denied:
+  kind: certificatesigningrequests
+  keep: *causes
+  steps:
+    - {verb: create, name: a}
+    - {verb: merge, name: a, subresource: approval, edit: {status/conditions: [{type: Approved, status: "True"}, {type: Denied, status: "True"}]}}
+a quota's scopes cannot be removed:
+  kind: resourcequotas
+  keep: *causes
+  steps: [{verb: create, name: a, edit: {spec/scopes: [BestEffort]}}, {verb: merge, name: a, edit: {spec/scopes: null}}]

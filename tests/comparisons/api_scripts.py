@@ -2,7 +2,7 @@
 
 A step has a ``kind`` and a ``verb``, and may have:
 
-- ``name``, ``subresource``, ``query``, and for the custom kind a ``version``;
+- ``name``, ``subresource``, ``query``, and for the custom kind a ``version`` (``both`` in a change to the CRD);
 - ``edit``: what to change, and for an update ``base``: the ``current`` object, the ``first`` one seen, or the ``sample``;
 - ``send`` and ``accept``: the encodings, JSON by default;
 - ``since``: a resourceVersion, as the number of writes to go back.
@@ -49,6 +49,10 @@ class _Generator:
         self._posted = [each for each in self._kind.subresources if each in api_kinds.POSTED]
         self._edited = [each for each in self._kind.subresources if each not in api_kinds.POSTED]
         self._has_two_versions = plural == CUSTOM and self._chance(0.5)
+        if self._has_two_versions:
+            # A listed difference: upstream takes the fields that a write discards from the managers of other versions.
+            self._kind = self._kind._replace(status_edits=[])
+            self._edited.remove("status")
         possible = {"post": bool(self._posted), "redefine": plural == CUSTOM}
         self.verbs = {verb: weight for verb, weight in _VERBS.items() if possible.get(verb, True)}
 
@@ -57,7 +61,10 @@ class _Generator:
         if self._has_two_versions and self._chance(0.4):
             step["version"] = "v2"
         if verb == "redefine":
-            return step | {"edit": self._random.choice(api_kinds.DEFINITION_EDITS)}
+            edit = self._random.choice(api_kinds.DEFINITION_EDITS)
+            if self._has_two_versions and any(path.endswith(("/extra", "/word")) for path in edit):
+                step["version"] = "both"  # a listed difference: upstream drops managedFields that a version lacks
+            return step | {"edit": edit}
         if verb in ("list", "watch"):
             step |= self._collection_read(verb)
         elif verb == "deletecollection":

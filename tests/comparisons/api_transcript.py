@@ -1,7 +1,9 @@
 """Writes responses as lines of ``path=value``, without what differs between two runs of the same server."""
 
+import copy
 import re
 from collections.abc import Iterator
+from functools import lru_cache
 from typing import Any
 
 import orjson
@@ -30,8 +32,9 @@ class Transcript:
     the resourceVersion on only one side is a difference.
     """
 
-    def __init__(self, run: str) -> None:
+    def __init__(self, run: str, plural: str = "") -> None:
         self._run = run
+        self._is_daemon_set = plural == "daemonsets"
         self._uids: dict[str, int] = {}
         self._versions: dict[str, int] = {}
         self._lines: list[str] = []
@@ -44,12 +47,13 @@ class Transcript:
 
     def take(self) -> str:
         """Return what was added since the last call."""
-        text = "\n".join(self._lines).replace(self._run, "RUN") + "\n"
+        lines = [line.replace(self._run, "RUN") for line in self._lines]
         self._lines = []
-        text = _UID.sub(lambda uid: f"<uid {self._uids.setdefault(uid[0], len(self._uids))}>", text)
-        for pattern, replacement in _MASKS:
-            text = pattern.sub(replacement, text)
-        return text
+        numbered = (_UID.sub(self._numbered, line) if line.count("-") >= 4 else line for line in lines)
+        return "\n".join(map(_masked_line, numbered)) + "\n"
+
+    def _numbered(self, uid: re.Match) -> str:
+        return f"<uid {self._uids.setdefault(uid[0], len(self._uids))}>"
 
     def _flattened(self, path: str, value: Any) -> Iterator[str]:
         if isinstance(value, dict) and value:
@@ -73,21 +77,45 @@ class Transcript:
         if value.get("causes"):
             causes = (f"{each.get('reason')} {each.get('field')}: {each.get('message')}" for each in value["causes"])
             value["causes"] = sorted(set(map(_masked, causes)))  # upstream repeats some
-        if value.get("kind") == "Namespace" and "finalizers" in value.get("metadata", {}):
-            # Upstream rebuilds them from a Go map when it deletes a namespace.
-            value["metadata"] = value["metadata"] | {"finalizers": sorted(value["metadata"]["finalizers"])}
-        if value.get("kind") == "PartialObjectMetadata" and _GENERATION in value["metadata"].get("annotations", ()):
-            # A listed difference: upstream takes a DaemonSet's metadata from its internal type, which lacks this.
-            metadata = value["metadata"] = dict(value["metadata"])
-            if others := {k: v for k, v in metadata.pop("annotations").items() if k != _GENERATION}:
-                metadata["annotations"] = others
+        if "finalizers" in value and "kubernetes.io/metadata.name" in value.get("labels", ()):
+            value["finalizers"] = sorted(value["finalizers"])  # upstream rebuilds a namespace's from a Go map
+        if self._is_daemon_set and isinstance(value.get("metadata"), dict):
+            value["metadata"] = _without_template_generation(value)
         if value.get("columnDefinitions"):
             value["columnDefinitions"] = [column["name"] for column in value["columnDefinitions"]]
         return value
 
 
+@lru_cache(maxsize=50_000)  # most lines come again, and the patterns cost a quarter of the player's time
+def _masked_line(line: str) -> str:
+    for pattern, replacement in _MASKS:
+        line = pattern.sub(replacement, line)
+    return line
+
+
 def _masked(message: str) -> str:
     return mask(_START_TIME.sub("status.startTime: Invalid value: is immutable", message))
+
+
+def _without_template_generation(obj: dict[str, Any]) -> dict[str, Any]:
+    """Return a DaemonSet's metadata without the listed differences of an annotation that is a field inside upstream."""
+    metadata = copy.deepcopy(obj["metadata"])
+    if obj.get("kind") == "PartialObjectMetadata" or "name" not in metadata:  # the latter is a bookmark's
+        _remove(metadata, "annotations", _GENERATION)
+    for entry in metadata.get("managedFields", ()):
+        for key in (f"f:{_GENERATION}", "."):
+            _remove(entry, "fieldsV1", "f:metadata", "f:annotations", key)
+    if managers := [entry for entry in metadata.pop("managedFields", ()) if "fieldsV1" in entry]:
+        metadata["managedFields"] = managers
+    return metadata
+
+
+def _remove(tree: dict[str, Any], key: str, *inner: str) -> None:
+    """Remove the value at a path, and the parents that are then empty."""
+    if inner and key in tree:
+        _remove(tree[key], *inner)
+    if not (inner and tree.get(key)):
+        tree.pop(key, None)
 
 
 def _by_manager(entries: list[dict[str, Any]]) -> dict[str, Any]:

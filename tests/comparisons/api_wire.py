@@ -43,7 +43,8 @@ def _without_zeros(value: Any) -> Any:
     if isinstance(value, list):
         return [_without_zeros(item) for item in value]
     if isinstance(value, dict):
-        return {key: kept for key, inner in value.items() if (kept := _without_zeros(inner))}
+        inner = {key: each if key == "fieldsV1" else _without_zeros(each) for key, each in value.items()}
+        return {key: each for key, each in inner.items() if each}
     return value
 
 

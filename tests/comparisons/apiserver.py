@@ -18,7 +18,7 @@ from tests.apiserver.upstream.answers import FLAGS
 from tests.apiserver.upstream.questions import PATCHES
 from tests.apiserver.upstream.write import RealApiServer
 from tests.comparisons import api_scripts
-from tests.comparisons.api_differences import LISTED, is_empty_dry_run, is_newer_upstream
+from tests.comparisons.api_differences import LISTED, has_lost_its_precondition, is_empty_dry_run, is_newer_upstream
 from tests.comparisons.api_player import Player
 from tests.comparisons.clusters import leave_the_network
 from tests.comparisons.comparison import Comparison, Difference, Script, Step, Targets
@@ -75,8 +75,8 @@ class ApiComparison(Comparison):
             yield Targets(*[await stack.enter_async_context(session(server.url, pki.ca)) for server in servers])
 
     async def compare(self, targets: Targets, script: Script, name: str) -> Difference | None:
-        """Play a script. If upstream alone stores an unchanged object, start again without that step, because every
-        later resourceVersion and watch would differ.
+        """Play a script. If a listed difference makes only one server write, start again without that step, because
+        every later resourceVersion and watch would differ.
         """
         steps = dict(enumerate(script, 1))
         while True:
@@ -85,7 +85,10 @@ class ApiComparison(Comparison):
             try:
                 await asyncio.gather(*(player.set_up() for player in players))
                 difference = await self._play(players, steps, len(script))
-                if difference is None or not await self._is_idle_write(players, script, difference):
+                if difference is None:
+                    return None
+                step = script[difference.steps - 1]
+                if not (has_lost_its_precondition(difference) or await self._is_idle_write(players, step, difference)):
                     return difference
                 del steps[difference.steps]
             finally:
@@ -100,9 +103,8 @@ class ApiComparison(Comparison):
         await asyncio.gather(*(player.finish() for player in players))
         return self._difference(last, players)
 
-    async def _is_idle_write(self, players: list[Player], script: Script, difference: Difference) -> bool:
+    async def _is_idle_write(self, players: list[Player], step: Step, difference: Difference) -> bool:
         """Return whether only upstream stored a write, and both servers still hold the same object."""
-        step = script[difference.steps - 1]
         if step["verb"] not in ("update", *PATCHES) or not is_newer_upstream(step["verb"], difference):
             return False
         await asyncio.gather(*(player.play({"verb": "get", "name": step["name"]}) for player in players))
