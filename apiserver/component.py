@@ -1,17 +1,15 @@
 """Runs the API server process: the watch cache, bootstrap, compaction and the HTTP server, as concurrent tasks."""
 
 import asyncio
-import contextlib
 import logging
 import os
-import socket
 
 from minik8s.apiserver import bootstrap, capabilities
 from minik8s.apiserver.app import App
 from minik8s.apiserver.build import build_context
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.options import Options
-from minik8s.apiserver.server import Server, build
+from minik8s.apiserver.server import build
 from minik8s.apiserver.storage.compactor import Compactor
 from minik8s.componentbase.connection import handed_over, listen
 from minik8s.componentbase.world import MACHINE, World, enter
@@ -19,8 +17,6 @@ from minik8s.componentbase.world import MACHINE, World, enter
 log = logging.getLogger("apiserver")
 #: During shutdown, how often newly started watches are closed.
 _LOOK_SECONDS = 0.05
-#: How long the first connections may be kept waiting for the default objects.
-_HOLD_SECONDS = 0.25
 
 
 async def run(options: Options, world: World = MACHINE) -> int:
@@ -51,7 +47,7 @@ async def run(options: Options, world: World = MACHINE) -> int:
     cache = asyncio.create_task(context.cacher.run(), name="cacher")
     owned = asyncio.create_task(bootstrap.run(context), name="bootstrap")
     compactor = asyncio.create_task(Compactor(context.store).run(), name="compactor")
-    serving = asyncio.create_task(_serve(server, listeners, context), name="server")
+    serving = asyncio.create_task(server.serve(sockets=listeners), name="server")
     log.info("serving on https://%s:%d", options.bind_address, options.secure_port)
     try:
         done, _ = await asyncio.wait((cache, owned, compactor, serving), return_when=asyncio.FIRST_COMPLETED)
@@ -70,19 +66,6 @@ async def run(options: Options, world: World = MACHINE) -> int:
             task.cancel()
         await asyncio.gather(cache, compactor, return_exceptions=True)
         await context.store.client.close()
-
-
-async def _serve(server: Server, listeners: list[socket.socket], context: Context) -> None:
-    """Serve until stopped, beginning when the server is ready or after ``_HOLD_SECONDS``.
-
-    Until then connections wait in the listen queue. Telling their clients "not ready" would only delay the start.
-    """
-    for listener in listeners:
-        listener.listen(server.config.backlog)
-    with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(_HOLD_SECONDS):
-            await context.informed.wait()
-    await server.serve(sockets=listeners)
 
 
 def _app(context: Context) -> App:

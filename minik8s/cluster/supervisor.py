@@ -317,7 +317,7 @@ class Supervisor:
         self.managed["guard"] = entry
         self._start(entry)
 
-    # -- the gate: clients of the API server import their code, then block until it is ready --
+    # -- the gate: clients of the API server block until it is ready --
 
     def _open_gate(self) -> None:
         if self._gate:

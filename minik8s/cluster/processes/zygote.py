@@ -16,7 +16,7 @@ import signal
 import socket
 import sys
 import traceback
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from pathlib import Path
 
 from minik8s.cluster.parts import API, REST, STORE, Process
@@ -88,9 +88,9 @@ def fork(process: Process, log: Path, record: Callable[[int], None], gate: int =
     """Fork a child that runs ``process`` with its output in ``log``, and return its pid.
 
     - ``record(pid)`` runs first in the child, so that no component lives without a pid file.
-    - ``gate`` is the read end of a pipe. The child imports its code, but runs it only when the pipe closes.
-    - ``predecessor`` is the pid of a process to replace. ``gate`` is then the socket on which :mod:`.handover` tells
-      the child to start.
+    - ``gate`` is the read end of a pipe. The child starts only when the pipe closes.
+    - ``predecessor`` is the pid of a process to replace. The child then imports its code first, and ``gate`` is the
+      socket on which :mod:`.handover` tells it to start.
     """
     # Otherwise the child's garbage collector would write to, and so copy, every shared page.
     gc.freeze()
@@ -150,17 +150,11 @@ def _run(process: Process, log: Path, record: Callable[[int], None], gate: int, 
         if not os.read(gate, 1):
             return 1  # the supervisor died; the predecessor keeps running
         os.close(gate)
-    elif process.tier == API or gate >= 0:
-        affinity = _one_cpu_spared() if gate >= 0 else contextlib.nullcontext()
-        # Whatever cannot be imported here fails again, and loudly, when the component runs.
-        with contextlib.suppress(Exception), affinity:
-            import_ahead(process.module)
-        if gate >= 0:
-            os.read(gate, 1)
-            os.close(gate)
+    elif gate >= 0:
+        os.read(gate, 1)
+        os.close(gate)
     if not process.module:
         os.execv(process.program, process.command)
-    gc.freeze()  # or the first two collections would scan all that was just imported
     gc.enable()
     return _exit_code(lambda: runpy.run_module(process.module, run_name="__main__", alter_sys=True))
 
@@ -169,23 +163,6 @@ def _bypass_http_proxy() -> None:
     """Keep a Go program from sending its requests to nodes, pods and Services through the user's HTTP proxy."""
     exempt = os.environ.get("NO_PROXY") or os.environ.get("no_proxy")
     os.environ["NO_PROXY"] = ",".join(filter(None, [exempt, "10.64.0.0/11,10.96.0.0/16,fd00:10::/32,.svc"]))
-
-
-@contextlib.contextmanager
-def _one_cpu_spared() -> Iterator[None]:
-    """Keep this process off one CPU, so that the API server, for which everything waits, has it to itself.
-
-    The children of one supervisor spare the same CPU. A lower priority could not be undone without privileges.
-    """
-    allowed = os.sched_getaffinity(0)
-    spared = sorted(allowed)[os.getppid() % len(allowed)]
-    with contextlib.suppress(OSError):  # there is only one, or a sandbox forbids the call
-        os.sched_setaffinity(0, allowed - {spared})
-    try:
-        yield
-    finally:
-        with contextlib.suppress(OSError):
-            os.sched_setaffinity(0, allowed)
 
 
 def import_ahead(package: str) -> None:

@@ -1,12 +1,9 @@
 """What the components import at start-up, which decides their start time and most of their idle memory."""
 
-import os
 import subprocess
 import sys
 
 import pytest
-
-from minik8s.cluster.processes import zygote
 
 PROGRAM = """
 import sys
@@ -39,10 +36,3 @@ def test_a_starting_component_does_not_import_heavy_modules_that_it_does_not_nee
     assert "asyncio" in loaded
     assert not loaded & NOWHERE, "import it where it is used, or see componentbase/lazyimport.py"
     assert ("pydantic" in loaded) == (component == "apiserver")
-
-
-def test_a_component_keeps_off_one_cpu_only_while_it_imports():
-    allowed = os.sched_getaffinity(0)
-    with zygote._one_cpu_spared():
-        assert len(os.sched_getaffinity(0)) == max(1, len(allowed) - 1)
-    assert os.sched_getaffinity(0) == allowed
