@@ -49,10 +49,6 @@ _MARK = 5
 _LOOK_AHEAD = 64
 # A thread hop costs 0.1 ms, or a few under load, so it pays off only for slower syncs.
 _SLOW_SECONDS = 0.004
-# Preallocated blocks are marked as unwritten, and a sync that changes this mark writes the file's metadata too. So
-# zeros are written this far ahead of small frames, and only one sync in many pays for that.
-_ZEROS_AHEAD = 256 * 1024
-_SMALL_FRAME = 16 * 1024
 
 
 class WALError(Exception):
@@ -81,7 +77,6 @@ class WAL:
         self._fd = -1
         self._path = folder
         self._offset = 0
-        self._zeroed = 0  # the offset up to which the segment's blocks have been written
         self._next_frame = 0  # sequence number of the next frame
         self._segments: list[tuple[int, int, Path]] = []  # first frame, first index, path
         self._hard_state = HardState()
@@ -254,13 +249,6 @@ class WAL:
             bytes_written = write(self._fd, frame, self._offset)
             while bytes_written < len(frame):
                 bytes_written += write(self._fd, frame[bytes_written:], self._offset + bytes_written)
-            end = self._offset + bytes_written
-            if (
-                self._zeroed < end < self.segment_bytes
-                and bytes_written <= _SMALL_FRAME
-                and environment.current().durable
-            ):
-                self._zeroed = end + write(self._fd, bytes(min(_ZEROS_AHEAD, self.segment_bytes - end)), end)
         except OSError as error:
             raise self._fail("write", error) from error
         self._offset += len(frame)
@@ -285,7 +273,6 @@ class WAL:
             self._fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
             self._path = path
             self._offset = 0
-            self._zeroed = 0
             self._preallocate()
         except OSError as error:
             raise self._fail("create", error) from error
