@@ -1,7 +1,7 @@
 """Storage codecs for custom resources, which apply the CRD's current schema when reading.
 
 As upstream, a stored object is pruned and defaulted by the current schema of the version that it is stored in, then
-pruned by that of the version that was requested. Values that this server has just written skip the first step.
+pruned by that of the version that was requested.
 """
 
 import orjson
@@ -12,9 +12,6 @@ from minik8s.apimachinery.schema import DecodeError
 from minik8s.apiserver.extensions.version import Version, read_metadata
 from minik8s.apiserver.storage import Codec
 
-#: How many of our own in-flight writes are remembered; a failed write leaves its entry behind.
-_OWN = 1000
-
 
 class CustomCodec(Codec):
     """The codec of a custom kind's storage version. ``versions`` holds every version that objects may be stored in, by
@@ -24,7 +21,7 @@ class CustomCodec(Codec):
     needs a ``ServedCodec`` that prunes.
     """
 
-    __slots__ = ("_mixed", "_own", "_storage", "_versions")
+    __slots__ = ("_mixed", "_storage", "_versions")
 
     def __init__(
         self, resource: Resource, storage: Version, versions: dict[str, Version], *, mixed: bool = False
@@ -33,20 +30,9 @@ class CustomCodec(Codec):
         self._mixed = mixed
         self._storage = storage
         self._versions = versions
-        self._own: dict[bytes, None] = {}
-
-    def encode(self, obj: Object) -> bytes:
-        value = super().encode(obj)
-        self._own[value] = None
-        if len(self._own) > _OWN:
-            del self._own[next(iter(self._own))]
-        return value
 
     def body(self, value: bytes, revision: int) -> bytes:
-        if value not in self._own:
-            value = super().encode(self._read(orjson.loads(value)))
-        self._own.pop(value, None)
-        return super().body(value, revision)
+        return super().body(self.encode(self._read(orjson.loads(value))), revision)
 
     def decode(self, value: bytes, revision: int) -> Object:
         obj = self._read(orjson.loads(value))
@@ -57,11 +43,11 @@ class CustomCodec(Codec):
         """Return a cached object's bytes pruned and defaulted by the current schema, after the schema changed."""
         obj = self.decode_body(body)
         revision = int(obj["metadata"]["resourceVersion"])
-        return super().body(super().encode(self._read(obj)), revision)
+        return super().body(self.encode(self._read(obj)), revision)
 
     def _encode_from(self, obj: Object, api_version: str) -> bytes:
         """Encode an object of another version, pruning it in place. A read adds the storage version's defaults."""
-        return super().encode(self._read({**obj, "apiVersion": api_version}, to_storage=True))
+        return self.encode(self._read({**obj, "apiVersion": api_version}, to_storage=True))
 
     def _read(self, obj: Object, *, to_storage: bool = False) -> Object:
         kind, api_version = obj.pop("kind", self.kind), obj.pop("apiVersion", self.api_version)

@@ -82,15 +82,9 @@ class Patch:
         self._schema = schema
         self._validation = validation
         self._strict = strict
-        self._about_owners = media == patch.JSON_PATCH and _names_owners(document)
-        self._omits_spec = media != patch.JSON_PATCH and isinstance(document, dict) and "spec" not in document
 
     def patched(self, request: Request, current: Object, resource: Resource, kind: decode.Kind | None = None) -> Object:
         """Return a patched copy of ``current``. Raises 422 if the result cannot be decoded as the kind."""
-        if not self._about_owners:
-            # Omitted managedFields stay unchanged, and they are often half of the object.
-            metadata = {k: v for k, v in current["metadata"].items() if k != "managedFields"}
-            current = {**current, "metadata": metadata}
         try:
             document = self._apply(current)
         except patch.PatchError as error:
@@ -99,11 +93,8 @@ class Patch:
             raise self._invalid_patch_error(
                 document, "json: cannot unmarshal into Go value: the patched document is not an object"
             )
-        # The stored spec of a built-in kind is valid, and is most of the object; a status patch need not decode it.
-        keeps_spec = request.info.subresource == "status" and resource.definition is None and self._omits_spec
-        spec = document.get("spec") if keeps_spec else None
         try:
-            decoded = decode_typed(document if spec is None else {**document, "spec": None}, resource, kind=kind)
+            decoded = decode_typed(document, resource, kind=kind)
         except DecodeError as error:
             strategic = self._media == patch.STRATEGIC_MERGE_PATCH
             raise self._invalid_patch_error(document, error.converting if strategic else str(error)) from None
@@ -111,8 +102,6 @@ class Patch:
             raise self._invalid_patch_error(
                 document, error.message.partition(" cannot be handled as a ")[2].partition(": ")[2] or error.message
             ) from None
-        if spec is not None:
-            decoded.obj["spec"] = spec
         strict = self._strict + decoded.strict
         if strict and self._validation == "Strict":
             raise self._invalid_patch_error(document, "strict decoding error: " + ", ".join(strict))
@@ -163,14 +152,6 @@ async def read_patch(request: Request, schema: Schema, options: Options) -> Patc
     prefix = "json patch " if media == patch.JSON_PATCH else ""
     strict = [f"{prefix}duplicate field {errors.quote(path)}" for path in twice]
     return Patch(media, document, schema, options.validation, strict)
-
-
-def _names_owners(operations: Any) -> bool:
-    """Return whether a JSON patch reads or writes ``managedFields``."""
-    if not isinstance(operations, list):
-        return False
-    pointers = [o.get(member) for o in operations if isinstance(o, dict) for member in ("path", "from")]
-    return any(p in ("", "/metadata") or str(p).startswith("/metadata/managedFields") for p in pointers)
 
 
 def _refused(error: patch.PatchError) -> StatusError:

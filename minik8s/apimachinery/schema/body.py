@@ -1,7 +1,4 @@
-"""Parse JSON request bodies and detect duplicate fields, which upstream reports.
-
-The common case is cheap: if re-encoding the value gives the same bytes, there are no duplicates.
-"""
+"""Parse JSON request bodies and detect duplicate fields, which upstream reports."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -23,28 +20,7 @@ def parse_json(body: bytes) -> tuple[Any, list[str]]:
         raise DecodeError(f"json parse error: {TOO_DEEP}")
     if too_many(value, body):
         raise DecodeError(f"json parse error: {TOO_MANY}")
-    if _matches_encoding(orjson.dumps(value), body.strip()):
-        return value, []
     return value, duplicate_fields(body)
-
-
-_BLANKS = b" \t\r\n"
-
-
-def _matches_encoding(encoded: bytes, body: bytes) -> bool:
-    """Report whether a request ``body`` equals ``encoded``, the JSON of its parsed value, apart from whitespace and
-    Go's HTML escapes. If so, the body has no duplicate fields.
-
-    Whitespace inside strings is stripped on both sides, which cannot hide a duplicate.
-    """
-    if encoded == body:
-        return True
-    body, encoded = body.translate(None, _BLANKS), encoded.translate(None, _BLANKS)
-    if len(encoded) == len(body):
-        return encoded == body
-    for character in (b"<", b">", b"&"):
-        encoded = encoded.replace(character, b"\\u%04x" % character[0])
-    return encoded == body
 
 
 def _error_message(body: bytes, error: orjson.JSONDecodeError) -> str:
@@ -59,28 +35,32 @@ def _error_message(body: bytes, error: orjson.JSONDecodeError) -> str:
 class _WithDuplicates(dict[str, Any]):
     """A JSON object that had duplicate keys."""
 
-    keys_given_twice: list[str]
-
-
-def _pairs(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    plain = dict(pairs)
-    if len(plain) == len(pairs):
-        return plain
-    marked, seen = _WithDuplicates(plain), set()
-    marked.keys_given_twice = []
-    for key, _ in pairs:
-        if key in seen:
-            marked.keys_given_twice.append(key)
-        seen.add(key)
-    return marked
+    def __init__(self, pairs: list[tuple[str, Any]]) -> None:
+        super().__init__()
+        self.keys_given_twice: list[str] = []
+        for key, value in pairs:
+            if key in self:
+                self.keys_given_twice.append(key)
+            self[key] = value
 
 
 def duplicate_fields(body: bytes) -> list[str]:
     """Return the paths of the duplicate fields in a JSON body."""
-    import json  # slower than orjson, and only needed if there may be duplicates
+    import json  # orjson does not show duplicates
+
+    found = False
+
+    def to_object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+        nonlocal found
+        plain = dict(pairs)
+        if len(plain) == len(pairs):
+            return plain
+        found = True
+        return _WithDuplicates(pairs)
 
     # Leave integers as strings: they are unused, and Python refuses to parse thousands of digits.
-    return format_paths(_duplicate_paths(json.loads(body, object_pairs_hook=_pairs, parse_int=str), Path()))
+    value = json.loads(body, object_pairs_hook=to_object, parse_int=str)
+    return format_paths(_duplicate_paths(value, Path())) if found else []
 
 
 def _duplicate_paths(value: Any, path: Path) -> Iterator[Path]:
