@@ -1,9 +1,11 @@
 """Timestamps, owner references, finalizers and conditions."""
 
 import re
+import uuid
 from typing import Any
 
 from minik8s.apimachinery import meta
+from minik8s.componentbase.world import World
 
 
 def test_timestamps_are_rfc3339_in_utc() -> None:
@@ -61,3 +63,10 @@ def test_condition_transition_time_changes_only_with_its_status() -> None:
     assert meta.condition_is_true({"status": status}, "Ready")
     assert meta.remove_condition(status, "Ready")
     assert not meta.remove_condition(status, "Ready")
+
+
+def test_a_uid_is_the_version_4_uuid_of_its_random_bytes(monkeypatch) -> None:
+    for byte in range(256):
+        data = bytes((byte + 17 * place) % 256 for place in range(16))
+        monkeypatch.setattr(World, "urandom", lambda _, size, data=data: data[:size])
+        assert meta.new_uid() == str(uuid.UUID(bytes=data, version=4))

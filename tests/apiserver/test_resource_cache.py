@@ -187,3 +187,14 @@ async def test_deleted_objects_and_closed_watchers_leak_no_memory(monkeypatch: p
     before = held(cache)
     round_of_objects("b")
     assert not grown(before, held(cache), 50)
+
+
+async def test_a_watch_by_name_gets_that_name_in_every_namespace() -> None:
+    cache = new_cache()
+    term = ("metadata.name", "x")
+    watcher = cache.watch("", lambda found: found.fields["metadata.name"] == "x", plain(cache), 10, term)
+    for revision, key in enumerate(("a/x", "x/y", "b/x", "a/x"), 11):
+        put(cache, key, revision)
+    cache.remove("b/x", 15)
+    expected = [("ADDED", "x", "11"), ("ADDED", "x", "13"), ("MODIFIED", "x", "14"), ("DELETED", "x", "15")]
+    assert await events(watcher) == expected
