@@ -66,11 +66,7 @@ async def delete(request: Request, endpoint: Endpoint, chain: Chain) -> Response
     negotiate(request.header(b"accept"), collection=False)
     options = await read_options(request)
     dry_run = decode.dry_run(request, options)
-    if endpoint.resource.group_resource == "jobs.batch" and not options.keys() & {
-        "propagationPolicy",
-        "orphanDependents",
-    }:
-        request.warnings.append(_PODS_STAY)
+    _warn_of_orphans(request, endpoint, options)
     obj, gone = await delete_object(request, endpoint, chain, info.namespace, info.name, options, dry_run=dry_run)
     if gone and endpoint.resource.group_resource not in _ANSWER_WITH_OBJECT:
         return json_response(success(endpoint, obj), request)
@@ -84,6 +80,7 @@ async def delete_collection(request: Request, endpoint: Endpoint, chain: Chain) 
     negotiate(request.header(b"accept"), collection=True)
     options = await read_options(request)
     dry_run = decode.dry_run(request, options)
+    _warn_of_orphans(request, endpoint, options)
     found = await listing(request, endpoint, select(request, endpoint.strategy))
     objects = [endpoint.codec.decode_body(body) for body in found.bodies]
     gate = asyncio.Semaphore(_WORKERS)
@@ -104,6 +101,12 @@ async def delete_collection(request: Request, endpoint: Endpoint, chain: Chain) 
         if isinstance(result, BaseException):
             raise result
     return Response(endpoint.plain.list(found.bodies, found.metadata))
+
+
+def _warn_of_orphans(request: Request, endpoint: Endpoint, options: Object) -> None:
+    has_policy = "propagationPolicy" in options or "orphanDependents" in options
+    if endpoint.resource.group_resource == "jobs.batch" and not has_policy:
+        request.warnings.append(_PODS_STAY)
 
 
 async def read_options(request: Request) -> Object:

@@ -70,7 +70,7 @@
 - why: the same refusal, but an empty value, a path or a kind is written otherwise
   question: '^(customresourcedefinitions|ingressclasses|lamps): \w+ (from an empty object|spec=null|another kind|its kind|nope)$|spec/rules=\[\]$|^runtimeclasses: .*tolerations|params.a == 1'
 - why: a warning is missing, or one too many
-  question: '^endpoints: patch as|^pods: create .*(apparmor|"containerPort": 81)|^jobs: delete all|"format": "nope"'
+  question: '^endpoints: patch as|^pods: create .*(apparmor|"containerPort": 81)|"format": "nope"'
 - why: a definition that is deleted has a grace period of zero, and its status changes no labels
   question: '^customresourcedefinitions: (delete|delete as a try|patch status)$'
 - why: no finalizer protects a VolumeAttributesClass that is in use
