@@ -18,12 +18,13 @@ LISTED = [
 
 
 def is_newer_upstream(label: str, difference: Difference) -> bool:
-    """Return whether two responses differ only in that upstream's has a later resourceVersion."""
+    """Return whether two responses differ only in that upstream's has a later resourceVersion, and in managers' times."""
     version = re.compile(rf"^{label}/metadata/resourceVersion=(\d+)$", re.MULTILINE)
     real, ours = (version.search(text) for text in (difference.real, difference.ours))
     if not (real and ours and int(real[1]) > int(ours[1])):
         return False
-    return version.sub("", difference.real) == version.sub("", difference.ours)
+    ignored = re.compile(rf"^{label}/metadata/(resourceVersion|managedFields/[^/]*/time)=.*\n", re.MULTILINE)
+    return ignored.sub("", difference.real) == ignored.sub("", difference.ours)
 
 
 def is_empty_dry_run(step: Step, difference: Difference) -> bool:

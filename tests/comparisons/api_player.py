@@ -289,9 +289,6 @@ class Player:
         # A listed difference: here the objects of a collection are deleted concurrently.
         for deletion, group in itertools.groupby(events, self._collection_deletion_of):
             for event in sorted(group, key=lambda event: _metadata(event).get("name", "")) if deletion else group:
-                spec = event["object"].get("spec", {})
-                if self._plural == "services" and spec.get("type") == "ExternalName":
-                    spec.pop("internalTrafficPolicy", None)  # a listed difference: upstream hides it only in reads
                 self.transcript.add(event["type"], event["object"])
 
     def _collection_deletion_of(self, event: Object) -> range | None:

@@ -79,6 +79,8 @@ class Transcript:
             value["causes"] = sorted(set(map(_masked, causes)))  # upstream repeats some
         if "finalizers" in value and "kubernetes.io/metadata.name" in value.get("labels", ()):
             value["finalizers"] = sorted(value["finalizers"])  # upstream rebuilds a namespace's from a Go map
+        if value.get("type") == "ExternalName" and not path.startswith(("list/", "item/")):
+            value.pop("internalTrafficPolicy", None)  # a listed difference: upstream does not always hide it
         if self._is_daemon_set and isinstance(value.get("metadata"), dict):
             value["metadata"] = _without_template_generation(value)
         if value.get("columnDefinitions"):

@@ -87,6 +87,7 @@ class Player:
         self.changed = time.monotonic()
         self.answer = ""
         self._newest = ""
+        self._compared_pods = []
         self._target = target
         target.players[namespace] = self
 
@@ -132,8 +133,9 @@ class Player:
         kinds = set(_KINDS)
         if any(obj["kind"] in _WORKLOADS and meta.is_deleting(obj) for obj in objects):
             kinds.remove("ControllerRevision")  # upstream creates again those that the garbage collector deletes
-        found = sorted(self._lines(obj) for obj in objects if obj["kind"] in kinds)
-        return "\n".join([f"answer: {self.answer}", *("\n    ".join(lines) for lines in found)])
+        found = sorted(((self._lines(obj), obj) for obj in objects if obj["kind"] in kinds), key=lambda pair: pair[0])
+        self._compared_pods = [obj for _, obj in found if obj["kind"] == "Pod"]
+        return "\n".join([f"answer: {self.answer}", *("\n    ".join(lines) for lines, _ in found)])
 
     # --- the steps
 
@@ -182,8 +184,10 @@ class Player:
             await self.script.patch(obj, {"metadata": {"annotations": {"touched": str(uuid.uuid4())}}})
 
     def _pods(self):
-        """In an order that is the same on both targets, but for pods that look the same."""
-        return sorted((obj for obj in self.observed.objects.values() if obj["kind"] == "Pod"), key=self._lines)
+        """Return the pods of the last comparison, which are in the same order on both targets, but for those that look
+        the same. On a busy machine, a pod may since have appeared on only one.
+        """
+        return self._compared_pods
 
     async def _play_on_pod(self, step):
         candidates = [pod for pod in self._pods() if _applies(step["do"], pod)]
