@@ -28,7 +28,6 @@ from minik8s.apimachinery.schema.definitions import Schema
 #: served.
 Converter = Callable[[Object, str], tuple[Object, Schema | None] | None]
 
-_NEVER_OWNED = frozenset({"apiVersion", "kind"})
 _NEVER_OWNED_METADATA = frozenset(
     {"name", "namespace", "creationTimestamp", "selfLink", "uid", "clusterName", "generation", "managedFields"}
     | {"resourceVersion"}
@@ -75,7 +74,10 @@ class FieldManager:
 
     def written(self, fields: FieldSet, version: str) -> FieldSet:
         """Filter a field set down to the fields that this endpoint may write."""
-        return fieldset.recursive_difference(fieldset.matching(fields, self.only), self.reset.get(version, {}))
+        if fields and self.only:
+            fields = fieldset.matching(fields, self.only)
+        reset = self.reset.get(version)
+        return fieldset.recursive_difference(fields, reset) if fields and reset else fields
 
     # --- create, update, patch ------------------------------------------------------------------------------------
 
@@ -119,7 +121,9 @@ class FieldManager:
         )
         mine = fieldset.difference(changed, _STRIPPED)
         fields = fieldset.difference(owners[identity].fields, removed) if identity in owners else {}
-        if not fieldset.covers(fields, mine):
+        if not fields:
+            fields = mine
+        elif not fieldset.covers(fields, mine):
             fields = fieldset.union(fields, mine)
         if fields:
             # Repeated writes to the same fields reuse the existing set.
@@ -342,11 +346,13 @@ class _Changes:
         return found
 
     def _compare(self, version: str) -> tuple[FieldSet, FieldSet] | None:
-        old, new = self._manager._at(self._old, version), self._manager._at(self._new, version)
+        manager = self._manager
+        old = manager._between(self._old, manager.api_version, version)
+        new = manager._between(self._new, manager.api_version, version)
         if old is None or new is None:
             return None
         changed, removed = compare(_ownable(old[0]), _ownable(new[0]), old[1])
-        return self._manager.written(changed, version), self._manager.written(removed, version)
+        return manager.written(changed, version), manager.written(removed, version)
 
 
 _STRIPPED: FieldSet = {_METADATA: {fieldset.SELF: {}, **{"f:" + name: {} for name in sorted(_NEVER_OWNED_METADATA)}}}
@@ -354,9 +360,11 @@ _STRIPPED: FieldSet = {_METADATA: {fieldset.SELF: {}, **{"f:" + name: {} for nam
 
 def _ownable(obj: Object) -> Object:
     """Return the object without the fields that never have an owner: type, identity and server-set metadata."""
-    out = {k: v for k, v in obj.items() if k not in _NEVER_OWNED}
+    out = dict(obj)
+    out.pop("apiVersion", None)
+    out.pop("kind", None)
     metadata = out.get("metadata")
-    if metadata is not None:
+    if metadata:
         out["metadata"] = {k: v for k, v in metadata.items() if k not in _NEVER_OWNED_METADATA}
     return out
 
@@ -369,7 +377,7 @@ def _without_owners(obj: Object) -> Object:
     metadata = obj.get("metadata")
     if not metadata or "managedFields" not in metadata:
         return obj
-    return {**obj, "metadata": {k: v for k, v in metadata.items() if k != "managedFields"}}
+    return _with_entries(obj, [])
 
 
 def _same_content(old: Object, new: Object) -> bool:
@@ -379,7 +387,8 @@ def _same_content(old: Object, new: Object) -> bool:
 
 
 def _with_entries(obj: Object, entries: list[Object]) -> Object:
-    metadata = {k: v for k, v in obj.get("metadata", {}).items() if k != "managedFields"}
+    metadata = dict(obj.get("metadata", {}))
+    metadata.pop("managedFields", None)
     if entries:
         metadata["managedFields"] = entries
     return {**obj, "metadata": metadata}
