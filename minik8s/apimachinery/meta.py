@@ -99,9 +99,9 @@ def parse_time(text: str) -> float:
 
 def new_uid() -> str:
     """Return a random (version 4) UUID."""
-    digits = current_world().urandom(16).hex()
-    variant = "89ab"[int(digits[16], 16) & 3]
-    return f"{digits[:8]}-{digits[8:12]}-4{digits[13:16]}-{variant}{digits[17:20]}-{digits[20:]}"
+    import uuid  # most commands never get here
+
+    return str(uuid.UUID(bytes=current_world().urandom(16), version=4))
 
 
 def random_suffix(length: int = _SUFFIX_LENGTH) -> str:
