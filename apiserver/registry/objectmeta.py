@@ -79,6 +79,10 @@ def validate_update(new: Metadata, old: Metadata) -> list[FieldError]:
     for field in ("name", "namespace", "uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds"):
         if new.get(field) != old.get(field):
             found.append(invalid_value(f"metadata.{field}", new.get(field, ""), IMMUTABLE))
+    finalizers = new.get("finalizers")
+    # Only if one is added: earlier releases stored invalid ones, which must stay removable one by one.
+    if finalizers and not set(finalizers) <= set(old.get("finalizers") or ()):
+        found += _finalizers(finalizers)
     return found + _shared(new)
 
 

@@ -171,3 +171,10 @@ a quota's scopes cannot be removed:
   kind: resourcequotas
   keep: *causes
   steps: [{verb: create, name: a, edit: {spec/scopes: [BestEffort]}}, {verb: merge, name: a, edit: {spec/scopes: null}}]
+an update validates the finalizers that it adds:
+  kind: deviceclasses
+  keep: *causes
+  steps:
+    - {verb: create, name: a}
+    - {verb: merge, name: a, edit: {metadata/finalizers: [orphan, foregroundDeletion]}}
+    - {verb: merge, name: a, edit: {metadata/finalizers: [a.io/]}}

@@ -84,3 +84,9 @@ def test_limit_range_without_a_name_gets_a_generated_one() -> None:
     assert refusals(changed(core("ResourceQuota"), "metadata/name", None))[0].startswith(
         "metadata.name: Required value"
     )
+
+
+def test_an_update_may_remove_but_not_add_an_invalid_finalizer() -> None:
+    old = changed(create(with_metadata()), "metadata/finalizers", ["a.io/", "a.io/x"])
+    assert update(old, metadata__finalizers=["a.io/"])["metadata"]["finalizers"] == ["a.io/"]
+    assert "name part must be non-empty" in update_refusals(old, metadata__finalizers=["b.io/"])[0]
