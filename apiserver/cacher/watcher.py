@@ -20,10 +20,6 @@ MAX_WAITING_EVENTS = 20_000
 WRITE_BYTES = 256 * 1024
 #: The length of one slice of writing.
 _SLICE_SECONDS = 0.002
-#: The share of the time spent writing that is then left to other tasks.
-_OTHERS_SHARE = 0.5
-#: How much of that may be owed before writing pauses.
-_BURST_SECONDS = 0.02
 #: After a round of writes to at least this many watchers, the next waits this long for each of them, up to a limit.
 _MANY_WATCHERS = 32
 _GAP_A_WATCHER = 0.00008
@@ -62,10 +58,8 @@ class Outbox:
     """Schedules the socket writes of all watchers, so that each sends its accumulated events in one write.
 
     A write costs the same for one event as for ten, and writing to hundreds of watchers takes longer than the gap
-    between changes. Writing is therefore done in short time slices. After a long stretch of it, the outbox pauses
-    for a fraction (``_OTHERS_SHARE``) of that time to let other tasks run. Events accumulate meanwhile, so each
-    write carries several, and watchers do not slow down API writes. For the same reason, a round of writes to many
-    watchers is followed by a gap of a few milliseconds.
+    between changes. So a round of writes to many watchers is followed by a gap of a few milliseconds, in which events
+    accumulate. A long round is written in short time slices, between which other tasks run.
     """
 
     def __init__(self) -> None:
@@ -74,9 +68,6 @@ class Outbox:
         self.stamp: Callable[[bytes, int], bytes] | None = None
         """While tracing is on, adds the trace context of a revision to its JSON events."""
         self._clock = current_world().monotonic
-        self._earned_until = self._clock()
-        """The time at which ``_credit``, the seconds of writing allowed without a pause, was last topped up."""
-        self._credit = _BURST_SECONDS
         self._round_size = 0  # the watchers that were waiting when the current round began
         self._round_left = 0
         self._gap_until = 0.0
@@ -89,22 +80,15 @@ class Outbox:
             self._plan()
 
     def _plan(self) -> None:
-        now = self._refill_budget()
         loop = asyncio.get_running_loop()
-        pause = max(-self._credit, self._gap_until - now)
+        pause = self._gap_until - self._clock()
         if pause <= 0:
             loop.call_soon(self._slice)
         else:
             loop.call_later(pause, self._slice)
 
-    def _refill_budget(self) -> float:
-        now = self._clock()
-        self._credit = min(self._credit + now - self._earned_until, _BURST_SECONDS)
-        self._earned_until = now
-        return now
-
     def _slice(self) -> None:
-        began = self._refill_budget()
+        began = self._clock()
         dirty = self._dirty
         while dirty and self._clock() - began < _SLICE_SECONDS:
             if not self._round_left:
@@ -115,13 +99,6 @@ class Outbox:
             if not self._round_left and self._round_size >= _MANY_WATCHERS:
                 self._gap_until = self._clock() + min(self._round_size * _GAP_A_WATCHER, _LONGEST_GAP)
                 break
-        # The loop passes the written data to the kernel at the end of its iteration, which is part of the cost.
-        asyncio.get_running_loop().call_soon(self._charge_budget, began)
-
-    def _charge_budget(self, began: float) -> None:
-        now = self._clock()
-        self._credit -= _OTHERS_SHARE * min(now - began, 2 * _SLICE_SECONDS)
-        self._earned_until = now
         self._planned = bool(self._dirty)
         if self._planned:
             self._plan()

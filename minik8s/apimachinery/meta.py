@@ -6,7 +6,6 @@ These are pure functions on plain dicts, shared by the API server, the controlle
 import time
 from collections.abc import Iterable
 from datetime import UTC, datetime
-from functools import lru_cache
 from typing import Any, TypedDict
 
 from minik8s.componentbase.world import current_world
@@ -59,12 +58,7 @@ ORPHAN_FINALIZER = "orphan"
 
 def now_rfc3339() -> str:
     """Return the current time as a ``metav1.Time``: UTC, whole seconds."""
-    return _whole_second(int(current_world().time()))
-
-
-@lru_cache(1)
-def _whole_second(seconds: int) -> str:
-    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(seconds))
+    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(current_world().time()))
 
 
 def now_micro() -> str:

@@ -67,8 +67,7 @@ async def test_events_of_one_loop_iteration_are_batched_into_one_write() -> None
     assert written == [(0, b"abc"), (1, b"a")]
 
 
-async def test_a_long_flush_yields_to_the_loop_and_includes_new_events(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "_BURST_SECONDS", 0.0)
+async def test_a_long_flush_yields_to_the_loop_and_includes_new_events() -> None:
     written: Written = []
     made = watchers(12, written, seconds=0.001)
     for one in made:
