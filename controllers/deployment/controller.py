@@ -11,6 +11,13 @@ from minik8s.controllers.loop import BaseController, Context
 from minik8s.kubeclient import ApiError
 from minik8s.kubeclient.informer import key_of
 
+#: The delay of a sync that found the ReplicaSet cache stale, unless a watch event comes first.
+_STALE_RETRY_SECONDS = 1.0
+
+
+def _hash_index(rs: Object) -> list[str]:
+    return [f"{meta.namespace(rs)}/{meta.labels(rs).get(template.HASH_LABEL, '')}"]
+
 
 class DeploymentController(BaseController):
     name = "deployment-controller"
@@ -21,6 +28,7 @@ class DeploymentController(BaseController):
         self.sets = self.watch("apps/v1", "replicasets")
         self.pods = self.watch_pods()
         self.sets.add_index("controller", controller_ref.controller_index)
+        self.sets.add_index("hash", _hash_index)
         self.api = self.client.resource("apps/v1", "deployments")
         self.sets_api = self.client.resource("apps/v1", "replicasets")
         self.events = context.recorder("deployment-controller")
@@ -52,6 +60,9 @@ class DeploymentController(BaseController):
             return
         sets = await self._claim(deployment)
         plan = reconcile(deployment, sets, old_pods_running=self._old_pods_running(deployment, sets), now=self.clock())
+        if plan.create is not None and await self._has_unseen_orphan(plan.create):
+            self.queue.add_after(key, _STALE_RETRY_SECONDS)
+            return
         await self._apply(deployment, plan)
         if plan.recheck_after is not None:
             self.queue.add_after(key, plan.recheck_after)
@@ -63,6 +74,26 @@ class DeploymentController(BaseController):
             self.sets.by_index("controller", controller_ref.owned_index(deployment)),
             self.sets.by_index("controller", f"{meta.namespace(deployment)}/"),
         )
+
+    async def _has_unseen_orphan(self, wanted: Object) -> bool:
+        """Return whether a deleted Deployment has orphaned a ReplicaSet like ``wanted``, which the cache does not show yet.
+
+        Each kind has its own watch, so a new Deployment can arrive first. It must adopt that set, not create a second.
+        """
+        for rs in self.sets.by_index("hash", _hash_index(wanted)[0]):
+            reference = meta.controller_of(rs)
+            owner = self.deployments.get(self.dependents.owner_of(rs) or "")
+            if reference is None or (owner is not None and not meta.is_deleting(owner)):
+                continue
+            try:
+                live = await self.sets_api.get(meta.name(rs), meta.namespace(rs))
+            except ApiError as error:
+                if error.not_found:
+                    continue
+                raise
+            if meta.controller_of(live) != reference:
+                return True
+        return False
 
     def _old_pods_running(self, deployment: Object, sets: list[Object]) -> bool:
         wanted = deployment["spec"]["template"]

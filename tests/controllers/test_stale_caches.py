@@ -7,6 +7,7 @@ import pytest
 
 from minik8s.apimachinery import meta
 from minik8s.controllers.certificates.approver import CSRApprovingController
+from minik8s.controllers.deployment.controller import DeploymentController
 from minik8s.controllers.garbagecollector.controller import GarbageCollector
 from minik8s.controllers.loop import Context
 from minik8s.controllers.options import read
@@ -15,6 +16,7 @@ from minik8s.kubeclient import ApiError, Client, Config, InformerFactory
 from minik8s.kubeclient.discovery import served
 from tests.apiserver.harness import ApiServer
 from tests.cloud.serving import NOT_YET, running
+from tests.controllers.upstream.objects import workload
 from tests.waiting import eventually_async
 
 
@@ -102,3 +104,37 @@ async def test_a_dependent_orphaned_while_its_owner_is_looked_up_survives(contex
         await sync
     assert refusal.value.conflict
     assert await maps.get("orphaned", "default") == orphaned
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "policy", "count"),
+    [("a", "b", "Orphan", 1), ("c", "c", "Orphan", 1), ("d", "e", "Background", 2)],
+)
+async def test_a_new_deployment_adopts_a_replica_set_whose_orphaning_it_has_not_seen(
+    context: Context, first: str, second: str, policy: str, count: int
+) -> None:
+    loop = DeploymentController(context)
+    manifest = {"apiVersion": "apps/v1", **workload("Deployment", first)}
+
+    async def create_and_sync(name: str) -> None:
+        loop.deployments._apply("ADDED", await loop.api.create({**manifest, "metadata": {"name": name}}, "default"))
+        await loop.reconcile(f"default/{name}")
+
+    async def replica_sets() -> list[meta.Object]:
+        return (await loop.sets_api.list("default", label_selector=f"app={first}"))["items"]
+
+    await create_and_sync(first)
+    [rs] = await replica_sets()
+    loop.sets._apply("ADDED", await loop.sets_api.get(meta.name(rs), "default"))
+    await loop.api.delete(first, "default")
+    loop.deployments._apply("DELETED", loop.deployments.get(f"default/{first}"))
+    if policy == "Orphan":
+        await loop.sets_api.patch(meta.name(rs), {"metadata": {"ownerReferences": None}}, "default")
+    await create_and_sync(second)
+    loop.sets._apply("MODIFIED", await loop.sets_api.get(meta.name(rs), "default"))
+    loop.deployments._apply("MODIFIED", await loop.api.get(second, "default"))
+    await loop.reconcile(f"default/{second}")
+    deployment = await loop.api.get(second, "default")
+    assert "collisionCount" not in deployment["status"]
+    assert len(await replica_sets()) == count
+    assert sum(meta.is_controlled_by(each, deployment) for each in await replica_sets()) == 1
