@@ -78,8 +78,7 @@ class Explorer:
 
     async def _observe(self, last: int) -> Observation:
         timeout = 0.0 if self._expectation else self._limits.timeout  # by the third run, a stuck deletion is known
-        async with self._pool.testbed() as bed:
-            seen = await Trial(bed, self._plan, self._expectation).observe(last, timeout)
+        seen = await self._pool.run(lambda bed: Trial(bed, self._plan, self._expectation).observe(last, timeout))
         self._permissions |= seen.trace.permissions
         return seen
 

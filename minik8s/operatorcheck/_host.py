@@ -32,6 +32,17 @@ _NOT_INHERITED = ("KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT", "KUBERNE
 _LOOPBACK = ("127.0.0.1", "localhost")
 
 
+class PortTaken(CheckError):
+    """A webhook's URL names a port that is free in the operator's network, but not on this machine."""
+
+    def __init__(self, port: int, error: OSError) -> None:
+        super().__init__(
+            f"a webhook's URL needs port {port} of this machine: {os.strerror(error.errno or 0).lower()}. "
+            "Copies of the operator cannot share it: call the webhook through a Service, or pass --host-network"
+        )
+        self.port = port
+
+
 class Host:
     """The surroundings of the operator's process on one cluster. The constructor blocks; ``close`` must follow it.
 
@@ -55,8 +66,8 @@ class Host:
         self._servers: list[asyncio.Server] = []
         self._tasks: set[asyncio.Task[None]] = set()
         self._mounted: dict[Path, set[Path]] = {}
-        self._url_ports: set[int] = set()
-        self._port_problem = ""
+        self._published: dict[int, asyncio.Task[asyncio.Server]] = {}
+        self._port_taken: PortTaken | None = None
 
     async def prepare(self, observer: Observer, certificate: Mapping[str, bytes]) -> None:
         """Write the operator's files and route its Services. The setup has been applied."""
@@ -77,11 +88,19 @@ class Host:
         observer.recorder.listeners.append(self._on_change)
 
     def check(self) -> None:
-        """Raise CheckError if a webhook of the operator cannot be reached."""
-        if self._port_problem:
-            raise CheckError(self._port_problem)
+        """Raise PortTaken if a webhook of the operator cannot be reached."""
+        if self._port_taken:
+            raise self._port_taken
+
+    async def reset(self) -> None:
+        """Give up the ports of the last run's webhooks. The cluster is in the state after the setup again."""
+        await self._unpublish()
+        self._port_taken = None
+        for version in self._observer.recorder.objects.values():
+            self._publish_urls(version.obj)
 
     async def close(self) -> None:
+        await self._unpublish()
         for server in self._servers:
             server.close()
         for task in self._tasks:
@@ -153,10 +172,8 @@ class Host:
         for mount in self._mounts:
             if mount.source == ref:
                 self._sync(mount)
-        for config in client_configs(new.obj) if new and self.has_own_network else ():
-            url = urlsplit(config.get("url") or "")
-            if url.hostname in _LOOPBACK:
-                self._publish(url.port or 443)
+        if new:
+            self._publish_urls(new.obj)
 
     # -- webhooks --
 
@@ -168,35 +185,41 @@ class Host:
         for port in ports:
             listener = socket.create_server(("127.0.0.1", 0))
             relays.append({"name": port.get("name", ""), "port": listener.getsockname()[1], "protocol": "TCP"})
-            await self._serve(listener, port["targetPort"])
+            self._servers.append(await self._serve(listener, port["targetPort"]))
         labels = {"endpointslice.kubernetes.io/skip-mirror": "true"}
         metadata = {"name": service.name, "namespace": service.namespace, "uid": meta.new_uid(), "labels": labels}
         subsets = [{"addresses": [{"ip": "127.0.0.1"}], "ports": relays}]
         endpoints = {"kind": "Endpoints", "apiVersion": "v1", "metadata": metadata, "subsets": subsets}
         await self._observer.recorder.put(f"services/endpoints/{service.namespace}/{service.name}", endpoints)
 
+    def _publish_urls(self, obj: meta.Object) -> None:
+        for config in client_configs(obj) if self.has_own_network else ():
+            url = urlsplit(config.get("url") or "")
+            if url.hostname in _LOOPBACK:
+                self._publish(url.port or 443)
+
     def _publish(self, port: int) -> None:
         """Relay a port of this machine's loopback to the operator's, for a webhook with a URL."""
-        if port in self._url_ports:
+        if port in self._published:
             return
-        self._url_ports.add(port)
         try:
             listener = socket.create_server(("127.0.0.1", port))
         except OSError as error:
-            self._port_problem = (
-                f"a webhook's URL needs port {port} of this machine: {os.strerror(error.errno or 0).lower()}. "
-                "Copies of the operator cannot share it: call the webhook through a Service, or pass --host-network"
-            )
+            self._port_taken = PortTaken(port, error)
             return
-        self._keep(asyncio.create_task(self._serve(listener, port)))
+        self._published[port] = asyncio.create_task(self._serve(listener, port))
 
-    async def _serve(self, listener: socket.socket, port: int) -> None:
-        self._servers.append(await asyncio.start_server(partial(self._accept, port), sock=listener))
+    async def _unpublish(self) -> None:
+        while self._published:
+            _, starting = self._published.popitem()
+            server = await starting
+            server.close()
+
+    async def _serve(self, listener: socket.socket, port: int) -> asyncio.Server:
+        return await asyncio.start_server(partial(self._accept, port), sock=listener)
 
     def _accept(self, port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._keep(asyncio.create_task(self._relay(port, reader, writer)))
-
-    def _keep(self, task: asyncio.Task[None]) -> None:
+        task = asyncio.create_task(self._relay(port, reader, writer))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 

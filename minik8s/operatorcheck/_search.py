@@ -123,9 +123,10 @@ class Search:
         """
 
         async def run() -> Observation:
-            async with self._pool.testbed() as bed:
-                trial = Trial(bed, self._plan, self._expectation)
-                seen = await trial.observe(step, self._limits.timeout if linger else 0.0, linger=linger)
+            timeout = self._limits.timeout if linger else 0.0
+            seen = await self._pool.run(
+                lambda bed: Trial(bed, self._plan, self._expectation).observe(step, timeout, linger=linger)
+            )
             self.permissions |= seen.trace.permissions
             for number, checkpoint in enumerate(seen.checkpoints):
                 self._expectation.baseline.learn(number, checkpoint)
@@ -210,8 +211,9 @@ class Search:
     async def _run(self, point: Point, patience: Patience) -> Outcome:
         """Run a point, and again if the run took another course before the fault."""
         for _ in range(_ATTEMPTS):
-            async with self._pool.testbed() as bed:
-                outcome = await Trial(bed, self._plan, self._expectation, point).disturb(patience)
+            outcome = await self._pool.run(
+                lambda bed: Trial(bed, self._plan, self._expectation, point).disturb(patience)
+            )
             self.permissions |= outcome.trace.permissions
             is_wanted = self._limits.only is not None and outcome.status == "not reached"
             if outcome.status != "undisturbed" and not is_wanted:

@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import TypeVar
@@ -14,7 +14,7 @@ from minik8s.cluster.lifecycle.up import UpOptions
 from minik8s.cluster.parts import Request
 from minik8s.kubeclient import Client, Config
 from minik8s.operatorcheck import CheckError, _pod
-from minik8s.operatorcheck._host import Host
+from minik8s.operatorcheck._host import Host, PortTaken
 from minik8s.operatorcheck._process import Operator
 from minik8s.operatorcheck._run import Observer
 from minik8s.operatorcheck._setup import Setup
@@ -23,6 +23,8 @@ from minik8s.operatorcheck._steps import Step, StepRefused, User, applying
 _HOLLOW_NODES = 3
 #: How often a restore is repeated while controllers still react to it.
 _RESTORES = 20
+#: How many taken ports an operator may choose for its webhook's URL before a run is given up.
+_PORT_CHOICES = 10
 _T = TypeVar("_T")
 
 
@@ -122,7 +124,9 @@ class Testbed:
             restored = dict(recorder.objects)
             await self.observer.calm()
             if recorder.objects == restored:
-                return
+                break
+        if self.host:
+            await self.host.reset()
 
     async def close(self) -> None:
         await self._cleanup.aclose()
@@ -150,6 +154,18 @@ class Pool:
         finally:
             self._idle.append(bed)
             self._places.release()
+
+    async def run(self, work: Callable[[Testbed], Awaitable[_T]]) -> _T:
+        """Do a run on a testbed. Repeat it if the operator chose a random port, and this machine had it in use."""
+        taken: set[int] = set()
+        while True:
+            try:
+                async with self.testbed() as bed:
+                    return await work(bed)
+            except PortTaken as error:
+                if error.port in taken or len(taken) == _PORT_CHOICES:
+                    raise
+                taken.add(error.port)
 
     async def _acquire(self) -> Testbed:
         while True:

@@ -90,11 +90,15 @@ class Trial:
         try:
             await self._run.start()
             yield
+            self._check_ports()
         finally:
             await self._run.stop()
 
     def _check(self) -> None:
+        self._check_ports()
         self._run.check_running()
+
+    def _check_ports(self) -> None:
         if self._bed.host:
             self._bed.host.check()
 
@@ -109,9 +113,12 @@ class Trial:
     async def _reach(self, step: int, seconds: float = 0.0) -> Checkpoint:
         """Wait until the state is the expected one, or else nothing has happened for the usual quiet or ``seconds``."""
         if self._expectation is None:
-            return await self._run.rest(max(seconds, self._plan.settle))
-        quiet = max(seconds, self._plan.settle, 1.5 * self._expectation.pauses[step])
-        return await self._run.rest(quiet, lambda checkpoint: not self._differences(step, checkpoint))
+            checkpoint = await self._run.rest(max(seconds, self._plan.settle))
+        else:
+            quiet = max(seconds, self._plan.settle, 1.5 * self._expectation.pauses[step])
+            checkpoint = await self._run.rest(quiet, lambda checkpoint: not self._differences(step, checkpoint))
+        self._check_ports()
+        return checkpoint
 
     def _differences(self, step: int, checkpoint: Checkpoint) -> list[Difference]:
         assert self._expectation

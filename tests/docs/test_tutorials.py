@@ -28,4 +28,4 @@ def test_tutorial_commands_succeed_and_print_what_is_shown(name, tmp_path):
     assert done.returncode == 0, done.stdout + done.stderr
     for (commands, shown), output in zip(blocks, done.stdout.split(SEPARATOR), strict=False):
         matches = doctest.OutputChecker().check_output(shown or "...", output.strip(), doctest.ELLIPSIS)
-        assert matches, f"{commands}printed:\n{output}"
+        assert matches, f"{commands}printed:\n{output}\nstandard error of all blocks:\n{done.stderr}"

@@ -4,6 +4,7 @@ import json
 import os
 import shlex
 import signal
+import socket
 import subprocess
 import sys
 from functools import partial
@@ -148,6 +149,24 @@ def test_a_command_takes_the_place_of_its_deployment_and_an_interrupt_keeps_the_
     assert report["interrupted"]
     assert {point["fault"] for point in report["points"]} == {"crash", "lost-reply", "error", "stale", "unseen"}
     assert not list(check.home.glob(".temporary/*"))
+
+
+@pytest.fixture
+def taken_port():
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        yield listener.getsockname()[1]
+
+
+@pytest.mark.root
+@pytest.mark.parametrize(("starts", "code"), [(1, 0), (20, 2)], ids=["once", "always"])
+def test_a_run_is_repeated_if_a_webhook_chooses_a_port_that_is_in_use(check, taken_port, starts, code):
+    ports = check.folder / "ports"
+    ports.write_text(f"{taken_port} " * starts)
+    check.variables["WEBHOOK_PORTS"] = str(ports)
+    check.write("steps.yaml", {"steps": [{"patch": "wg/a", "with": {"spec": {"replicas": 2}}}]})
+    check.run("--steps=steps.yaml", "--only=crash:1:create:ConfigMap:a:1", "--", *OPERATOR, code=code)
+    assert (f"needs port {taken_port} of this machine" in check.output) == bool(code)
+    assert len(ports.read_text().split()) < starts
 
 
 def test_a_stuck_finalizer_a_hot_loop_and_a_missing_rule_are_found(check):

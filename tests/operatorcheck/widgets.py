@@ -7,9 +7,11 @@ record in another namespace, which no owner reference can clean up.
 
 import asyncio
 import contextlib
+import fcntl
 import json
 import os
 import secrets
+import socket
 import ssl
 import sys
 import tempfile
@@ -136,6 +138,22 @@ async def default_replicas(reader, writer):
     writer.close()
 
 
+async def register_url(client, ports):
+    """Register a webhook without rules at a port of its own choice, as kopf does: the first in a file, else a random one."""
+    with open(ports, "r+") as file, socket.create_server(("127.0.0.1", 0)) as listener:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        port, *others = file.read().split() or [listener.getsockname()[1]]
+        file.seek(0)
+        file.truncate()
+        file.write(" ".join(others))
+    webhook = {"name": "a.example.com", "clientConfig": {"url": f"https://127.0.0.1:{port}"}}
+    webhook |= {"sideEffects": "None", "admissionReviewVersions": ["v1"]}
+    configurations = client.resource("admissionregistration.k8s.io/v1", "validatingwebhookconfigurations")
+    body = {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration"}
+    body |= {"metadata": {"name": "widgets"}, "webhooks": [webhook]}
+    await configurations.patch("widgets", body, content_type="application/apply-patch+yaml", field_manager="widgets")
+
+
 async def main():
     if os.environ.get("WEBHOOK") == "on":
         folder = f"{tempfile.gettempdir()}/k8s-webhook-server/serving-certs"
@@ -143,6 +161,8 @@ async def main():
         tls.load_cert_chain(f"{folder}/tls.crt", f"{folder}/tls.key")
         await asyncio.start_server(default_replicas, "0.0.0.0", 9443, ssl=tls)
     async with Client(Config.load(), user_agent="widgets") as client:
+        if ports := os.environ.get("WEBHOOK_PORTS"):
+            await register_url(client, ports)
         await Operator(client).run()
 
 
