@@ -63,7 +63,7 @@ def main() -> int:
     print(f"logs, and the scripts that differ: {folder}", flush=True)
     outcomes = asyncio.run(_compare(comparison, given, folder))
     print(summary(outcomes))
-    if any(outcome.verdict != "same" for outcome in outcomes):
+    if any(outcome.verdict not in ("same", "varies") for outcome in outcomes):
         return 1
     shutil.rmtree(folder)
     return 0

@@ -85,6 +85,10 @@ class Comparison(ABC):
             ours = re.sub(listed.pattern, listed.replacement, ours, flags=re.MULTILINE)
         return None if real == ours else Difference(steps, real, ours)
 
+    async def upstream_varies(self, real: Any, script: Script, difference: Difference, names: Iterator[str]) -> bool:
+        """Return whether another run of the script on upstream shows exactly what ours showed in ``difference``."""
+        return False
+
     def simpler(self, step: Step) -> Iterator[Step]:
         """Yield simpler forms of a step for the shrinker to try."""
         return iter(())

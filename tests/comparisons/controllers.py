@@ -2,26 +2,32 @@
 
 The targets are the two control planes of :mod:`tests.controllers.upstream`, whose ``Script`` plays the kubelet and whose
 snapshots are the normalizer. Events are not compared. etcd must be on the PATH.
+
+Load cannot pass for quiet: a state's age counts only up to the last probe that both controller managers have answered.
+Upstream breaks ties at random, so after a difference it plays the script again, against the states that ours showed.
 """
 
 import asyncio
+import itertools
 import re
 import time
 import uuid
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from dataclasses import dataclass
 from types import SimpleNamespace
 
 from minik8s.apimachinery import meta
 from minik8s.kubeclient import ApiError, Client, Config, InformerFactory
 from minik8s.kubeclient.discovery import preferred
 from tests.comparisons import workloads
-from tests.comparisons.comparison import Comparison, Listed, Targets
+from tests.comparisons.comparison import Comparison, Difference, Listed, Targets
 from tests.comparisons.lockstep import settle
-from tests.controllers.upstream import runner, snapshot
+from tests.controllers.upstream import objects, runner, snapshot
 from tests.controllers.upstream.controlplane import control_plane
 from tests.controllers.upstream.scenario import NAMESPACE
 from tests.controllers.upstream.script import Script, ago
 from tests.controllers.upstream.snapshot import Observed
+from tests.waiting import eventually_async
 
 _WORKLOADS = ("Deployment", "ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet", "Job")
 _KINDS = (*_WORKLOADS, "Pod", "ControllerRevision", "PersistentVolumeClaim", "PodDisruptionBudget", "EndpointSlice")
@@ -32,6 +38,16 @@ _PROGRESSING = r"message: .*, reason: (NewReplicaSetCreated|FoundNewReplicaSet|R
 #: A terminating pod without a node, which the pod garbage collector ends at its next round.
 _PASSING = re.compile(r"^Pod .*(\n    (?!spec.nodeName).*)*\n    terminating$", re.MULTILINE)
 _SHARED_NODE = "shared"
+_PROBE_SECONDS = 0.5
+#: How long equal states must last. Upstream's Job controller batches for 1 s, and retries after another.
+_HOLD_SECONDS = 2.0
+#: The same after a script's last step, where no later step would show a late change.
+_LAST_HOLD_SECONDS = 5.0
+#: How long a mismatch must last. The pod garbage collector runs every 20 s.
+_QUIET_SECONDS = 30.0
+#: Upstream gets this many rounds of this many runs to show what ours did.
+_ROUNDS = 5
+_RUNS_A_ROUND = 3
 
 
 class ControlPlane:
@@ -41,6 +57,9 @@ class ControlPlane:
         self.client = client
         self.players = {}
         self.resources = {}
+        #: When the last probe that the controller manager has answered was sent.
+        self.caught_up = 0.0
+        self._probed = asyncio.Queue()
 
     def _route(self, apply, obj):
         name = re.match(NAMESPACE, meta.namespace(obj) or meta.name(obj))
@@ -59,15 +78,40 @@ class ControlPlane:
                 lambda _, obj: self._route(Observed.update, obj),
                 lambda obj: self._route(Observed.remove, obj),
             )
-        task = asyncio.create_task(informers.run())
+        informers.informer("apps/v1", "replicasets").on_any(self._on_replica_set)
+        tasks = [asyncio.create_task(informers.run())]
         try:
             await informers.wait_synced()
             await runner._wait_for_garbage_collector(self.client)
             await self._create_shared_objects()
+            tasks.append(asyncio.create_task(self._probe()))
             yield self
         finally:
-            task.cancel()
-            await asyncio.gather(task, return_exceptions=True)
+            for task in tasks:
+                task.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)
+
+    def _on_replica_set(self, rs):
+        if meta.name(rs) == "probe":
+            self._probed.put_nowait(rs["status"].get("observedGeneration", 0))
+
+    async def _probe(self):
+        """Edit an empty ReplicaSet again and again, and wait each time until a watch shows the controller's answer."""
+        api = self.client.resource("apps/v1", "replicasets")
+        await api.create({"apiVersion": "apps/v1", **objects.workload("ReplicaSet", "probe", replicas=0)}, "default")
+        for number in itertools.count(1):
+            await asyncio.sleep(_PROBE_SECONDS)
+            sent = time.monotonic()
+            with suppress(ApiError):  # a server that is overloaded has not caught up
+                edited = await api.patch("probe", {"spec": {"minReadySeconds": number}}, "default")
+                while await self._probed.get() < edited["metadata"]["generation"]:
+                    pass
+                self.caught_up = sent
+
+    async def catch_up(self):
+        """Wait until the controller manager has answered a probe that was sent after this call."""
+        called = time.monotonic()
+        await eventually_async(lambda: self.caught_up > called, "the controller manager answers", 300, interval=0.25)
 
     async def _create_shared_objects(self):
         status = {"conditions": [{"type": "Ready", "status": "True", "lastHeartbeatTime": ago(0)}]}
@@ -86,6 +130,8 @@ class Player:
         self.script._default_node = {"metadata": {"name": _SHARED_NODE}}
         self.changed = time.monotonic()
         self.answer = ""
+        #: The last state after each step so far; None if it was not compared.
+        self.states = []
         self._newest = ""
         self._compared_pods = []
         self._target = target
@@ -129,18 +175,20 @@ class Player:
         return {meta.name(obj) for obj in self.observed.objects.values() if meta.is_deleting(obj)}
 
     def state(self):
-        objects = self.observed.objects.values()
+        observed = self.observed.objects.values()
         kinds = set(_KINDS)
-        if any(obj["kind"] in _WORKLOADS and meta.is_deleting(obj) for obj in objects):
+        if any(obj["kind"] in _WORKLOADS and meta.is_deleting(obj) for obj in observed):
             kinds.remove("ControllerRevision")  # upstream creates again those that the garbage collector deletes
-        found = sorted(((self._lines(obj), obj) for obj in objects if obj["kind"] in kinds), key=lambda pair: pair[0])
+        found = sorted(((self._lines(obj), obj) for obj in observed if obj["kind"] in kinds), key=lambda pair: pair[0])
         self._compared_pods = [obj for _, obj in found if obj["kind"] == "Pod"]
-        return "\n".join([f"answer: {self.answer}", *("\n    ".join(lines) for lines, _ in found)])
+        self.states[-1] = "\n".join([f"answer: {self.answer}", *("\n    ".join(lines) for lines, _ in found)])
+        return self.states[-1]
 
     # --- the steps
 
     async def play(self, step):
         """Play a step, and return whether it did anything. An error of the API server is a part of the state."""
+        self.states.append(None)
         self.answer = "ok"
         self._newest = ""
         try:
@@ -180,7 +228,7 @@ class Player:
     async def _touch(self, kind):
         """Have a status recomputed. Upstream leaves a budget's stale after scaling, and a DaemonSet's after a taint."""
         for obj in [obj for obj in self.observed.objects.values() if obj["kind"] == kind]:
-            await asyncio.sleep(1)
+            await self._target.catch_up()
             await self.script.patch(obj, {"metadata": {"annotations": {"touched": str(uuid.uuid4())}}})
 
     def _pods(self):
@@ -230,6 +278,35 @@ class Player:
         await self.script._force_delete(pod)
 
 
+class _Recording:
+    """Stands in for a player, with the states that it showed in an earlier run."""
+
+    changed = 0.0
+
+    def __init__(self, states):
+        self._states = iter(states)
+        self._state = None
+
+    async def start(self):
+        pass
+
+    async def stop(self):
+        pass
+
+    async def play(self, step):
+        self._state = next(self._states)
+        return self._state is not None
+
+    def state(self):
+        return self._state or ""
+
+
+@dataclass(frozen=True)
+class _Divergence(Difference):
+    #: Our state after each step.
+    history: tuple[str | None, ...]
+
+
 def _is_another_attempt(old, new):
     """Return whether only the scheduler's message has changed, as it does whenever another script adds a node."""
 
@@ -240,19 +317,19 @@ def _is_another_attempt(old, new):
     return failed and progress(old) == progress(new)
 
 
-def _awaits_scale_down(claim, objects):
+def _awaits_scale_down(claim, observed):
     """Return whether a claim is outside the ordinals of an OrderedReady set whose remaining pods are not all ready.
 
     With ``whenScaled: Delete``, ours passes such a claim to its pod at once, and upstream when they are ready.
     """
-    spec = next((obj["spec"] for obj in objects if obj["kind"] == "StatefulSet"), None)
+    spec = next((obj["spec"] for obj in observed if obj["kind"] == "StatefulSet"), None)
     if not spec or spec["podManagementPolicy"] != "OrderedReady":
         return False
     if spec.get("persistentVolumeClaimRetentionPolicy", {}).get("whenScaled") != "Delete":
         return False
     start = spec.get("ordinals", {}).get("start", 0)
     remaining = {f"web-{ordinal}" for ordinal in range(start, start + spec["replicas"])}
-    pods = {meta.name(obj): obj for obj in objects if obj["kind"] == "Pod"}
+    pods = {meta.name(obj): obj for obj in observed if obj["kind"] == "Pod"}
     ready = {name for name, pod in pods.items() if meta.condition_is_true(pod, "Ready") and not meta.is_deleting(pod)}
     return meta.name(claim).removeprefix("data-") in pods.keys() - remaining and not remaining <= ready
 
@@ -299,13 +376,35 @@ class Controllers(Comparison):
 
     async def compare(self, targets, script, name):
         players = [Player(target, name) for target in targets]
+        found = await self._play(targets, players, script, _LAST_HOLD_SECONDS)
+        return found and _Divergence(found.steps, found.real, found.ours, tuple(players[1].states))
+
+    async def upstream_varies(self, real, script, difference, names):
+        async def shows_ours():
+            players = [Player(real, next(names)), _Recording(difference.history)]
+            return await self._play([real], players, script, _QUIET_SECONDS) is None
+
+        for _ in range(_ROUNDS):
+            if any(await asyncio.gather(*(shows_ours() for _ in range(_RUNS_A_ROUND)))):
+                return True
+        return False
+
+    async def _play(self, targets, players, script, last_hold):
+        """Return the first difference between the players. Their final state must last for ``last_hold`` seconds."""
+
+        async def settled(count, hold):
+            return await settle(self, players, count, hold=hold, quiet=_QUIET_SECONDS, passing=_PASSING, now=now)
+
+        def now():
+            return min(target.caught_up for target in targets)
+
         try:
             await asyncio.gather(*(player.start() for player in players))
             for count, step in enumerate(script, 1):
                 acted = await asyncio.gather(*(player.play(step) for player in players))
-                if any(acted) and (
-                    difference := await settle(self, players, count, hold=2.5, quiet=30, passing=_PASSING)
-                ):
+                if count == len(script):
+                    return await settled(count, last_hold)
+                if any(acted) and (difference := await settled(count, _HOLD_SECONDS)):
                     return difference
             return None
         finally:

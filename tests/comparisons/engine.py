@@ -13,8 +13,9 @@ from tests.comparisons.comparison import Comparison, Difference, Script, Targets
 from tests.comparisons.shrinker import shrink
 
 #: ``unstable``: a difference that a second run did not show, so at least one side depends on timing.
+#: ``varies``: a difference that is upstream's chance: another run of upstream showed what ours did.
 #: ``error``: the script could not be played.
-Verdict = Literal["same", "differs", "unstable", "error"]
+Verdict = Literal["same", "varies", "differs", "unstable", "error"]
 
 
 @dataclass(frozen=True)
@@ -32,11 +33,11 @@ class Engine:
         self._comparison = comparison
         self._targets = targets
         self._attempts = attempts
-        self._numbers = itertools.count(1)
+        self._names = (f"ns-{number:08x}" for number in itertools.count(1))
         self._shrunk: list[frozenset[str]] = []
 
     async def attempt(self, script: Script) -> Difference | None:
-        return await self._comparison.compare(self._targets, script, f"ns-{next(self._numbers):08x}")
+        return await self._comparison.compare(self._targets, script, next(self._names))
 
     async def judge(self, seed: int, script: Script) -> Outcome:
         try:
@@ -49,6 +50,8 @@ class Engine:
         if first is None:
             return Outcome(seed, "same", script)
         script = script[: first.steps]
+        if await self._comparison.upstream_varies(self._targets.real, script, first, self._names):
+            return Outcome(seed, "varies", script, first.diff())
         second = await self.attempt(script)
         if second is None or not first.signature & second.signature:
             return Outcome(seed, "unstable", script, first.diff())
@@ -73,8 +76,14 @@ class Engine:
 
 
 def summary(outcomes: list[Outcome]) -> str:
-    """Count the verdicts of outcomes that are ordered by seed, and the last seeds in a row without a difference."""
+    """Count the verdicts of outcomes that are ordered by seed, and the last seeds in a row without a difference.
+
+    A seed on which upstream varies neither ends that run nor counts towards it.
+    """
     counts = Counter(outcome.verdict for outcome in outcomes)
-    streak = len(list(itertools.takewhile(lambda outcome: outcome.verdict == "same", reversed(outcomes))))
+    decided = [outcome for outcome in outcomes if outcome.verdict != "varies"]
+    streak = len(list(itertools.takewhile(lambda outcome: outcome.verdict == "same", reversed(decided))))
     verdicts = ", ".join(f"{counts[verdict]} {verdict}" for verdict in ("same", "differs", "unstable", "error"))
+    if counts["varies"]:
+        verdicts += f", {counts['varies']} on which upstream varies"
     return f"{len(outcomes)} seeds: {verdicts}; the last {streak} in a row are the same"

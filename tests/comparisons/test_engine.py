@@ -75,6 +75,18 @@ def test_a_difference_that_does_not_repeat_is_unstable_and_ends_the_streak():
     assert summary(outcomes) == "1 seeds: 0 same, 0 differs, 1 unstable, 0 error; the last 0 in a row are the same"
 
 
+def test_a_seed_on_which_upstream_varies_is_counted_apart_from_the_streak():
+    class Varying(Sums):
+        async def upstream_varies(self, real, script, difference, names):
+            return True
+
+    outcomes = outcomes_of(forgets_sevens, comparison=Varying())
+    varied = sum({"add": 7} in outcome.script for outcome in outcomes)
+    assert summary(outcomes).endswith(
+        f"{varied} on which upstream varies; the last {20 - varied} in a row are the same"
+    )
+
+
 def test_a_script_that_cannot_be_played_is_an_error():
     [outcome] = outcomes_of(lambda numbers: 1 / 0, [1])
     assert outcome.verdict == "error"
