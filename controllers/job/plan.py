@@ -117,8 +117,9 @@ class _Step:
             return _condition("FailureTarget", "FailedIndexes", "Job has failed indexes")
         if (rule := success.matched_rule(self.job, found.completed)) is not None:
             return _condition("SuccessCriteriaMet", "SuccessPolicy", f"Matched rules at index {rule}")
-        # Without completions it is a work queue: done when one pod has succeeded and no other is active.
-        done = found.succeeded > 0 and not self.active if completions is None else found.succeeded >= completions
+        # Without completions it is a work queue: done when one pod has succeeded and no other stays active.
+        is_idle = not self.active or (self.suspended and not meta.is_deleting(self.job))
+        done = found.succeeded > 0 and is_idle if completions is None else found.succeeded >= completions
         if done:
             return _condition("SuccessCriteriaMet", "CompletionsReached", "Reached expected number of succeeded pods")
         return None

@@ -81,6 +81,19 @@ async def suspension(s):
     await s.settle("suspends")
 
 
+@scenario("job", "Job Pod", racy=[*LABELS, r"^status.startTime"])
+async def suspended_work_queue(s):
+    await s.create(job(parallelism=2))
+    await s.settle("starts")
+    await s.run()
+    await s.finish((await s.pods())[0])
+    await s.settle("waits for the other pod")
+    await s.patch("Job/work", "spec: {suspend: true}")
+    await s.settle("has succeeded, and is not reported as suspended")
+    await s.reap()
+    await s.settle("completes")
+
+
 @scenario("job", "Job Pod", racy=LABELS)
 async def work_queue(s):
     await s.create(job(parallelism=3))
