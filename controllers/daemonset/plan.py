@@ -29,8 +29,8 @@ class Plan:
 
 @dataclass
 class _NodeState:
-    """A Node and the DaemonSet's ``pods`` on it. ``start`` says whether a new daemon pod may be started there, ``stay``
-    whether a running one may remain.
+    """A Node and the DaemonSet's ``pods`` on it, by seniority. ``start`` says whether a new daemon pod may be started
+    there, ``stay`` whether a running one may remain.
     """
 
     node: Object
@@ -47,7 +47,9 @@ def reconcile(owner: Object, nodes: list[Object], own: list[Object], current: st
     plan = Plan()
     places = {meta.name(n): _NodeState(n, *should_run(owner, n)) for n in nodes}
     lost: list[Object] = []
-    for pod in own:
+    for pod in sorted(own, key=_seniority):
+        if pods.is_terminal(pod) and meta.is_deleting(pod):
+            continue  # only a finalizer keeps it
         place = places.get(target_of(pod))
         (place.pods if place else lost).append(pod)
     plan.status = _status(owner, list(places.values()), current, now)
@@ -60,6 +62,11 @@ def reconcile(owner: Object, nodes: list[Object], own: list[Object], current: st
     if not (plan.create or plan.delete):
         _roll(plan, owner, list(places.values()), current, now)
     return plan
+
+
+def _seniority(pod: Object) -> tuple[bool, str, str]:
+    """Return a sort key that puts scheduled pods first, then the oldest."""
+    return not pods.node_name(pod), pod["metadata"].get("creationTimestamp") or "", meta.name(pod)
 
 
 def _surges(owner: Object) -> bool:
@@ -87,7 +94,6 @@ def _fill(plan: Plan, name: str, place: _NodeState, surging: str | None) -> None
     # Only a set that surges may have a new pod beside one that is still terminating.
     if place.start and not (place.pods if surging is None else running):
         plan.create.append(name)
-    running.sort(key=lambda p: (p["metadata"].get("creationTimestamp") or "", meta.name(p)))
     if surging is None:
         plan.delete += running[1:]
     else:
@@ -100,20 +106,24 @@ def _is_current(pod: Object, current: str) -> bool:
 
 
 def _roll(plan: Plan, owner: Object, places: list[_NodeState], current: str, now: float) -> None:
-    """Plan a rolling update: delete old pods within ``maxUnavailable``, already unavailable ones first."""
+    """Plan a rolling update: delete old pods within ``maxUnavailable``, already unavailable ones first.
+
+    That includes the pods that stay on a Node with a NoSchedule taint, although nothing replaces them.
+    """
     strategy = owner["spec"].get("updateStrategy") or {}
     if strategy.get("type", "RollingUpdate") != "RollingUpdate":
         return
     rolling = strategy.get("rollingUpdate") or {}
-    wanted = [p for p in places if p.start]
-    surge = scaled(rolling.get("maxSurge"), len(wanted), round_up=True)
-    most = scaled(rolling.get("maxUnavailable"), len(wanted), round_up=True, default=1)
+    involved = [p for p in places if p.start or p.pods]
+    desired = sum(p.start for p in places)
+    surge = scaled(rolling.get("maxSurge"), desired, round_up=True)
+    most = scaled(rolling.get("maxUnavailable"), desired, round_up=True, default=1)
     min_ready = owner["spec"].get("minReadySeconds") or 0
     if surge > 0:
-        _roll_with_surge(plan, wanted, current, surge, min_ready, now)
+        _roll_with_surge(plan, involved, current, surge, min_ready, now)
         return
     unavailable, old_available = 0, []
-    for place in wanted:
+    for place in involved:
         living = [p for p in place.pods if not meta.is_deleting(p)]
         if not living:
             unavailable += 1
@@ -129,30 +139,38 @@ def _roll(plan: Plan, owner: Object, places: list[_NodeState], current: str, now
 
 
 def _roll_with_surge(
-    plan: Plan, wanted: list[_NodeState], current: str, surge: int, min_ready: int, now: float
+    plan: Plan, places: list[_NodeState], current: str, surge: int, min_ready: int, now: float
 ) -> None:
     """Plan a surge update: create new pods beside old ones, and delete an old pod once its replacement is available.
 
-    Unavailable old pods are replaced at once.
+    Unavailable old pods are replaced at once. An available one on a Node where no pod may start is deleted only while
+    more pods are available than desired.
     """
     surging = 0
+    spare = -sum(place.start for place in places)
     waiting = []
-    for place in wanted:
+    misscheduled = []
+    for place in places:
         living = [p for p in place.pods if not meta.is_deleting(p)]
-        old = [p for p in living if not _is_current(p, current)]
-        new = [p for p in living if _is_current(p, current)]
-        if not old:
+        old = next((p for p in living if not _is_current(p, current)), None)
+        new = next((p for p in living if _is_current(p, current)), None)
+        new_is_available = new is not None and pods.is_available(new, min_ready, now)
+        if old is None:
+            spare += new_is_available
             continue
-        broken = not any(pods.is_available(p, min_ready, now) for p in old)
-        if new and (broken or any(pods.is_available(p, min_ready, now) for p in new)):
-            plan.delete += old
-        elif new:
-            surging += 1
-        elif broken:
-            plan.create.append(meta.name(place.node))
+        old_is_available = pods.is_available(old, min_ready, now)
+        spare += old_is_available
+        if new is not None:
+            if new_is_available or not pods.is_ready(old):
+                plan.delete.append(old)
+            else:
+                surging += 1
+        elif place.start:
+            (waiting if old_is_available else plan.create).append(meta.name(place.node))
         else:
-            waiting.append(meta.name(place.node))
+            (misscheduled if old_is_available else plan.delete).append(old)
     plan.create += waiting[: max(0, surge - surging)]
+    plan.delete += misscheduled[: max(0, spare)]
 
 
 def _status(owner: Object, places: list[_NodeState], current: str, now: float) -> Object:
@@ -163,7 +181,7 @@ def _status(owner: Object, places: list[_NodeState], current: str, now: float) -
             desired += 1
             if place.pods:
                 scheduled += 1
-                oldest = min(place.pods, key=lambda p: p["metadata"].get("creationTimestamp") or "")
+                oldest = place.pods[0]
                 if pods.is_ready(oldest):
                     ready += 1
                     available += pods.is_available(oldest, min_ready, now)

@@ -1,6 +1,6 @@
 """DaemonSets. Their node selector keeps them on the scenario's own Nodes."""
 
-from tests.controllers.upstream.objects import FORBID_PODS, new_image, workload
+from tests.controllers.upstream.objects import FORBID_PODS, HELD, new_image, workload
 from tests.controllers.upstream.scenario import scenario
 
 BRIEF = [r"^spec\.(affinity|nodeSelector|tolerations|template)", r"^data\."]
@@ -119,3 +119,40 @@ async def terminating_pod(s):
     await s.settle("a set that surges replaces it at once")
     await s.patch("Node/$ns-a", {"spec": {"taints": [{"key": "team", "effect": "NoExecute"}]}})
     await s.settle("a NoExecute taint marks it as disrupted")
+
+
+async def _update_with_a_tainted_node(s):
+    await s.patch("Node/$ns-a", {"spec": {"taints": [{"key": "team", "effect": "NoSchedule"}]}})
+    await s.patch("DaemonSet/web", "spec: {minReadySeconds: 1}")  # upstream does not sync for such a taint alone
+    await s.settle("one pod is misscheduled")
+    await s.patch("DaemonSet/web", new_image("app:2"))
+    await s.settle("the update deletes it too")
+
+
+@scenario("daemonset", "DaemonSet Pod", racy=[*BRIEF, "^Event"])
+async def update_of_a_misscheduled_pod(s):
+    await deployed(s, "a", "b", updateStrategy={"rollingUpdate": {"maxUnavailable": 2}})
+    await _update_with_a_tainted_node(s)
+
+
+@scenario("daemonset", "DaemonSet Pod", racy=[*BRIEF, "^Event"])
+async def surge_over_a_misscheduled_pod(s):
+    await deployed(s, "a", "b", updateStrategy={"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}})
+    await _update_with_a_tainted_node(s)
+
+
+@scenario("daemonset", "DaemonSet Pod", racy=[*BRIEF, "^Event"])
+async def failed_pod_with_a_finalizer(s):
+    await deployed(s, "a")
+    [pod] = await s.pods()
+    await s.patch(pod, {"metadata": HELD})
+    await s.finish(pod, code=1)
+    await s.settle("is replaced although it stays")
+
+
+@scenario("daemonset", "DaemonSet Pod", racy=[*BRIEF, "^Event"])
+async def surge_over_a_pod_that_is_ready_but_not_available(s):
+    strategy = {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}}
+    await deployed(s, "a", updateStrategy=strategy, minReadySeconds=100_000)
+    await s.patch("DaemonSet/web", new_image("app:2"))
+    await s.settle("keeps it beside the new one")
