@@ -31,6 +31,9 @@ class JobController(BaseController):
         self.throttle = SyncThrottle(self.queue)
         # The last written resourceVersion per Job. Planning from an older status would count and create pods twice.
         self._written: dict[str, int] = {}
+        # By terminating Job and pod uid: the resourceVersion at which the finalizer was removed. An older version of a
+        # pod that the garbage collector has deleted meanwhile would count as failed.
+        self._released: dict[str, dict[str, int]] = {}
         self._failures: dict[str, BackoffRecord] = {}  # by the Job's uid
         self.events = context.recorder("job-controller")
         self.control = PodControl(self.client, self.events)
@@ -57,6 +60,7 @@ class JobController(BaseController):
         self.expectations.forget(key)
         self.throttle.forget(key)
         self._written.pop(key, None)
+        self._released.pop(key, None)
         self._failures.pop(meta.uid(job), None)
         # Its pods must not keep a finalizer that nobody would remove.
         for pod in self.pods.owned_by(job):
@@ -92,8 +96,11 @@ class JobController(BaseController):
         behind = int(job["metadata"]["resourceVersion"]) < self._written.get(key, 0)
         if behind or not self.expectations.satisfied(key):
             return  # the pending watch events requeue the key
-        self.throttle.synced(key)
         owned = [pod.object for pod in self.pods.owned_by(job)]
+        released = self._released.setdefault(key, {}) if meta.is_deleting(job) else None
+        if released and any(int(p["metadata"]["resourceVersion"]) < released.get(meta.uid(p), 0) for p in owned):
+            return
+        self.throttle.synced(key)
         if end_of(job) is not None:
             self._failures.pop(meta.uid(job), None)
             plan = reconcile(job, owned, self.clock())
@@ -127,7 +134,9 @@ class JobController(BaseController):
         for event in plan.events:
             self.events.event(job, *event)
         for pod in (*plan.release, *plan.drop):
-            await self._remove_finalizer(pod)
+            patched = await self._remove_finalizer(pod)
+            if patched is not None and key in self._released:
+                self._released[key][meta.uid(pod)] = int(patched["metadata"]["resourceVersion"])
         doomed = [*plan.delete, *plan.drop]
         if doomed:
             self.expectations.expect_deletions(key, (meta.uid(p) for p in doomed))
@@ -154,18 +163,22 @@ class JobController(BaseController):
             plan.status["active"] -= refused
         return None if getattr(error, "namespace_terminating", False) else error
 
-    async def _remove_finalizer(self, pod: Object, *, if_unchanged: bool = False) -> None:
+    async def _remove_finalizer(self, pod: Object, *, if_unchanged: bool = False) -> Object | None:
+        """Return the patched pod, or None if it is gone or has no tracking finalizer."""
         if not is_tracked(pod):
-            return
+            return None
         metadata: Object = {"uid": meta.uid(pod), "$deleteFromPrimitiveList/finalizers": [FINALIZER]}
         if if_unchanged:
             metadata["resourceVersion"] = pod["metadata"]["resourceVersion"]
         patch = {"metadata": metadata}
         try:
-            await self.pods_api.patch(meta.name(pod), patch, meta.namespace(pod), content_type=STRATEGIC_MERGE_PATCH)
+            return await self.pods_api.patch(
+                meta.name(pod), patch, meta.namespace(pod), content_type=STRATEGIC_MERGE_PATCH
+            )
         except ApiError as error:
             if not (error.not_found or error.code == 422):
                 raise
+            return None
 
     async def _free_orphan(self, key: str) -> None:
         """Remove the tracking finalizer from a pod whose Job is missing, unless a Job adopts it concurrently."""

@@ -9,6 +9,7 @@ from minik8s.apimachinery import meta
 from minik8s.controllers.certificates.approver import CSRApprovingController
 from minik8s.controllers.deployment.controller import DeploymentController
 from minik8s.controllers.garbagecollector.controller import GarbageCollector
+from minik8s.controllers.job.controller import JobController
 from minik8s.controllers.loop import Context
 from minik8s.controllers.options import read
 from minik8s.controllers.resourcequota import ResourceQuotaController
@@ -16,7 +17,7 @@ from minik8s.kubeclient import ApiError, Client, Config, InformerFactory
 from minik8s.kubeclient.discovery import served
 from tests.apiserver.harness import ApiServer
 from tests.cloud.serving import NOT_YET, running
-from tests.controllers.upstream.objects import workload
+from tests.controllers.upstream.objects import job, workload
 from tests.waiting import eventually_async
 
 
@@ -138,3 +139,23 @@ async def test_a_new_deployment_adopts_a_replica_set_whose_orphaning_it_has_not_
     assert "collisionCount" not in deployment["status"]
     assert len(await replica_sets()) == count
     assert sum(meta.is_controlled_by(each, deployment) for each in await replica_sets()) == 1
+
+
+async def test_a_terminating_job_does_not_count_a_released_pod_as_failed(context: Context) -> None:
+    loop = JobController(context)
+    await context.client.resource("v1", "serviceaccounts").create({"metadata": {"name": "work"}}, "default")
+    manifest = {"apiVersion": "batch/v1", **job(pod={"nodeName": "n", "serviceAccountName": "work"})}
+    loop.jobs._apply("ADDED", await loop.api.create(manifest, "default"))
+    await loop.reconcile("default/work")
+    [created] = (await loop.pods_api.list("default"))["items"]
+    name = meta.name(created)
+    loop.pods.informer._apply("ADDED", await loop.pods_api.get(name, "default"))
+    loop.jobs._apply("MODIFIED", await loop.api.delete("work", "default", propagation_policy="Foreground"))
+    terminating = await loop.pods_api.delete(name, "default")  # as the garbage collector does
+    await loop.reconcile("default/work")
+    for pod in (terminating, await loop.pods_api.get(name, "default")):
+        loop.pods.informer._apply("MODIFIED", pod)
+        loop.jobs._apply("MODIFIED", await loop.api.get("work", "default"))
+        await loop.reconcile("default/work")
+    status = (await loop.api.get("work", "default"))["status"]
+    assert (status.get("failed"), status["uncountedTerminatedPods"], status["terminating"]) == (None, {}, 1)
