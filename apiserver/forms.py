@@ -201,7 +201,8 @@ class TableForm(_DecodedForm):
 
     def single(self, body: bytes) -> Object:
         obj = self.decoded(body)
-        metadata = {"resourceVersion": obj["metadata"]["resourceVersion"]}
+        version = obj["metadata"].get("resourceVersion")  # the dry run of a create has none
+        metadata = {"resourceVersion": version} if version else {}
         return self._table([self._row(obj, current_world().time())], metadata)
 
     def shaped(self, bodies: Sequence[bytes], metadata: Object) -> Object:

@@ -58,7 +58,7 @@ class CustomStrategy(Strategy):
     def prepare_for_status_update(self, new: Object, old: Object) -> None:
         """Reset everything except the status to the stored object."""
         status = {"status": new["status"]} if "status" in new else {}
-        objectmeta.keep_for_status(new["metadata"], old["metadata"])
+        objectmeta.keep_for_status(new["metadata"], old["metadata"], reset_uid=True)
         kept = {k: v for k, v in old.items() if k not in ("metadata", "status")}
         for field in [f for f in new if f != "metadata"]:
             del new[field]

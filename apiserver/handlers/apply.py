@@ -63,7 +63,8 @@ async def apply(
             raise errors.conflict(endpoint.resource, info.name, why)
         if check := check_create(request):
             await check
-        new["metadata"].pop("resourceVersion", None)
+        if not options.dry_run:
+            new["metadata"].pop("resourceVersion", None)
         try:
             created = await create_object(request, endpoint, chain, new, options, lease=lease, applied=True)
             return object_response(request, endpoint, created, 201)

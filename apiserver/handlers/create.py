@@ -48,7 +48,8 @@ async def create_object(
     info = request.info
     set_namespace(obj, endpoint, info.namespace)
     metadata = obj["metadata"]
-    has_resource_version = _is_resource_version(metadata.pop("resourceVersion", ""))
+    sent_version = metadata.pop("resourceVersion", "")
+    has_resource_version = _is_resource_version(sent_version)
     for field in _SYSTEM_FIELDS:
         metadata.pop(field, None)
     name_is_generated = bool(metadata.get("generateName")) and not metadata.get("name")
@@ -82,6 +83,8 @@ async def create_object(
             if name_is_generated:
                 continue
             raise await _describe_name_conflict(endpoint, key, error) from None
+        if has_resource_version:  # a dry run, in which no store replaces it
+            created["metadata"]["resourceVersion"] = sent_version
         request.warnings += endpoint.warnings(created)
         request.warnings += unsupported.warnings(endpoint.resource, created, status=True)
         return created
@@ -146,4 +149,7 @@ def object_response(request: Request, endpoint: Endpoint, obj: Object, status: i
         return json_response(endpoint.to_served(obj), request, status)
     representation = endpoint.form(form, TableOptions.of(request).include_object)
     revision = int(obj["metadata"].get("resourceVersion") or 0)
-    return Response(representation.object(endpoint.codec.body(endpoint.encode(obj), revision)), status)
+    body = endpoint.codec.body(endpoint.encode(obj), revision)
+    if not revision:  # the dry run of a create; a body's metadata begins with this field
+        body = body.replace(b'"resourceVersion":"0",', b"", 1)
+    return Response(representation.object(body), status)

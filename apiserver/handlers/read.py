@@ -103,7 +103,8 @@ async def listing(request: Request, endpoint: Endpoint, selection: Selection) ->
             raise errors.bad_request("specifying resource version is not allowed when using continue")
         return await _continue(endpoint, selection, token, limit)
     version = parse_resource_version(options.resource_version, "invalid resource version: ")
-    if version and (match == "Exact" or (not match and limit)):
+    is_one_key = bool(selection.scope) and not selection.scope.endswith("/")  # which has no pages
+    if version and (match == "Exact" or (not match and limit and not is_one_key)):
         return await _historical(endpoint, selection, version, limit)
     if version is None:
         await cacher.consistent()

@@ -65,7 +65,8 @@ async def update(
             raise
         new = sent or await read()
         check_uid(endpoint, new, {"metadata": {"namespace": info.namespace, "name": info.name}})
-        new["metadata"].pop("resourceVersion", None)
+        if not options.dry_run:
+            new["metadata"].pop("resourceVersion", None)
         if check := check_create(request):
             await check
         created = await create_object(request, endpoint, chain, new, options, lease=lease)

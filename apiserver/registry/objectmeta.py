@@ -99,9 +99,13 @@ def carry_over(new: Metadata, old: Metadata) -> None:
     new.pop("selfLink", None)
 
 
-def keep_for_status(new: Metadata, old: Metadata) -> None:
-    """Reset all metadata except ``managedFields`` and ``resourceVersion`` to the stored values, for status updates."""
-    written = {field: new[field] for field in ("managedFields", "resourceVersion") if field in new}
+def keep_for_status(new: Metadata, old: Metadata, *, reset_uid: bool = False) -> None:
+    """Reset all metadata except ``managedFields``, ``resourceVersion`` and ``uid`` to the stored values, for status
+    updates. Validation then refuses a patch that names another UID, unless ``reset_uid`` is set.
+    """
+    written = {field: new[field] for field in ("managedFields", "resourceVersion", "uid") if field in new}
+    if reset_uid:
+        written.pop("uid", None)
     new.clear()
     new.update({field: value for field, value in old.items() if field != "managedFields"} | written)
 

@@ -38,7 +38,7 @@ class FlowSchemaStrategy(Strategy):
 
     def prepare_for_status_update(self, new: Object, old: Object) -> None:
         super().prepare_for_status_update(new, old)
-        keep_for_status(new["metadata"], old["metadata"])
+        keep_for_status(new["metadata"], old["metadata"], reset_uid=True)
 
     def rules(self, obj: Object) -> list[FieldError]:
         found = validate_flow_schema(obj["spec"], obj["metadata"].get("name", ""), "spec")
@@ -90,7 +90,7 @@ class PriorityLevelStrategy(Strategy):
 
     def prepare_for_status_update(self, new: Object, old: Object) -> None:
         super().prepare_for_status_update(new, old)
-        keep_for_status(new["metadata"], old["metadata"])
+        keep_for_status(new["metadata"], old["metadata"], reset_uid=True)
 
     def rules(self, obj: Object) -> list[FieldError]:
         found = validate_priority_level(obj["spec"], obj["metadata"].get("name", ""), "spec")
