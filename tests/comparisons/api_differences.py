@@ -13,6 +13,7 @@ LISTED = [
     Listed("a create whose name is taken gets no warnings", r"^(create 409 .*\n)(create warning .*\n)+", r"\1"),
     Listed("upstream names a key without its prefix in a dry run", "Key: /registry/", "Key: /"),
     Listed("the same refusal in other words", r"(<value>|spec.dataSource)(?=: must match dataSourceRef)"),
+    Listed("a failed rule shows its value in 1.37, not its type", r'\\"\w+\\": (?=is immutable|failed rule)'),
     Listed("unsupported fields warn", r"^\w+ warning .*in this cluster.*\n"),
 ]
 
@@ -25,6 +26,13 @@ def is_newer_upstream(label: str, difference: Difference) -> bool:
         return False
     ignored = re.compile(rf"^{label}/metadata/(resourceVersion|managedFields/[^/]*/time)=.*\n", re.MULTILINE)
     return ignored.sub("", difference.real) == ignored.sub("", difference.ours)
+
+
+def has_more_times_upstream(difference: Difference) -> bool:
+    """Return whether two responses differ only in that upstream's has a time for more of its managers."""
+    time = re.compile(r"^\w+/metadata/managedFields/[^/]*/time=.*\n", re.MULTILINE)
+    real, ours = (set(time.findall(text)) for text in (difference.real, difference.ours))
+    return real > ours and time.sub("", difference.real) == time.sub("", difference.ours)
 
 
 def is_empty_dry_run(step: Step, difference: Difference) -> bool:

@@ -89,6 +89,16 @@ POSTED: dict[str, Object] = {
     "eviction": {"apiVersion": "policy/v1", "kind": "Eviction"},
     "token": {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {"audiences": ["a"]}},
 }
+#: Selectors on a kind's own fields. Each selects the sample, and some edit takes an object out of it.
+FIELD_SELECTORS: dict[str, list[str]] = {
+    "pods": ["status.phase!=Running", "spec.nodeName="],
+    "namespaces": ["status.phase=Active"],
+    "nodes": ["spec.unschedulable=false"],
+    "services": ["spec.type=ClusterIP"],
+    "replicationcontrollers": ["status.replicas=0"],
+    "jobs": ["status.successful=0"],
+    CUSTOM: ["spec.fixed!=b", "spec.replicas=1"],
+}
 
 _STRING = {"type": "string"}
 _OPEN = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
@@ -134,6 +144,10 @@ DEFINITION_EDITS: list[Edit] = [
     {f"{_PROPERTY}/word": _STRING | {"maxLength": 2}},
     {f"{_PROPERTY}/list/x-kubernetes-list-type": "set"},
     {f"{_PROPERTY}/map/x-kubernetes-map-type": "atomic"},
+    {f"{_PROPERTY}/free": {"type": "object"}},
+    {f"{_PROPERTY}/maybe/nullable": None},
+    {f"{_PROPERTY}/keyed/items/properties/v/enum": ["d", "1"]},
+    {f"{_PROPERTY}/set/x-kubernetes-validations": [{"rule": "size(self) < 2"}]},
     {"subresources/status": None},
     {"subresources/scale": None},
     {"deprecated": True},
@@ -153,6 +167,7 @@ def definition(group: str) -> Object:
     """Return the CRD of the custom kind, with the versions v1 (stored) and v2."""
     schema = {"type": "object", "properties": {"spec": {"type": "object", "properties": _SPEC}, "status": _OPEN}}
     version = {"served": True, "schema": {"openAPIV3Schema": schema}, "subresources": {"status": {}, "scale": _SCALE}}
+    version["selectableFields"] = [{"jsonPath": ".spec.fixed"}, {"jsonPath": ".spec.replicas"}]
     versions = [version | {"name": name, "storage": name == "v1"} for name in ("v1", "v2")]
     spec = {"group": group, "scope": "Namespaced", "names": {"plural": CUSTOM, "kind": "Lamp"}, "versions": versions}
     crd = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "spec": spec}

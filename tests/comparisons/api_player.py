@@ -15,6 +15,7 @@ from tests.comparisons.api_kinds import CUSTOM, Edit, script_kinds
 from tests.comparisons.api_transcript import Transcript
 from tests.comparisons.comparison import Step
 
+WATCH_ENDED = "the watch has ended"
 _DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 _DEADLINE_SECONDS = 90.0
 _POLL_SECONDS = 0.25
@@ -184,14 +185,21 @@ class Player:
         return self._sample(step)
 
     def _selecting(self, step: Step) -> dict[str, Any]:
-        query = dict(step.get("query", {}))
+        query = self._versioned(step)
         if excluded := query.pop("exclude", None):
             query["fieldSelector"] = f"metadata.name!={self._run}-{excluded}"
+        if only := query.pop("only", None):
+            query["fieldSelector"] = f"metadata.name={self._run}-{only}"
         if not self._kind.namespaced:
             query["labelSelector"] = ",".join(filter(None, (f"run={self._run}", query.get("labelSelector"))))
+        return query
+
+    def _versioned(self, step: Step) -> dict[str, Any]:
+        """Return a step's query, with the resourceVersion that its ``since`` stands for."""
+        query = dict(step.get("query", {}))
         if "since" in step and self._revisions:
             query["resourceVersion"] = self._revisions[max(-1 - step["since"], -len(self._revisions))]
-        elif "since" in step:
+        elif "since" in step and "sendInitialEvents" not in query:
             query.pop("resourceVersionMatch", None)
         return query
 
@@ -204,28 +212,46 @@ class Player:
         edit = step.get("edit", {})
         sent: dict[str, Any] = {"query": step.get("query", {}), "accept": self._accept(step)}
         if verb == "get":
-            return await self._send("GET", path, **sent)
+            query = self._versioned(step)
+            if "resourceVersion" in query:
+                await self._catch_up(step)
+            return await self._send("GET", path, query=query, accept=self._accept(step))
         if verb in ("delete", "deletecollection"):
             return await self._delete(step)
         if self._plural == "services" and "subresource" in step:
             existing = await self._send("GET", path)
             if existing.status == 404:  # a listed difference: upstream would create the Service
                 return existing
-        base = await self._base(step)
+        if step.get("subresource") == "eviction":
+            options = await self._delete_options(step)
+            body = self._sample(step) | ({"deleteOptions": options} if options else {})
+            return await self._send("POST", path, body, form=step.get("send", "json"), **sent)
         if verb in PATCHES:
+            required = await self._preconditions(step)
+            edit = edit | {f"metadata/{field}": value for field, value in required.items()}
+            base = self._sample(step)
             bodies = {"json": _json_patch(edit), "apply": _edited(base, edit)}
             body = bodies.get(verb, _merge_patch(base, edit))
             return await self._send("PATCH", path, body, media_type=PATCHES[verb], **sent)
         if verb == "create":
             path = path.rpartition("/")[0]
         method = "PUT" if verb == "update" else "POST"
-        return await self._send(method, path, _edited(base, edit), form=step.get("send", "json"), **sent)
+        body = _edited(await self._base(step), edit)
+        return await self._send(method, path, body, form=step.get("send", "json"), **sent)
+
+    async def _preconditions(self, step: Step) -> dict[str, str]:
+        if "precondition" not in step:
+            return {}
+        base = await self._base({key: value for key, value in step.items() if key != "subresource"})
+        return {step["precondition"]: base["metadata"].get(step["precondition"], "1")}
+
+    async def _delete_options(self, step: Step) -> Object:
+        required = await self._preconditions(step)
+        return step.get("options", {}) | ({"preconditions": required} if required else {})
 
     async def _delete(self, step: Step) -> Response:
         query = {} if "name" in step else self._selecting(step)
-        options = dict(step.get("options", {}))
-        if field := step.get("precondition"):
-            options["preconditions"] = {field: (await self._base(step))["metadata"].get(field, "1")}
+        options = await self._delete_options(step)
         form = step.get("send", "json")
         if form == "query":
             return await self._send("DELETE", self._path(step), query=query | options, accept=self._accept(step))
@@ -236,7 +262,7 @@ class Player:
         if response.status >= 300 or step["verb"] in ("get", "delete", "post"):
             return
         if "dryRun" not in step.get("query", {}):
-            if step.get("accept") != "protobuf":  # that has lost its zero values
+            if step.get("accept") not in ("protobuf", "metadata"):  # the former has lost its zero values
                 self._first.setdefault(self._path(step), response.body)
             revision = int(response.body["metadata"]["resourceVersion"])
             if revision > self._defined_at:  # a listed difference: upstream's history begins with the CRD's last change
@@ -244,7 +270,7 @@ class Player:
 
     async def _list(self, step: Step) -> None:
         query = self._selecting(step)
-        if query.get("resourceVersionMatch") == "NotOlderThan":
+        if "resourceVersion" in query:  # which allows a stale answer, unless it is exact
             await self._catch_up(step)
         while True:
             page = await self._send("GET", self._path(step), query=query, accept=self._accept(step, is_list=True))
@@ -260,7 +286,8 @@ class Player:
 
     async def _catch_up(self, step: Step) -> int:
         """Wait until the watch cache has every write so far, as a consistent list does. Return the store's revision."""
-        listed = await self._must("GET", self._path(step), query={"labelSelector": "run=none"})
+        path = self._path({"version": step.get("version", "v1")})
+        listed = await self._must("GET", path, query={"labelSelector": "run=none"})
         return int(listed["metadata"]["resourceVersion"])
 
     async def _watch(self, step: Step) -> None:
@@ -321,7 +348,7 @@ class Player:
             elif 0 < revision <= bookmark:
                 self.transcript.note(f"a {event['type']} event is older than the last bookmark")
             yield event | {"object": obj}
-        self.transcript.note("the watch has ended")
+        self.transcript.note(WATCH_ENDED)
 
     async def _redefine(self, step: Step) -> None:
         """Change the CRD, and start a new watch. A listed difference: only upstream would end the old ones."""
@@ -332,6 +359,10 @@ class Player:
                 versions[index] = _edited(version, step["edit"])
             elif "storage" in step["edit"]:
                 version["storage"] = False
+        # A listed difference: upstream wants these lists to be equal exactly if the schemas are.
+        selectable = versions[0]["selectableFields"]
+        is_shared = versions[0]["schema"] == versions[1]["schema"]
+        versions[1]["selectableFields"] = selectable if is_shared else selectable[::-1]
         await self._define("PATCH", self._definition_path)
         for watch in self._watches:
             watch.response.close()

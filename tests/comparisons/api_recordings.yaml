@@ -178,3 +178,34 @@ an update validates the finalizers that it adds:
     - {verb: create, name: a}
     - {verb: merge, name: a, edit: {metadata/finalizers: [orphan, foregroundDeletion]}}
     - {verb: merge, name: a, edit: {metadata/finalizers: [a.io/]}}
+the dry run of a create has the resourceVersion that was sent, or none:
+  kind: configmaps
+  keep: '^\w+ \d|/resourceVersion'
+  steps:
+    - {verb: create, name: a, query: {dryRun: All}, accept: metadata}
+    - {verb: create, name: a, query: {dryRun: All}, accept: table}
+    - {verb: create, name: a, query: {dryRun: All}, edit: {metadata/resourceVersion: "1"}}
+    - {verb: apply, name: a, query: {dryRun: All, fieldManager: ann}, precondition: resourceVersion}
+the dry run of a create in another version has no resourceVersion:
+  kind: lamps
+  keep: '^\w+ \d|/resourceVersion'
+  steps: [{verb: create, name: a, version: v2, query: {dryRun: All}, accept: metadata}]
+a patch of a status checks the UID:
+  kind: volumeattachments
+  keep: *causes
+  steps: [{verb: create, name: a}, {verb: merge, name: a, subresource: status, precondition: uid}]
+a patch of a part of a pod checks the UID:
+  kind: pods
+  keep: *causes
+  steps:
+    - {verb: create, name: a}
+    - {verb: merge, name: a, subresource: resize, precondition: uid}
+    - {verb: merge, name: a, subresource: ephemeralcontainers, precondition: uid}
+a limit does not make the list of one name exact:
+  kind: podtemplates
+  keep: '^item/metadata/generation'
+  steps:
+    - {verb: create, name: a}
+    - {verb: json, name: a, edit: {template/spec/restartPolicy: Never}}
+    - {verb: list, since: 1, query: {only: a, limit: 2}}
+    - {verb: list, since: 1, query: {exclude: b, limit: 2}}

@@ -5,7 +5,9 @@ A step has a ``kind`` and a ``verb``, and may have:
 - ``name``, ``subresource``, ``query``, and for the custom kind a ``version`` (``both`` in a change to the CRD);
 - ``edit``: what to change, and for an update ``base``: the ``current`` object, the ``first`` one seen, or the ``sample``;
 - ``send`` and ``accept``: the encodings, JSON by default;
-- ``since``: a resourceVersion, as the number of writes to go back.
+- ``since``: a resourceVersion, as the number of writes to go back;
+- ``options``: those of a deletion or an eviction;
+- ``precondition``: the field of ``base`` that a deletion, an eviction or a patch requires.
 """
 
 import itertools
@@ -68,12 +70,17 @@ class _Generator:
         if verb in ("list", "watch"):
             step |= self._collection_read(verb)
         elif verb == "deletecollection":
-            step |= {"query": dict(self._random.choice(_SELECTORS))} | self._deletion()
+            step |= {"query": self._selector(verb)} | self._deletion()
         else:
             step |= {"name": self._random.choice("aaaaabbc")} | self._object_request(verb)
         forms = ["json"] * 4 + ["protobuf"] * 2 + ["yaml"] * (verb != "watch")
         forms += ["table", "metadata"] * (verb in ("get", "list", "watch") and "subresource" not in step)
+        forms += ["metadata"] * (verb in ("create", "update", "merge", "apply") and "subresource" not in step)
         step["accept"] = self._random.choice(forms)
+        if step["accept"] == "table" and self._chance(0.5):
+            # The events of a watch are told apart by their metadata.
+            included = ("Object", "Metadata") if verb == "watch" else ("Object", "Metadata", "None")
+            step["query"] = step.get("query", {}) | {"includeObject": self._random.choice(included)}
         if self._plural == CUSTOM and (verb == "delete" or step.get("subresource") == "scale"):
             # Listed differences: upstream has no protobuf here, and its apply drops other managers or fails.
             step["accept"] = step["accept"].replace("protobuf", "json")
@@ -88,18 +95,28 @@ class _Generator:
         others = ["yaml"] if self._plural == CUSTOM else ["yaml", "protobuf", "protobuf"]
         return {"send": self._random.choice(others)} if self._chance(0.4) else {}
 
-    def _collection_read(self, verb: str) -> Step:
-        query: dict[str, Any] = dict(self._random.choice(_SELECTORS))
-        step: Step = {"query": query}
+    def _selector(self, verb: str) -> dict[str, Any]:
+        own = [{"fieldSelector": selector} for selector in api_kinds.FIELD_SELECTORS.get(self._plural, ())]
+        by_name = [{"only": "a"}] * (verb != "watch")  # a watch must select the marker that ends it
+        return dict(self._random.choice([*_SELECTORS, *own, *by_name]))
+
+    def _resource_version(self) -> Step:
         if self._chance(0.4):
-            step["since"] = self._random.randrange(4)
+            return {"since": self._random.randrange(4), "query": {}}
+        return {"query": {"resourceVersion": "0"} if self._chance(0.2) else {}}
+
+    def _collection_read(self, verb: str) -> Step:
+        step = self._resource_version()
+        query = step["query"]
+        query |= self._selector(verb)
         if verb == "list":
             if self._chance(0.4):
                 query["limit"] = self._random.choice((1, 2))
-            if "since" in step:
-                query["resourceVersionMatch"] = "Exact" if step["since"] else "NotOlderThan"
-        elif "since" not in step and self._chance(0.4):
-            query |= {"sendInitialEvents": True, "resourceVersionMatch": "NotOlderThan", "allowWatchBookmarks": True}
+            if "since" in step and self._chance(0.8):
+                query["resourceVersionMatch"] = self._random.choice(("Exact", "Exact", "NotOlderThan"))
+        elif self._chance(0.35):
+            query |= {"sendInitialEvents": self._chance(0.8), "resourceVersionMatch": "NotOlderThan"}
+            query["allowWatchBookmarks"] = True
         elif self._chance(0.5):
             query["allowWatchBookmarks"] = True
         return step
@@ -110,20 +127,29 @@ class _Generator:
             options |= each
         return {"options": options} | ({"send": "query"} if self._chance(0.2) else self._encoding())
 
+    def _precondition(self, probability: float) -> Step:
+        if not self._chance(probability):
+            return {}
+        field = self._random.choice(("uid", "resourceVersion"))
+        return {"precondition": field, "base": self._random.choice(("current", "first"))}
+
+    def _post(self) -> Step:
+        step = {"subresource": self._random.choice(self._posted), "query": self._write_options("post")}
+        if step["subresource"] == "eviction" and self._chance(0.5):
+            step |= {"options": self._random.choice(_DELETE_OPTIONS)} | self._precondition(0.3)
+        return step | self._encoding()
+
     def _object_request(self, verb: str) -> Step:
         if verb == "delete":
             step = self._deletion()
-            if step.get("send") != "query" and self._chance(0.2):
-                step["precondition"] = self._random.choice(("uid", "resourceVersion"))
-                step["base"] = self._random.choice(("current", "first"))
-            return step
+            return step if step.get("send") == "query" else step | self._precondition(0.2)
         if verb == "post":
-            return {"subresource": self._random.choice(self._posted), "query": self._write_options(verb)}
+            return self._post()
         step = {}
         if verb != "create" and self._edited and self._chance(0.35):
             step["subresource"] = self._random.choice(self._edited)
         if verb == "get":
-            return step
+            return step | self._resource_version()
         if self._plural == CUSTOM and step.get("subresource") == "status":
             # A listed difference: upstream 1.34 lets the writer own the metadata that it discards. So none is sent.
             step |= {"edit": self._random.choice(self._kind.status_edits), "query": self._write_options(verb)}
@@ -134,7 +160,7 @@ class _Generator:
         step |= {"edit": self._edit(step.get("subresource", "")), "query": self._write_options(verb)}
         if verb == "update":
             step["base"] = self._random.choice(("current", "current", "current", "first", "sample"))
-        return step | self._encoding() if verb in ("create", "update") else step
+        return step | (self._encoding() if verb in ("create", "update") else self._precondition(0.1))
 
     def _write_options(self, verb: str) -> dict[str, Any]:
         query: dict[str, Any] = {}

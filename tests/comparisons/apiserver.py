@@ -4,6 +4,7 @@ One pair of servers plays all scripts. :mod:`.api_scripts` generates them, and :
 """
 
 import asyncio
+import re
 import ssl
 import sys
 from collections.abc import AsyncIterator, Iterator
@@ -18,8 +19,15 @@ from tests.apiserver.upstream.answers import FLAGS
 from tests.apiserver.upstream.questions import PATCHES
 from tests.apiserver.upstream.write import RealApiServer
 from tests.comparisons import api_scripts
-from tests.comparisons.api_differences import LISTED, has_lost_its_precondition, is_empty_dry_run, is_newer_upstream
-from tests.comparisons.api_player import Player
+from tests.comparisons.api_differences import (
+    LISTED,
+    has_lost_its_precondition,
+    has_more_times_upstream,
+    is_empty_dry_run,
+    is_newer_upstream,
+)
+from tests.comparisons.api_kinds import CUSTOM
+from tests.comparisons.api_player import WATCH_ENDED, Player
 from tests.comparisons.clusters import leave_the_network
 from tests.comparisons.comparison import Comparison, Difference, Script, Step, Targets
 
@@ -31,6 +39,7 @@ _STORE_AS_NEWER = (
     "import runpy; from minik8s.etcd_raft.server import config; config.VERSION = '3.5.13'; "
     "runpy.run_module('minik8s.etcd_raft', run_name='__main__')"
 )
+_MAX_RESTARTS = 4
 
 
 class NewerStore(Store):
@@ -76,11 +85,13 @@ class ApiComparison(Comparison):
 
     async def compare(self, targets: Targets, script: Script, name: str) -> Difference | None:
         """Play a script. If a listed difference makes only one server write, start again without that step, because
-        every later resourceVersion and watch would differ.
+        every later resourceVersion and watch would differ. Start again too if only upstream ended a watch of the custom
+        kind: under load it handles a CRD's events late, and then replaces a watch cache that was up to date.
         """
         steps = dict(enumerate(script, 1))
+        restarts = 0
         while True:
-            run = f"{name}x{len(script) - len(steps):02}"
+            run = f"{name}x{len(script) - len(steps) + restarts:02}"
             players = [Player(target, script[0]["kind"], run) for target in targets]
             try:
                 await asyncio.gather(*(player.set_up() for player in players))
@@ -88,6 +99,10 @@ class ApiComparison(Comparison):
                 if difference is None:
                     return None
                 step = script[difference.steps - 1]
+                is_cut_short = WATCH_ENDED in difference.real and WATCH_ENDED not in difference.ours
+                if is_cut_short and step["kind"] == CUSTOM and restarts < _MAX_RESTARTS:
+                    restarts += 1
+                    continue
                 if not (has_lost_its_precondition(difference) or await self._is_idle_write(players, step, difference)):
                     return difference
                 del steps[difference.steps]
@@ -105,11 +120,24 @@ class ApiComparison(Comparison):
 
     async def _is_idle_write(self, players: list[Player], step: Step, difference: Difference) -> bool:
         """Return whether only upstream stored a write, and both servers still hold the same object."""
-        if step["verb"] not in ("update", *PATCHES) or not is_newer_upstream(step["verb"], difference):
+        if step["verb"] not in ("update", *PATCHES):
+            return False
+        if "dryRun" in step.get("query", {}):
+            return has_more_times_upstream(difference) and await self._is_stored(players[1], step, difference.ours)
+        if not is_newer_upstream(step["verb"], difference):
             return False
         await asyncio.gather(*(player.play({"verb": "get", "name": step["name"]}) for player in players))
         stored = self._difference(difference.steps, players)
         return stored is not None and is_newer_upstream("get", stored)
+
+    async def _is_stored(self, player: Player, step: Step, response: str) -> bool:
+        """Return whether the response to a dry run shows the object as it is stored."""
+        await player.play({key: step[key] for key in ("name", "version", "accept") if key in step} | {"verb": "get"})
+        stored, shown = (
+            "".join(re.findall(rf"(?m)^{label}(/.*\n)", text))
+            for label, text in (("get", player.transcript.take()), (step["verb"], response))
+        )
+        return self.difference(0, stored, shown) is None
 
     def _difference(self, steps: int, players: list[Player]) -> Difference | None:
         real, ours = (player.transcript.take() for player in players)

@@ -5,7 +5,7 @@ from random import Random
 
 from tests.apiserver.harness import ApiServer, Pki, Store
 from tests.apiserver.upstream.answers import FLAGS
-from tests.comparisons.api_differences import is_empty_dry_run, is_newer_upstream
+from tests.comparisons.api_differences import has_more_times_upstream, is_empty_dry_run, is_newer_upstream
 from tests.comparisons.api_recordings import RECORDED, play_all
 from tests.comparisons.api_transcript import Transcript
 from tests.comparisons.apiserver import COMPARISON, session
@@ -35,6 +35,14 @@ def test_only_upstream_may_store_a_write_that_changes_nothing():
     assert is_newer_upstream("merge", Difference(1, response(2), response(1)))
     assert not is_newer_upstream("merge", Difference(1, response(1), response(2)))
     assert not is_newer_upstream("merge", Difference(1, response(2, size=5), response(1)))
+
+
+def test_only_upstream_may_add_a_managers_time():
+    plain = "apply 200\napply/spec/size=1\n"
+    timed = plain + 'apply/metadata/managedFields/ann,Apply,v1,/time="<time>"\n'
+    assert has_more_times_upstream(Difference(1, timed, plain))
+    assert not has_more_times_upstream(Difference(1, plain, timed))
+    assert not has_more_times_upstream(Difference(1, timed.replace("size=1", "size=2"), plain))
 
 
 def test_only_an_empty_answer_to_an_accepted_dry_run_is_excused():
