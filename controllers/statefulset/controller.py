@@ -8,7 +8,7 @@ from minik8s.controllers.history import ControllerHistory, HashCollision, templa
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.podcontrol import CallError
 from minik8s.controllers.statefulset import identity, retention
-from minik8s.controllers.statefulset.plan import Plan, reconcile
+from minik8s.controllers.statefulset.plan import Plan, is_pending, reconcile
 from minik8s.kubeclient import ApiError
 from minik8s.kubeclient.informer import key_of
 
@@ -73,7 +73,7 @@ class StatefulSetController(BaseController):
         try:
             if not meta.is_deleting(owner):
                 for pod in own:
-                    await self._sync_pod(owner, pod)
+                    await self._sync_pod(owner, pod, plan.held_from)
             await self._apply(owner, plan, by_name)
         finally:
             # Write the status even if a pod could not be created.
@@ -160,12 +160,19 @@ class StatefulSetController(BaseController):
         else:
             self.events.event(owner, "Warning", f"Failed{reason}", f"{where} failed error: {error}")
 
-    async def _sync_pod(self, owner: Object, pod: Object) -> None:
-        """Restore the labels that identify a pod, and give its claims the owners that the retention policy asks for."""
+    async def _sync_pod(self, owner: Object, pod: Object, held_from: int | None) -> None:
+        """Restore a pod's identifying labels and, if it is pending, its missing claims. Give its claims the owners that
+        the retention policy asks for.
+
+        A pod that is held (see ``Plan.held_from``) gets only those changes of owner that keep a claim for longer.
+        """
         ordinal = identity.ordinal_of(owner, pod)
         if ordinal is None:
             return
+        is_desired = ordinal in identity.ordinals(owner)
+        is_held = held_from is not None and (ordinal >= held_from or not is_desired)
         changed = False
+        lacks_claim = False
         if meta.labels(pod).get(identity.NAME_LABEL) != meta.name(pod) and not meta.is_deleting(pod):
             labels = {**meta.labels(pod), identity.NAME_LABEL: meta.name(pod), identity.INDEX_LABEL: str(ordinal)}
             guard = {"resourceVersion": pod["metadata"]["resourceVersion"]}
@@ -175,16 +182,20 @@ class StatefulSetController(BaseController):
             name = identity.claim_name(owner, template, ordinal)
             claim = self.claims.get(f"{meta.namespace(owner)}/{name}")
             if claim is None:
+                lacks_claim = True
                 continue
             deletes = retention.deletes(owner, "whenScaled") or retention.deletes(owner, "whenDeleted")
             if deletes and retention.has_foreign_controller(claim, owner, pod):
                 message = f"PersistentVolumeClaim {name} has another controller: the retention policy is ignored for it"
                 self.events.event(owner, "Warning", "ConflictingController", message)
-            if (references := retention.desired_owner_references(claim, owner, pod)) is not None:
+            references = retention.desired_owner_references(claim, owner, pod)
+            if references is not None and (not is_held or retention.keeps_longer(references, claim)):
                 await self.claims_api.update(
                     {**claim, "metadata": {**claim["metadata"], "ownerReferences": references}}
                 )
-                changed = changed or ordinal in identity.ordinals(owner)
+                changed = changed or is_desired
+        if lacks_claim and is_desired and not is_held and is_pending(pod) and not meta.is_deleting(pod):
+            await self._create_claims(owner, ordinal)
         if changed:
             self._record_event(owner, "update", f"Pod {meta.name(pod)}", None)
 

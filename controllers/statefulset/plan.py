@@ -26,6 +26,8 @@ class Plan:
     - ``condemned``: those pods in ``delete`` that are removed by scaling down.
     - ``status``: the StatefulSet's new status.
     - ``recheck_after``: seconds until a ready pod becomes available, or None.
+    - ``held_from``: the first ordinal that waits for an unavailable pod under OrderedReady, or None. The pods outside
+      the desired ordinals wait too.
     """
 
     create: list[tuple[int, str]] = field(default_factory=list)
@@ -33,6 +35,7 @@ class Plan:
     condemned: list[Object] = field(default_factory=list)
     status: Object = field(default_factory=dict)
     recheck_after: float | None = None
+    held_from: int | None = None
 
 
 def _is_burst(owner: Object) -> bool:
@@ -45,6 +48,10 @@ def _revision(pod: Object) -> str:
 
 def _is_running_and_ready(pod: Object) -> bool:
     return (pod.get("status") or {}).get("phase") == "Running" and pods.is_ready(pod)
+
+
+def is_pending(pod: Object) -> bool:
+    return (pod.get("status") or {}).get("phase") == "Pending"
 
 
 def partition_of(owner: Object) -> int:
@@ -154,6 +161,8 @@ class _Step:
         """
         for ordinal in self.ordinals:
             pod = self.wanted.get(ordinal)
+            if self.monotonic:
+                self.plan.held_from = ordinal + 1 if pod is not None and is_pending(pod) else ordinal
             if pod is None:
                 self.plan.create.append((ordinal, self._revision_for(ordinal)))
                 if self.monotonic or len(self.plan.create) == _BURST:
@@ -166,6 +175,7 @@ class _Step:
                     return True
             elif self.monotonic and (meta.is_deleting(pod) or not self._available(pod)):
                 return True
+        self.plan.held_from = None
         return False
 
     def _revision_for(self, ordinal: int) -> str:

@@ -163,8 +163,6 @@ class Player:
         if obj["kind"] == "PersistentVolumeClaim" and meta.name(obj).removeprefix("data-") in self._terminating():
             # If a set is scaled up again before its pod is gone, ours takes the claim back, and upstream loses it.
             lines = (line for line in lines if not line.startswith("owner:"))
-        if obj["kind"] == "PersistentVolumeClaim" and _awaits_scale_down(obj, self.observed.objects.values()):
-            lines = (re.sub(r"^owner: (Pod|StatefulSet)/.*", "owner: <its pod or set>", line) for line in lines)
         if meta.is_deleting(obj):
             lines = (line for line in lines if not re.match(r"status\.\w+Revision", line))
         if meta.name(obj) != self._newest:  # why a pod does not fit is as of its last attempt, whenever that was
@@ -315,23 +313,6 @@ def _is_another_attempt(old, new):
 
     failed = old and old["kind"] == "Pod" and not old["spec"].get("nodeName") and old["status"].get("conditions")
     return failed and progress(old) == progress(new)
-
-
-def _awaits_scale_down(claim, observed):
-    """Return whether a claim is outside the ordinals of an OrderedReady set whose remaining pods are not all ready.
-
-    With ``whenScaled: Delete``, ours passes such a claim to its pod at once, and upstream when they are ready.
-    """
-    spec = next((obj["spec"] for obj in observed if obj["kind"] == "StatefulSet"), None)
-    if not spec or spec["podManagementPolicy"] != "OrderedReady":
-        return False
-    if spec.get("persistentVolumeClaimRetentionPolicy", {}).get("whenScaled") != "Delete":
-        return False
-    start = spec.get("ordinals", {}).get("start", 0)
-    remaining = {f"web-{ordinal}" for ordinal in range(start, start + spec["replicas"])}
-    pods = {meta.name(obj): obj for obj in observed if obj["kind"] == "Pod"}
-    ready = {name for name, pod in pods.items() if meta.condition_is_true(pod, "Ready") and not meta.is_deleting(pod)}
-    return meta.name(claim).removeprefix("data-") in pods.keys() - remaining and not remaining <= ready
 
 
 def _applies(do, pod):

@@ -125,6 +125,10 @@ def replica_set(random: Random) -> Script:
     return _life(random, objects.workload(kind, replicas=random.randint(1, 4)), edit)
 
 
+def _retains(step: Step) -> bool:
+    return "Retain" in step.get("patch", {}).get("spec", {}).get("persistentVolumeClaimRetentionPolicy", {}).values()
+
+
 def stateful_set(random: Random) -> Script:
     def strategy():
         if random.random() < 0.2:
@@ -160,7 +164,10 @@ def stateful_set(random: Random) -> Script:
     spec |= {"serviceName": "web", "replicas": random.randint(1, 3), "updateStrategy": strategy()}
     script = _life(random, objects.workload("StatefulSet", **spec), edit)
     if "podManagementPolicy" not in spec:
-        return script
+        # Ours applies Retain at once, and upstream only once the pods are ready.
+        return [
+            step | {"if": "ready"} if "volumeClaimTemplates" in spec and _retains(step) else step for step in script
+        ]
     # 1.34 never updates the unavailable pods of a Parallel set, which v1.37 fixes. So none may be outdated.
     if random.random() < 0.4:
         return [step for step in script if "template" not in step.get("patch", {}).get("spec", {})]

@@ -1,7 +1,7 @@
 """StatefulSets."""
 
 from tests.controllers.upstream.objects import FORBID_PODS, HELD, RELEASE, new_image, pod, workload
-from tests.controllers.upstream.scenario import scenario
+from tests.controllers.upstream.scenario import Difference, scenario
 
 #: The claims have no volume, which the storage scenarios cover.
 UNBOUND = [r"\[persistentvolume-controller\]"]
@@ -167,3 +167,54 @@ async def claim_is_being_deleted(s):
     await s.settle("creates no pod")
     await s.patch("PersistentVolumeClaim/data-web-0", RELEASE, strategic=True)
     await s.settle("creates the claim anew, and the pod", after=20)
+
+
+@scenario(
+    "statefulset",
+    "PersistentVolumeClaim",
+    racy=BRIEF,
+    differences=[
+        Difference(
+            "a change that keeps a claim does not wait for the pods: deleting the set now would lose the data",
+            r"^    owner: StatefulSet/web .*\n",
+            "",
+            step="Retain",
+        )
+    ],
+)
+async def claim_retention_waits_for_ready_pods(s):
+    async def change(**spec):
+        await s.patch("StatefulSet/web", {"spec": spec})
+
+    await s.create(statefulset(replicas=2, volumeClaimTemplates=[CLAIM]))
+    await s.settle("creates the first claim")
+    await s.run()
+    await s.settle("creates the second")
+    await s.run()
+    await s.run("Pod/web-0", ready=False)
+    await s.settle("the first pod is not ready")
+    await change(replicas=1, persistentVolumeClaimRetentionPolicy={"whenDeleted": "Delete", "whenScaled": "Delete"})
+    await s.settle("neither claim gets an owner")
+    await change(replicas=2)
+    await s.settle("nor when the set is scaled up again")
+    await s.run("Pod/web-0")
+    await s.settle("both pass to the set when the pods are ready")
+    await s.run("Pod/web-0", ready=False)
+    await s.settle("the first pod is not ready again")
+    await change(persistentVolumeClaimRetentionPolicy={"whenDeleted": "Retain"})
+    await s.settle("Retain")
+
+
+@scenario("statefulset", "PersistentVolumeClaim", racy=BRIEF)
+async def pending_pod_without_its_claim(s):
+    await s.create(statefulset(replicas=1, volumeClaimTemplates=[CLAIM]))
+    await s.settle("creates the claim")
+    await s.patch("PersistentVolumeClaim/data-web-0", {"metadata": {"labels": {"first": "yes"}}})
+    await s.delete("PersistentVolumeClaim/data-web-0")
+    await s.until("the claim is gone or replaced", lambda: _has_no_first_claim(s))
+    await s.patch("Pod/web-0", {"metadata": {"labels": {"touched": "yes"}}})  # upstream does not watch claims
+    await s.settle("creates it again")
+
+
+async def _has_no_first_claim(s):
+    return not await s.list("PersistentVolumeClaim", "first")
