@@ -199,7 +199,8 @@ class _Rollout:
     def _scale_down_old(self) -> bool:
         """Scale down old ReplicaSets as far as ``maxUnavailable`` allows, removing unavailable pods first."""
         old = [rs for rs in self.old() if replicas_of(rs) > 0]
-        if not old:
+        # A set that has just been scaled down still reports the pods that it is about to delete as available.
+        if not old or any(strategy.counted([rs], "availableReplicas") > replicas_of(rs) for rs in old):
             return False
         assert self.new is not None
         min_available = replicas_of(self.deployment) - strategy.max_unavailable(self.deployment)

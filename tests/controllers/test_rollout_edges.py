@@ -279,3 +279,10 @@ def test_min_ready_seconds_are_copied_to_the_new_replica_set_once():
     (after,) = deployment_plan([before], minReadySeconds=5).update.values()
     assert after == {**before, "spec": {**before["spec"], "minReadySeconds": 5}}
     assert deployment_plan([after], minReadySeconds=5).update == {}
+
+
+def test_a_rollout_waits_for_the_status_of_an_old_replica_set_that_was_just_scaled_down():
+    sets = revisions((8, 12), (5, 2))
+    assert sizes_after(deployment_plan(sets), sets) == [8, 5]
+    sets = revisions((8, 8), (5, 2))
+    assert sizes_after(deployment_plan(sets), sets) == [6, 5]
