@@ -148,8 +148,8 @@ def _roll_with_surge(
     """
     surging = 0
     spare = -sum(place.start for place in places)
-    waiting = []
-    misscheduled = []
+    waiting: list[str] = []
+    misscheduled: list[Object] = []
     for place in places:
         living = [p for p in place.pods if not meta.is_deleting(p)]
         old = next((p for p in living if not _is_current(p, current)), None)
