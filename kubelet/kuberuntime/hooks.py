@@ -8,8 +8,6 @@ from minik8s.kubelet.pleg.cache import PLEG
 from minik8s.kubelet.probes import handlers
 from minik8s.kubelet.probes.handlers import HandlerError
 
-_HTTP_SECONDS = 30.0
-
 
 class HookFailed(Exception):
     """A lifecycle hook failed. The message goes into an event."""
@@ -32,9 +30,7 @@ async def _run(runtime: RuntimeService, handler: Object, container: Object, cont
             if not outcome.good:
                 raise HookFailed(f"command '{' '.join(command)}' exited with a failure: {outcome.output.strip()}")
         elif "httpGet" in handler:
-            outcome = await handlers.http_get(handler["httpGet"], container, pod_ip, _HTTP_SECONDS)
-            if not outcome.good:
-                raise HookFailed(outcome.output)
+            await handlers.http_hook(handler["httpGet"], container, pod_ip)
         elif "sleep" in handler:
             await asyncio.sleep(handler["sleep"].get("seconds") or 0)
         else:

@@ -11,6 +11,7 @@ from minik8s.kubelet.cri.api import RuntimeService, RuntimeServiceError
 from minik8s.kubelet.probes import http
 
 _USER_AGENT = f"kube-probe/1.{MINOR}"
+_HOOK_USER_AGENT = f"kube-lifecycle/1.{MINOR}"
 _MAX_OUTPUT = 10 * 1024
 
 
@@ -40,7 +41,9 @@ def resolve_port(port: int | str, container: Object) -> int:
     return number
 
 
-def http_target(action: Object, container: Object, pod_ip: str) -> tuple[str, dict[str, str]]:
+def http_target(
+    action: Object, container: Object, pod_ip: str, *, user_agent: str = _USER_AGENT
+) -> tuple[str, dict[str, str]]:
     """Return the URL and headers of an httpGet action."""
     scheme = (action.get("scheme") or "HTTP").lower()
     host, port = action.get("host") or pod_ip, resolve_port(action["port"], container)
@@ -48,7 +51,7 @@ def http_target(action: Object, container: Object, pod_ip: str) -> tuple[str, di
         host = f"[{host}]"
     path = action.get("path") or "/"
     url = f"{scheme}://{host}:{port}{path if path.startswith('/') else '/' + path}"
-    headers = {"Host": f"{host}:{port}", "User-Agent": _USER_AGENT, "Accept": "*/*"}
+    headers = {"Host": f"{host}:{port}", "User-Agent": user_agent, "Accept": "*/*"}
     for header in action.get("httpHeaders") or []:
         name = next((n for n in headers if n.lower() == header["name"].lower()), header["name"])
         headers[name] = header.get("value") or ""
@@ -68,6 +71,15 @@ async def http_get(action: Object, container: Object, pod_ip: str, timeout: floa
     if 200 <= answer.status < 400:
         return ProbeResult(True, answer.body)
     return ProbeResult(False, f"HTTP probe failed with statuscode: {answer.status}")
+
+
+async def http_hook(action: Object, container: Object, pod_ip: str) -> None:
+    """Send a lifecycle hook's request, and wait for the response, whatever its status. Raises HandlerError."""
+    url, headers = http_target(action, container, pod_ip, user_agent=_HOOK_USER_AGENT)
+    try:
+        await http.get(url, headers, None)
+    except HttpError as error:
+        raise HandlerError(str(error)) from None
 
 
 async def tcp_socket(action: Object, container: Object, pod_ip: str, timeout: float) -> ProbeResult:

@@ -32,7 +32,7 @@ def _tls() -> ssl.SSLContext:
     return _insecure
 
 
-async def get(url: str, headers: dict[str, str], timeout: float) -> Response:
+async def get(url: str, headers: dict[str, str], timeout: float | None) -> Response:
     """GET a URL, following same-host redirects as upstream does. A redirect to another host is returned as the
     response.
     """

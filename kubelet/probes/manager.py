@@ -17,6 +17,8 @@ from collections.abc import Callable
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.world import current_world
 from minik8s.kubelet.container import spec
+from minik8s.kubelet.container.expansion import SizeBudget, expand
+from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.cri.api import ContainerState, ContainerStatus, RuntimeService
 from minik8s.kubelet.probes import handlers
@@ -226,9 +228,8 @@ class ProbeManager:
     async def _handle(self, probe: _ProbeWorker, timeout: float) -> ProbeResult:
         ip = self._ips.get(probe.uid, "")
         if "exec" in probe.spec:
-            return await handlers.exec_command(
-                self._runtime, probe.id, probe.spec["exec"].get("command") or [], timeout
-            )
+            command = _expand_command(probe.spec["exec"].get("command") or [], probe.container)
+            return await handlers.exec_command(self._runtime, probe.id, command, timeout)
         if "httpGet" in probe.spec:
             return await handlers.http_get(probe.spec["httpGet"], probe.container, ip, timeout)
         if "tcpSocket" in probe.spec:
@@ -236,6 +237,18 @@ class ProbeManager:
         if "grpc" in probe.spec:
             return await handlers.grpc_health(probe.spec["grpc"], ip, timeout)
         raise HandlerError("missing probe handler")
+
+
+def _expand_command(command: list[str], container: Object) -> list[str]:
+    """Expand ``$(VAR)`` from the literal values in the container's ``env``, where a ``valueFrom`` counts as empty.
+    Upstream: ``ExpandContainerCommandOnlyStatic``.
+    """
+    values = {entry["name"]: entry.get("value") or "" for entry in container.get("env") or ()}
+    room = SizeBudget()
+    try:
+        return [room.take(expand(word, values)) for word in command]
+    except ContainerFailure as failure:
+        raise HandlerError(str(failure)) from None
 
 
 def _was_successful(kind: ProbeType, pod: Object, container: Object, status: ContainerStatus) -> bool:

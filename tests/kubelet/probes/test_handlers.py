@@ -10,12 +10,14 @@ from minik8s.kubelet.probes.handlers import (
     HandlerError,
     exec_command,
     grpc_health,
+    http_hook,
     http_target,
     resolve_port,
     tcp_socket,
 )
 from tests.kubelet.fake_runtime import FakeRuntime
 from tests.kubelet.making import container
+from tests.kubelet.probes.test_http import answering, plain
 from tests.ports import free_port
 
 
@@ -120,3 +122,12 @@ def test_grpc_probe_result_follows_the_serving_status(state: int, good: bool, mo
 
 async def test_grpc_probe_fails_on_a_closed_port() -> None:
     assert not (await grpc_health({"port": 1}, "127.0.0.1", 0.5)).good
+
+
+async def test_an_http_hook_names_itself_and_fails_only_without_a_response() -> None:
+    async with answering(plain(500), b"") as (url, asked):
+        action = {"port": url.rpartition(":")[2]}
+        await http_hook(action, container(), "127.0.0.1")
+        with pytest.raises(HandlerError):
+            await http_hook(action, container(), "127.0.0.1")
+    assert f"User-Agent: kube-lifecycle/1.{MINOR}\r\n".encode() in asked[0]

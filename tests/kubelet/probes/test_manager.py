@@ -133,3 +133,10 @@ async def test_early_probe_failure_is_unreported_and_retried_before_the_period(h
         if server is not None:
             server.close()
     assert harness.told == []
+
+
+async def test_an_exec_probe_expands_the_containers_literal_variables(harness: Harness) -> None:
+    env = [{"name": "A", "value": "a"}, {"name": "B", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}]
+    harness.watch(pod(container(env=env, readinessProbe=probe("$(A) [$(B)] $(C) $$(A)"))))
+    await harness.until("a probe", lambda: bool(harness.asked))
+    assert harness.asked[0] == "a [] $(C) $(A)"
