@@ -6,7 +6,7 @@ Thirty variables that each repeat the previous one twice would take gigabytes, s
 accepts.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 
 from minik8s.kubelet.container.failures import CREATE, ContainerFailure
 
@@ -38,7 +38,7 @@ def expand(text: str, values: Mapping[str, str]) -> str:
         return text
     parts: list[str] = []
     size = 0
-    for part in _parts(text, values):
+    for part in _parts(text, lambda name: values.get(name, f"$({name})")):
         size += len(part)
         if size > _MAX_ARG_SIZE:
             raise _too_long()
@@ -46,7 +46,19 @@ def expand(text: str, values: Mapping[str, str]) -> str:
     return "".join(parts)
 
 
-def _parts(text: str, values: Mapping[str, str]) -> Iterator[str]:
+def referenced(text: str) -> set[str]:
+    """Return the names of the variables that ``text`` refers to."""
+    names: set[str] = set()
+
+    def note(name: str) -> str:
+        names.add(name)
+        return ""
+
+    list(_parts(text, note))
+    return names
+
+
+def _parts(text: str, value_of: Callable[[str], str]) -> Iterator[str]:
     position, last_end = 0, text.rfind(")")
     while True:
         dollar = text.find("$", position)
@@ -60,8 +72,7 @@ def _parts(text: str, values: Mapping[str, str]) -> Iterator[str]:
             position = dollar + 2
         elif following == "(" and dollar < last_end:
             end = text.find(")", dollar + 2)
-            name = text[dollar + 2 : end]
-            yield values.get(name, f"$({name})")
+            yield value_of(text[dollar + 2 : end])
             position = end + 1
         elif following == "(":
             yield "$("

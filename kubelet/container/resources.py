@@ -2,12 +2,13 @@
 
 from minik8s.apimachinery import podresources, quantity
 from minik8s.apimachinery.meta import Object
+from minik8s.kubelet.container import spec
 from minik8s.kubelet.cri.api import LinuxResources
 
 PERIOD = 100_000  # microseconds: CFS' and upstream's default
 _MIN_SHARES, _MAX_SHARES, _MIN_QUOTA = 2, 262144, 1000
 GUARANTEED_OOM, BEST_EFFORT_OOM = -997, 1000
-_CRITICAL_PRIORITY = 2_000_000_000
+_NODE_CRITICAL_PRIORITY = 2_000_001_000
 
 
 def requests(container: Object) -> dict[str, str]:
@@ -36,16 +37,32 @@ def qos_class(pod: Object) -> str:
 
 def oom_score_adj(pod: Object, container: Object, memory_capacity: int) -> int:
     """Return a container's oom_score_adj. Among Burstable pods, a smaller memory request gets a higher score."""
-    if (pod["spec"].get("priority") or 0) >= _CRITICAL_PRIORITY:
+    priority = pod["spec"].get("priority") or 0  # a static pod may have only the class
+    if priority >= _NODE_CRITICAL_PRIORITY or pod["spec"].get("priorityClassName") == "system-node-critical":
         return GUARANTEED_OOM
     qos = qos_class(pod)
     if qos == "Guaranteed":
         return GUARANTEED_OOM
     if qos == "BestEffort":
         return BEST_EFFORT_OOM
-    asked = quantity.value(requests(container).get("memory", "0"))
+    asked = _memory_request(container)
+    if container in spec.init_containers(pod) and spec.is_sidecar(container):  # it must not be killed first
+        asked = max(asked, min(map(_memory_request, spec.containers(pod))))
     score = 1000 - 1000 * asked // memory_capacity
     return min(max(score, 1000 + GUARANTEED_OOM), BEST_EFFORT_OOM - 1)
+
+
+def _memory_request(container: Object) -> int:
+    return quantity.value(requests(container).get("memory", "0"))
+
+
+def pod_memory_limit(pod: Object) -> int:
+    """Return the most bytes that a pod may use, overhead included, or 0 if one of its containers has no limit."""
+    limit = quantity.value(limits(pod["spec"]).get("memory", "0"))
+    if not limit and all("memory" in limits(each) for each in (*spec.init_containers(pod), *spec.containers(pod))):
+        total = podresources.aggregate_resources(pod["spec"], lambda each: podresources.whole_amounts(limits(each)))
+        limit = total.get("memory", 0)
+    return limit and limit + quantity.value((pod["spec"].get("overhead") or {}).get("memory", "0"))
 
 
 def linux_resources(pod: Object, container: Object, memory_capacity: int) -> LinuxResources:

@@ -1,5 +1,11 @@
 from minik8s.apimachinery.meta import Object
-from minik8s.kubelet.container.resources import linux_resources, oom_score_adj, pod_requests, qos_class
+from minik8s.kubelet.container.resources import (
+    linux_resources,
+    oom_score_adj,
+    pod_memory_limit,
+    pod_requests,
+    qos_class,
+)
 from tests.kubelet.making import container, pod
 
 MEMORY = 10 << 30
@@ -53,3 +59,22 @@ def test_pod_requests_are_the_max_of_concurrent_and_init_containers() -> None:
     assert pod_requests(pod(asking("a", cpu="200m"), init=[sidecar]))["cpu"] == 300
     assert pod_requests(pod(asking("a", cpu="200m"), init=[sidecar, asking("i", cpu="1")]))["cpu"] == 1100
     assert pod_requests(pod(asking("a", cpu="1"), overhead={"cpu": "50m"}))["cpu"] == 1050
+
+
+def test_only_node_critical_pods_are_spared_by_the_oom_killer() -> None:
+    assert oom_score_adj(pod(priority=2_000_000_000), container(), MEMORY) == 1000
+    assert oom_score_adj(pod(priorityClassName="system-node-critical"), container(), MEMORY) == -997
+
+
+def test_a_sidecar_is_not_oom_killed_before_the_regular_containers() -> None:
+    init = asking("init", memory="1Gi")
+    sidecar = asking("side", memory="1Gi") | {"restartPolicy": "Always"}
+    of = pod(asking("a", memory="5Gi"), asking("b", memory="2Gi"), init=[init, sidecar])
+    assert [oom_score_adj(of, each, MEMORY) for each in (init, sidecar)] == [900, 800]
+
+
+def test_a_pods_memory_is_limited_only_if_that_of_every_container_is() -> None:
+    limited = [asking(name, {"memory": "100"}) for name in "ab"]
+    assert pod_memory_limit(pod(*limited, overhead={"memory": "5"})) == 205
+    assert pod_memory_limit(pod(*limited, init=[container()], overhead={"memory": "5"})) == 0
+    assert pod_memory_limit(pod(resources={"limits": {"memory": "300"}})) == 300

@@ -12,7 +12,7 @@ from minik8s.kubelet.csi.plugin import CSIPlugin
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.volumes import mounting
 from minik8s.kubelet.volumes.hostpath import HostPaths, NodeMount
-from minik8s.kubelet.volumes.manager import VolumeFailure, VolumeManager
+from minik8s.kubelet.volumes.manager import VolumeFailure, VolumeManager, _tmpfs_size
 from minik8s.kubelet.volumes.pvc import ClaimVolumes
 from minik8s.kubelet.volumes.tokens import TokenManager
 from tests.kubelet.making import container, pod
@@ -214,6 +214,21 @@ async def test_sub_path_is_created_and_sub_path_expr_is_expanded(harness: Harnes
     assert str(mounted(harness, of)).endswith("/v/a/b")
     computed = mounting_pod({"emptyDir": {}}, subPathExpr="x-$(SUB)")
     assert mounted(harness, computed).name == "x-s"
+
+
+@pytest.mark.parametrize("environment", [{}, {"A": "", "B": ""}])
+def test_a_sub_path_expr_needs_a_value_for_each_variable(harness: Harness, environment: dict[str, str]) -> None:
+    of = mounting_pod({"emptyDir": {}}, subPathExpr="$(B)/$(A)/$$(C)")
+    with pytest.raises(ContainerFailure, match=r"^missing value for A, B$"):
+        harness.volumes.mounts(of, of["spec"]["containers"][0], environment)
+
+
+@pytest.mark.parametrize(
+    ("own", "limit", "size"), [("0", "0", 900), ("0", "500", 500), ("600", "500", 500), ("7", "500", 7)]
+)
+def test_a_tmpfs_is_no_larger_than_its_pods_or_nodes_memory(own: str, limit: str, size: int) -> None:
+    of = pod(container(resources={"limits": {"memory": limit}}))
+    assert _tmpfs_size(of, {"sizeLimit": own}, {"memory": "900"}) == size
 
 
 @pytest.mark.parametrize("sub", ["../x", "/etc", "a/../../x", "link/x"])
