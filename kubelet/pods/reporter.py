@@ -47,11 +47,15 @@ class StatusReporter:
         *,
         terminating: bool,
         send: bool,
+        await_sandbox: bool = False,
+        was_initialized: bool = False,
     ) -> Object:
         """Generate and return the pod's current status. With ``send``, also pass it to the status manager.
 
         ``failures`` maps container names to their last start failures. ``rejected`` is ``(reason, message)`` if the
-        kubelet has failed the pod. ``terminating`` means that no container will be started again.
+        kubelet has failed the pod. ``terminating`` means that no container will be started again. With
+        ``await_sandbox``, a finished pod's status is not sent while only its sandbox is left, so that its last
+        container's exit and its phase arrive together.
         """
         last = self._status_manager.get(pod["metadata"]["uid"])
         seen = pod if last is None else {**pod, "status": _with_foreign(last, pod.get("status") or {})}
@@ -63,11 +67,15 @@ class StatusReporter:
             failures=failures,
             rejected=rejected,
             terminating=terminating,
+            was_initialized=was_initialized,
             recursive_read_only_supported=self._recursive_read_only_supported,
         )
         reported = podstatus.generate(seen, observed, inputs)
         self._resizer.update_status(pod, reported)
-        if send:
+        only_sandbox = (
+            reported["phase"] in ("Succeeded", "Failed") and observed.ready_sandboxes and not observed.running
+        )
+        if send and not (await_sandbox and only_sandbox):
             phase = self._phase_to_send(seen, reported["phase"], observed)
             withheld = () if phase == reported["phase"] else ("reason", "message")  # they explain the terminal phase
             self._status_manager.set(pod, {k: v for k, v in reported.items() if k not in withheld} | {"phase": phase})
@@ -77,11 +85,11 @@ class StatusReporter:
         """Return the phase to send to the API server, given the computed ``phase``.
 
         Succeeded and Failed tell other components that the pod's resources are free. So they are replaced by the
-        pod's previous phase while a container still runs, and by Running while the pod holds DRA devices.
+        pod's previous phase while a container or the sandbox still runs, and by Running while it holds DRA devices.
         """
         if phase not in ("Succeeded", "Failed"):
             return phase
-        if observed.running:  # sidecars, or containers in their grace period
+        if observed.running or observed.ready_sandboxes:  # the sandbox holds the pod's address and host ports
             return spec.phase(pod)
         return "Running" if self._has_devices(pod["metadata"]["uid"]) else phase
 

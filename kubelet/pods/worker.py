@@ -7,6 +7,7 @@ its steps never overlap, while different pods run concurrently.
 import asyncio
 import logging
 from collections.abc import Callable
+from dataclasses import replace
 from enum import Enum
 from typing import TYPE_CHECKING
 
@@ -16,9 +17,10 @@ from minik8s.componentbase import tracehooks
 from minik8s.componentbase.backoff import Backoff
 from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, TransportError
-from minik8s.kubelet.container import spec
+from minik8s.kubelet.container import labels, spec
 from minik8s.kubelet.container.failures import Failure
-from minik8s.kubelet.cri.api import ContainerState, RuntimeServiceError
+from minik8s.kubelet.container.observed import ObservedPod
+from minik8s.kubelet.cri.api import ContainerState, ContainerStatus, RuntimeServiceError
 from minik8s.kubelet.kuberuntime.interruptible import Interrupted, Interruptible
 from minik8s.kubelet.kuberuntime.manager import KubeRuntimeManager, SandboxFailure
 from minik8s.kubelet.pleg.cache import PLEG
@@ -26,6 +28,7 @@ from minik8s.kubelet.pods.prerequisites import Prerequisites
 from minik8s.kubelet.pods.reporter import StatusReporter
 from minik8s.kubelet.probes.manager import ProbeManager
 from minik8s.kubelet.resize.resizer import Resizer
+from minik8s.kubelet.status.podstatus import is_initialized
 from minik8s.kubelet.volumes.manager import VolumeFailure
 
 if TYPE_CHECKING:
@@ -80,6 +83,7 @@ class PodWorker:
         self._rejection: tuple[str, str] | None = None
         self._max_grace_period = 1 << 31  # seconds
         self.removed = False
+        self._was_initialized = is_initialized(pod, pod.get("status") or {})
         self._start_failures: dict[str, Failure] = {}
         self._wakeup = asyncio.Event()
         self._wakeup.set()
@@ -258,7 +262,7 @@ class PodWorker:
             observed = self._cache.pod(self.uid)
             latest = filter(None, (observed.container(each["name"]) for each in spec.containers(self.pod)))
             if not any(c.id in running and c.state is ContainerState.EXITED and not c.exit_code for c in latest):
-                self._report()
+                self._report(_before_post_start(self.pod, observed, running))
             self._report_soon(running)
 
         self._timer = asyncio.get_running_loop().call_later(_REPORT_SECONDS, report)
@@ -299,8 +303,10 @@ class PodWorker:
                 break
             await self._stop_containers(self._grace_period())
         self._prober.forget(self.uid)
-        await self._runtime_manager.stop_sandboxes(self.pod)
-        self._report()
+        try:
+            await self._runtime_manager.stop_sandboxes(self.pod)
+        finally:
+            self._report(await_sandbox=False)
 
     async def _stop_containers(self, grace: float) -> None:
         stop_task = asyncio.create_task(self._runtime_manager.stop_containers(self.pod, grace))
@@ -333,19 +339,39 @@ class PodWorker:
         elif spec.is_deleting(self.pod):
             self._reporter.delete_pod(self.pod)
 
-    def _report(self) -> Object:
+    def _report(self, observed: ObservedPod | None = None, *, await_sandbox: bool = True) -> Object:
         terminating = self.stage is not Stage.SYNCING
         status = self._reporter.report(
             self.pod,
-            self._cache.pod(self.uid),
+            observed or self._cache.pod(self.uid),
             self._start_failures,
             self._rejection,
             terminating=terminating,
             send=not self.removed,
+            await_sandbox=await_sandbox,
+            was_initialized=self._was_initialized,
         )
+        if not terminating:
+            self._was_initialized = is_initialized(self.pod, status)
         milestones = self._milestones
         if milestones is not None and (
             self.removed or not milestones.record(self.pod, status, terminating=terminating)
         ):
             self._milestones = None
         return status
+
+
+def _before_post_start(pod: Object, observed: ObservedPod, running: set[str]) -> ObservedPod:
+    """Return ``observed`` as it may be reported during a sync, at whose start the containers ``running`` ran.
+
+    A container with a postStart hook that the sync has started counts as only created: it must not be ready before
+    the hook has ended.
+    """
+
+    def shown(instance: ContainerStatus) -> ContainerStatus:
+        container = spec.container_named(pod, labels.container_name(instance)) or {}
+        is_new = instance.state is ContainerState.RUNNING and instance.id not in running
+        has_hook = (container.get("lifecycle") or {}).get("postStart")
+        return replace(instance, state=ContainerState.CREATED) if is_new and has_hook else instance
+
+    return replace(observed, containers=[shown(instance) for instance in observed.containers])

@@ -10,15 +10,18 @@ BY_KUBELET = "TerminationByKubelet"
 OWN = ("PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady")
 
 
-def update(pod: Object, status: Object, *, has_sandbox: bool, now: str) -> None:
-    """Update the kubelet's conditions in ``status`` to match its other fields, leaving other writers' conditions alone."""
+def update(pod: Object, status: Object, *, has_sandbox: bool, now: str, cut_short: bool = False) -> None:
+    """Update the kubelet's conditions in ``status`` to match its other fields, leaving other writers' conditions alone.
+
+    A Failed pod that was ``cut_short`` has the conditions of a Pending one, which name the containers that it lacked.
+    """
     conditions = [
         {"type": "PodReadyToStartContainers", "status": "True" if has_sandbox else "False"},
         _initialized(pod, status),
-        *_ready(pod, status),
+        *_ready(pod, status | {"phase": "Pending"} if cut_short else status),
         {"type": "PodScheduled", "status": "True"},
     ]
-    generation = pod["metadata"].get("generation")
+    generation = status.get("observedGeneration")
     for condition in conditions:
         if generation:
             condition["observedGeneration"] = generation

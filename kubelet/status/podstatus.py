@@ -6,6 +6,7 @@ Pure, and follows upstream's ``getPhase`` and ``convertToAPIContainerStatuses``;
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from operator import itemgetter
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -31,7 +32,7 @@ class Inputs:
 
     ``failures`` maps a container name to its last start failure. ``rejected`` is (reason, message) if the pod was
     rejected or exceeded its deadline. ``runtime`` is the scheme of container IDs. ``terminating`` means that the
-    containers are being stopped for good.
+    containers are being stopped for good, and ``was_initialized`` is :func:`is_initialized` from before that.
     """
 
     now: str
@@ -42,6 +43,7 @@ class Inputs:
     rejected: tuple[str, str] | None = None
     terminating: bool = False
     recursive_read_only_supported: bool = False
+    was_initialized: bool = False
 
 
 def generate(pod: Object, observed: ObservedPod, inputs: Inputs) -> Object:
@@ -52,15 +54,15 @@ def generate(pod: Object, observed: ObservedPod, inputs: Inputs) -> Object:
         status.update({k: old[k] for k in ("reason", "message") if k in old})
     status["conditions"] = [dict(c) for c in old.get("conditions") or []]
     status.setdefault("startTime", inputs.now)
-    if generation := pod["metadata"].get("generation"):
+    if (generation := pod["metadata"].get("generation")) and not spec.is_terminal(pod):  # else nothing acts on it
         status["observedGeneration"] = generation
     status["hostIP"] = inputs.host_ips[0]
     status["hostIPs"] = [{"ip": ip} for ip in inputs.host_ips]
     _set_pod_ips(pod, observed, inputs, status)
     for key, containers in (
         ("initContainerStatuses", spec.init_containers(pod)),
-        ("containerStatuses", spec.containers(pod)),
-        ("ephemeralContainerStatuses", spec.ephemeral_containers(pod)),
+        ("containerStatuses", sorted(spec.containers(pod), key=itemgetter("name"))),
+        ("ephemeralContainerStatuses", sorted(spec.ephemeral_containers(pod), key=itemgetter("name"))),
     ):
         if containers:
             status[key] = _container_statuses(pod, containers, observed, inputs, old.get(key) or [])
@@ -76,13 +78,31 @@ def generate(pod: Object, observed: ObservedPod, inputs: Inputs) -> Object:
         status["phase"] = old["phase"]
     else:
         status["phase"] = phase(pod, status, terminal=inputs.terminating)
-    if inputs.terminating and status["phase"] in ("Succeeded", "Failed"):
-        _end_waiting_containers(pod, status)
-    conditions.update(pod, status, has_sandbox=bool(observed.ready_sandboxes), now=inputs.now)
+    has_sandbox = bool(observed.ready_sandboxes)
+    cut_short = status["phase"] == "Failed" and not inputs.rejected and _ended_while_pending(pod, status)
+    if inputs.terminating and status["phase"] in ("Succeeded", "Failed") and not has_sandbox:
+        _end_waiting_containers(status, was_initialized=inputs.was_initialized)
+    conditions.update(pod, status, has_sandbox=has_sandbox, now=inputs.now, cut_short=cut_short)
     return status
 
 
-def _end_waiting_containers(pod: Object, status: Object) -> None:
+def _ended_while_pending(pod: Object, status: Object) -> bool:
+    """Return whether a pod is Failed only because it was terminated before all its containers had started."""
+    if spec.is_terminal(pod):
+        return (meta.get_condition(pod, "ContainersReady") or {}).get("reason") == "ContainersNotReady"
+    return phase(pod, status) == "Pending"
+
+
+def is_initialized(pod: Object, status: Object) -> bool:
+    """Return whether the pod's last init container, if any, has succeeded or, if it is a sidecar, has started."""
+    init = spec.init_containers(pod)
+    if not init:
+        return True
+    last = (status.get("initContainerStatuses") or [{}])[-1]
+    return bool(last.get("started" if spec.is_sidecar(init[-1]) else "ready"))
+
+
+def _end_waiting_containers(status: Object, *, was_initialized: bool) -> None:
     """Report the containers that a finished pod was waiting for as terminated. Upstream: ``TerminatePod``.
 
     Those whose turn never came keep waiting: the init containers after the current one, and all others until the pod
@@ -95,9 +115,7 @@ def _end_waiting_containers(pod: Object, status: Object) -> None:
     init = status.get("initContainerStatuses") or []
     regular = status.get("containerStatuses") or []
     reached = init[: max((number for number, entry in enumerate(init, 1) if has_run(entry)), default=1)]
-    initialized = not init or any(map(has_run, regular))
-    if not initialized and not spec.is_sidecar(spec.init_containers(pod)[-1]):
-        initialized = init[-1]["state"].get("terminated", {}).get("exitCode") == 0
+    initialized = was_initialized or not init or any(map(has_run, regular))
     for entry in (*reached, *(regular if initialized else ())):
         if "waiting" in entry["state"]:
             unknown = {"exitCode": 137, "reason": "ContainerStatusUnknown", "message": _NEVER_STARTED_MESSAGE}

@@ -207,6 +207,35 @@ async def test_hooks_run_and_are_waited_for(node: Node) -> None:
     assert done == ["hello", "bye"]
 
 
+async def test_a_container_is_not_running_or_ready_before_its_post_start_hook_has_ended(node: Node) -> None:
+    released = asyncio.Event()
+
+    async def answer(container_id: str, command: list[str]) -> tuple[bytes, bytes, int]:
+        await released.wait()
+        return b"", b"", 0
+
+    node.runtime.exec_answer = answer
+    await node.start()
+    await node.create("hooked", {"lifecycle": {"postStart": {"exec": {"command": ["x"]}}}})
+    pod = await node.pod("hooked", "an address", lambda p: p["status"].get("podIP"))
+    assert state(pod) == {"waiting": {"reason": "ContainerCreating"}}
+    assert (pod["status"]["phase"], condition(pod, "Ready")) == ("Pending", "False")
+    released.set()
+    await node.running("hooked")
+
+
+async def test_a_pod_does_not_finish_before_its_sandbox_has_stopped(node: Node) -> None:
+    await node.start()
+    await node.create("job", restartPolicy="Never")
+    await node.running("job")
+    node.runtime.fail["stop_pod_sandbox"] = "the network plugin is down"
+    await node.delete("job")
+    pod = await node.pod("job", "the exit", lambda p: "terminated" in state(p))
+    assert pod["status"]["phase"] == "Running"
+    del node.runtime.fail["stop_pod_sandbox"]
+    await node.gone("job")
+
+
 async def test_a_failed_post_start_hook_kills_the_container(node: Node) -> None:
     async def answer(container_id: str, command: list[str]) -> tuple[bytes, bytes, int]:
         return b"", b"no", 1

@@ -8,7 +8,7 @@ from minik8s.kubelet.container.failures import Failure
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.cri.api import ContainerState, ContainerUser
 from minik8s.kubelet.probes.results import ProbeType, ResultsManager
-from minik8s.kubelet.status.podstatus import Inputs, generate
+from minik8s.kubelet.status.podstatus import Inputs, generate, is_initialized
 from tests.kubelet.making import container, observed, pod, run, sandbox
 
 PROBE = {"exec": {"command": ["true"]}}
@@ -268,3 +268,40 @@ def test_a_pod_that_ends_before_it_starts_reports_what_it_waited_for_as_terminat
         entries = [*found.get("initContainerStatuses", ()), *found["containerStatuses"]]
         codes = {e["name"]: e["state"]["terminated"]["exitCode"] for e in entries if "terminated" in e["state"]}
         assert (found["phase"], codes) == ("Failed", dict.fromkeys(ended, 137))
+
+
+def test_statuses_are_sorted_by_name_except_those_of_init_containers() -> None:
+    of = pod("web", "log", init=[container("z"), container("y")], ephemeralContainers=[container("e"), container("d")])
+    found = status(of, observed(of))
+    keys = ("initContainerStatuses", "containerStatuses", "ephemeralContainerStatuses")
+    assert [each["name"] for key in keys for each in found[key]] == ["z", "y", "log", "web", "d", "e"]
+
+
+def test_a_finished_pod_does_not_observe_a_new_generation() -> None:
+    of = pod("a", restartPolicy="Never")
+    of["metadata"]["generation"] = 1
+    seen = observed(of, sandbox(of, ready=False), run(of, "a", exit=0))
+    of["status"] = status(of, seen)
+    of["metadata"]["generation"] = 2
+    found = status(of, seen, terminating=True)
+    assert {each["observedGeneration"] for each in (found, *found["conditions"])} == {1}
+
+
+def test_a_pod_that_is_terminated_while_pending_names_its_unready_containers() -> None:
+    of = pod("a")
+    for _ in range(2):
+        of["status"] = status(of, observed(of), terminating=True)
+        assert of["status"]["phase"] == "Failed"
+        assert condition(of["status"], "Ready") == ("False", "ContainersNotReady")
+
+
+@pytest.mark.parametrize("last", [container("i"), container("i", restartPolicy="Always")])
+@pytest.mark.parametrize("exit", [None, 0])
+def test_waiting_containers_end_with_a_pod_that_was_initialized_before_its_end(last: Object, exit: int | None) -> None:
+    of = pod("a", init=[last])
+    before = is_initialized(of, status(of, observed(of, sandbox(of), run(of, "i", exit=exit))))
+    assert before is (exit is None if "restartPolicy" in last else exit == 0)
+    found = status(
+        of, observed(of, sandbox(of, ready=False), run(of, "i", exit=0)), terminating=True, was_initialized=before
+    )
+    assert list(found["containerStatuses"][0]["state"]) == ["terminated" if before else "waiting"]
