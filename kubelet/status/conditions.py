@@ -6,6 +6,8 @@ from minik8s.kubelet.container import spec
 
 #: The reason that marks a ``DisruptionTarget`` condition as the kubelet's; other components set that condition too.
 BY_KUBELET = "TerminationByKubelet"
+#: The message of a container that is reported as terminated because its pod ended before it started.
+NEVER_STARTED = "The container could not be located when the pod was terminated"
 #: The condition types that the kubelet owns, in display order.
 OWN = ("PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady")
 
@@ -40,10 +42,7 @@ def _initialized(pod: Object, status: Object) -> Object:
     if status["phase"] == "Succeeded":
         return {"type": "Initialized", "status": "True", "reason": "PodCompleted"}
     by_name = {s["name"]: s for s in status.get("initContainerStatuses") or []}
-    started = any(
-        "running" in (s.get("state") or {}) or "terminated" in (s.get("state") or {})
-        for s in status.get("containerStatuses") or []
-    )
+    started = any(_has_started(s.get("state") or {}) for s in status.get("containerStatuses") or [])
     incomplete = []
     for container in spec.init_containers(pod):
         entry = by_name.get(container["name"])
@@ -54,6 +53,10 @@ def _initialized(pod: Object, status: Object) -> Object:
         message = f"containers with incomplete status: [{' '.join(incomplete)}]"
         return {"type": "Initialized", "status": "False", "reason": "ContainersNotInitialized", "message": message}
     return {"type": "Initialized", "status": "True"}
+
+
+def _has_started(state: Object) -> bool:
+    return "running" in state or ("terminated" in state and state["terminated"].get("message") != NEVER_STARTED)
 
 
 def _ready(pod: Object, status: Object) -> list[Object]:

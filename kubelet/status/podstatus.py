@@ -23,7 +23,6 @@ from minik8s.kubelet.status import conditions
 
 _MAX_MESSAGES = 12 * 1024  # shared evenly by a pod's containers (upstream's normalizeStatus)
 _NOT_FOUND_MESSAGE = "The container could not be located when the pod was {}.  The container used to be Running"
-_NEVER_STARTED_MESSAGE = "The container could not be located when the pod was terminated"
 
 
 @dataclass(slots=True)
@@ -118,7 +117,7 @@ def _end_waiting_containers(status: Object, *, was_initialized: bool) -> None:
     initialized = was_initialized or not init or any(map(has_run, regular))
     for entry in (*reached, *(regular if initialized else ())):
         if "waiting" in entry["state"]:
-            unknown = {"exitCode": 137, "reason": "ContainerStatusUnknown", "message": _NEVER_STARTED_MESSAGE}
+            unknown = {"exitCode": 137, "reason": "ContainerStatusUnknown", "message": conditions.NEVER_STARTED}
             entry["state"] = {"terminated": {**unknown, "startedAt": None, "finishedAt": None}}
 
 
@@ -310,7 +309,7 @@ def phase(pod: Object, status: Object, *, terminal: bool = False) -> str:
         return "Failed"
     if pending and not started:
         return "Pending"
-    if counts["waiting"] and not terminal:
+    if counts["waiting"] and (counts["running"] or not terminal):
         return "Pending"
     if counts["running"]:
         return "Running"

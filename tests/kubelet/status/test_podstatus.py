@@ -305,3 +305,13 @@ def test_waiting_containers_end_with_a_pod_that_was_initialized_before_its_end(l
         of, observed(of, sandbox(of, ready=False), run(of, "i", exit=0)), terminating=True, was_initialized=before
     )
     assert list(found["containerStatuses"][0]["state"]) == ["terminated" if before else "waiting"]
+
+
+def test_a_container_that_never_starts_makes_a_terminating_pod_neither_running_nor_initialized() -> None:
+    of = pod("a", "b")
+    assert status(of, observed(of, sandbox(of), run(of, "a")), terminating=True)["phase"] == "Pending"
+    of = pod("a", init=[container("i", restartPolicy="Always")])
+    found = status(
+        of, observed(of, sandbox(of, ready=False), run(of, "i", exit=0)), terminating=True, was_initialized=True
+    )
+    assert condition(found, "Initialized") == ("False", "ContainersNotInitialized")
