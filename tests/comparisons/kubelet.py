@@ -1,7 +1,8 @@
 """Kubelet: a pod goes through the same statuses, and its containers see the same. It needs root and containerd.
 
 The targets are two nodes of one cluster, both on containerd, in a network namespace with no route out. After each
-step, the settled status is compared, with the phases so far and what the containers have reported.
+step, the settled status is compared, with the phases so far and what the containers have reported, and then the order
+of the statuses on the way there (:mod:`.status_order`).
 """
 
 import asyncio
@@ -9,19 +10,20 @@ import json
 import os
 import re
 import time
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
+from functools import lru_cache
 from pathlib import Path
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.patch import MERGE_PATCH
 from minik8s.kubeclient import Client, Config, InformerFactory
-from tests.comparisons import pods
+from tests.comparisons import pods, status_order
 from tests.comparisons.clusters import LocalCluster, leave_the_network
-from tests.comparisons.comparison import Comparison, Listed, Targets
+from tests.comparisons.comparison import Comparison, Difference, Listed, Targets
 from tests.comparisons.lockstep import settle
 from tests.controllers.upstream.snapshot import _flow
-from tests.waiting import eventually_async
+from tests.waiting import eventually_async, stretched
 
 _MASKS = (
     (r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", "<uid>"),
@@ -31,9 +33,15 @@ _MASKS = (
     (r"\b10\.(?!96\.)\d+\.\d+\.\d+", "<pod-ip>"),
     (r"kube-api-access-\w+", "kube-api-access"),
     (r"side-(real|ours)", "<side>"),
+    (r"(kube-\w+)/1\.\d+", r"\1/<version>"),
+    (r"(?m)(: WEB_.*)10\.96\.\d+\.\d+", r"\1<service-ip>"),
 )
+_STARTING = ("PodInitializing", "ContainerCreating")
 #: A state with one of these is on its way to another.
-_PASSING = re.compile(r"CrashLoopBackOff|^containerStatuses.*ContainerCreating|^no status|^pending:", re.MULTILINE)
+_PASSING = re.compile(
+    r"CrashLoopBackOff|state: .*PostStartHookError|^no status|^pending:",
+    re.MULTILINE,
+)
 
 
 @dataclass
@@ -54,6 +62,8 @@ class Node:
         metadata = {"name": "data", "namespace": self.name}
         await self.client.resource("v1", "configmaps").create({"metadata": metadata, "data": pods.DATA})
         await self.client.resource("v1", "secrets").create({"metadata": metadata, "stringData": pods.DATA})
+        service = {"metadata": metadata | {"name": "web"}, "spec": {"ports": [{"name": "web-ui", "port": 80}]}}
+        await self.client.resource("v1", "services").create(service)
         accounts = self.client.resource("v1", "serviceaccounts")
 
         async def has_account():
@@ -71,24 +81,38 @@ class Player:
         self._api = node.client.resource("v1", "pods")
         self._directory = node.folder / name
         self._status = {}
+        self._lines = ["no status"]
         self._phases = []
-        self._hooked = []
+        self._steps = {}
+        self._policy = "Always"
+        self._too_early = set()
+        self._ending = False
+        #: The statuses since the last step, after the one before it.
+        self.statuses = []
         self.changed = time.monotonic()
         node.players[name] = self
 
     def notice(self, pod):
         self._status = pod["status"]
+        self.statuses.append(pod["status"])
+        if "startTime" in self._status:
+            self._lines = list(_status_lines(self._status))
+        self._too_early.update(each["name"] for each in self._running() if self._awaits_hook(each))
         self.changed = time.monotonic()
         if [pod["status"]["phase"]] != self._phases[-1:]:
             self._phases.append(pod["status"]["phase"])
 
     async def start(self, script):
         spec = pods.pod_spec(script, str(self._directory)) | {"nodeName": self._node.name}
-        self._hooked = [step["name"] for step in script if "postStart" in step]
-        self._directory.mkdir(parents=True)
+        self._steps = {step["name"]: step for step in script if step["do"] == "container"}
+        self._policy = spec.get("restartPolicy", "Always")
+        (self._directory / "cgi-bin").mkdir(parents=True)
         self._directory.chmod(0o777)
+        (self._directory / "cgi-bin/hook").write_text(pods.HOOK)
+        (self._directory / "cgi-bin/hook").chmod(0o755)
         for container in (*spec["initContainers"], *spec["containers"]):
-            fifo = self._directory / f"{container['name']}.fifo"
+            self._file(container, "readiness").touch()
+            fifo = self._file(container, "fifo")
             os.mkfifo(fifo)
             fifo.chmod(0o666)
         # The finalizer keeps the last status.
@@ -103,32 +127,88 @@ class Player:
 
     async def play(self, step):
         self.changed = time.monotonic()
+        self.statuses = [self._status]
         if step["do"] == "delete":
+            self._ending = True
             await self._api.delete(self._name, self._node.name)
+        elif step["do"] == "deadline":
+            self._ending = True
+            patch = {"spec": {"activeDeadlineSeconds": 1}}
+            await self._api.patch(self._name, patch, self._node.name, content_type=MERGE_PATCH)
+        elif step["do"] in ("exit", "liveness") and not self._file(step, "alive").exists():
+            pass  # the container is not running, or the shrinker has removed it
         elif step["do"] == "exit":
-            with suppress(OSError):  # the container is not running, or the shrinker has removed it
-                fifo = os.open(self._directory / f"{step['name']}.fifo", os.O_WRONLY | os.O_NONBLOCK)
-                os.write(fifo, f"{step['code']}\n".encode())
-                os.close(fifo)
-        elif (switch := self._directory / f"{step['name']}.{step['do']}").exists():
+            self._file(step, "doomed").touch()
+            fifo = os.open(self._file(step, "fifo"), os.O_WRONLY | os.O_NONBLOCK)
+            os.write(fifo, f"{step['code']}\n".encode())
+            os.close(fifo)
+        elif (switch := self._file(step, step["do"])).exists():
             switch.unlink()
         else:
             switch.touch()
 
+    def _file(self, container, suffix):
+        return self._directory / f"{container['name']}.{suffix}"
+
+    def _containers(self):
+        return (*self._status.get("initContainerStatuses", ()), *self._status.get("containerStatuses", ()))
+
+    def _running(self):
+        return [each for each in self._containers() if "running" in each["state"]]
+
+    def _has_noted(self, container, word):
+        """Return whether the container's trace has ``word`` once for each run that its status knows of."""
+        trace = self._file(container, "trace")
+        return trace.exists() and trace.read_text().splitlines().count(word) > container["restartCount"]
+
+    def _awaits_hook(self, container):
+        return "postStart" in self._steps.get(container["name"], ()) and not self._has_noted(container, "postStart")
+
+    def _is_behind(self, container):
+        """Return whether the status of a running container has yet to follow its files, or they have to follow it."""
+        step = self._steps.get(container["name"], {})
+        started = "startup" not in step or self._file(container, "startup").exists()
+        ready = step.get("readiness") in (None, "tcpSocket") or self._file(container, "readiness").exists()
+        return (
+            not self._has_noted(container, "start")
+            or not self._file(container, "alive").exists()
+            or self._file(container, "doomed").exists()
+            or ("liveness" in step and started and self._file(container, "liveness").exists())
+            or (container["started"], container["ready"]) != (started, started and ready)
+        )
+
+    def _pending(self):
+        """Yield what must still change, however long a busy machine takes."""
+        yield from (each["name"] for each in self._running() if self._is_behind(each))
+        if self._status.get("phase") in ("Succeeded", "Failed"):
+            if status_order.facts(self._status)["pod", "PodReadyToStartContainers"] == "True":
+                yield "the sandbox"
+            return
+        if self._ending:
+            yield "the end"
+        its_turn = True
+        for each in self._containers():
+            name = each["name"]
+            code = each["state"].get("terminated", {}).get("exitCode")
+            is_due = its_turn and each["state"].get("waiting", {}).get("reason") in _STARTING
+            is_unreported = "running" not in each["state"] and self._file(each, "alive").exists()
+            if is_due or is_unreported or (code is not None and self._restarts(name, code)):
+                yield name
+            if not name.startswith("app"):
+                its_turn = its_turn and (each["started"] if name.startswith("sidecar") else code == 0)
+
+    def _restarts(self, name, code):
+        if name.startswith("sidecar"):
+            return True
+        return self._policy != "Never" if code else self._policy == "Always" and name.startswith("app")
+
     def state(self):
-        lines = [
-            f"phases: {self._phases}",
-            *(_status_lines(self._status) if "startTime" in self._status else ["no status"]),
-        ]
+        lines = [f"phases: {self._phases}", *self._lines]
         for file in sorted((*self._directory.glob("*.seen"), *self._directory.glob("*.trace"))):
             lines += [f"{file.name}: {line}" for line in file.read_text().splitlines()]
-        lines += [f"pending: {file.name}" for file in sorted(self._directory.glob("*.liveness"))]
-        traces = (self._directory / f"{name}.trace" for name in self._hooked)
-        lines += [f"pending: {file.name}" for file in traces if file.exists() and file.read_text().endswith("start\n")]
-        text = "\n".join(lines).replace(self._name, "<pod>")
-        for pattern, mask in _MASKS:
-            text = re.sub(pattern, mask, text)
-        return text
+        lines += [f"running before the end of its postStart hook: {name}" for name in sorted(self._too_early)]
+        lines += [f"pending: {what}" for what in self._pending()]
+        return _masked("\n".join(lines).replace(self._name, "<pod>"))
 
 
 def _status_lines(status):
@@ -141,19 +221,16 @@ def _status_lines(status):
             yield f"{name}: {_flow(value)}"
 
 
-def _without_generations(match):
-    return re.sub(r"observedGeneration: \d+", "observedGeneration", match[0])
-
-
-def _without_ready_reasons(match):
-    return re.sub(r"(type: (Containers)?Ready, status: False).*", r"\1", match[0])
+@lru_cache(maxsize=100)
+def _masked(text):
+    for pattern, mask in _MASKS:
+        text = re.sub(pattern, mask, text)
+    return text
 
 
 class Kubelet(Comparison):
     parallel = 4
     listed = (
-        Listed("ours observes a finished pod's deletion", r"(?s)(Succeeded|Failed)'\].*?^phase:", _without_generations),
-        Listed("ours always says PodFailed", r"(?s)Failed'\].*?^phase:", _without_ready_reasons),
         Listed("ours has these on disk", r"(/v/(secret|optional|downward|projected)) (tmpfs|ext.*|xfs|btrfs)$", r"\1"),
     )
 
@@ -202,8 +279,13 @@ class Kubelet(Comparison):
             for count in range(declared, len(script) + 1):
                 if count > declared:
                     await asyncio.gather(*(player.play(script[count - 1]) for player in players))
-                if difference := await settle(self, players, count, hold=6, quiet=45, passing=_PASSING):
+                quiet = min(stretched(50), 120)  # longer than the longest back-off
+                if difference := await settle(self, players, count, hold=5, quiet=quiet, passing=_PASSING):
                     return difference
+                if pairs := status_order.inversions(*(player.statuses for player in players)):
+                    real = "\n".join(f"{first} before {second}" for first, second in pairs)
+                    ours = "\n".join(f"{second} before {first}" for first, second in pairs)
+                    return Difference(count, real, ours)
             return None
         finally:
             await asyncio.gather(*(player.stop() for player in players))

@@ -1,7 +1,8 @@
 """Generates scripts for the kubelets, and builds their pods. :mod:`.kubelet` plays them.
 
 A script first declares one pod (``pod`` and ``container`` steps), then makes things happen to it. Each container
-reports what it sees into a hostPath directory, ``/ctl``, and runs until it reads an exit code from a FIFO there.
+reports what it sees into a hostPath directory, ``/ctl``, and runs until it reads an exit code from a FIFO there. Files
+in that directory decide its probes.
 """
 
 from random import Random
@@ -16,8 +17,8 @@ _PROGRAM = r"""
 exec 3<>/ctl/$0.fifo
 note() { echo "$*" >> /ctl/$0.trace; }
 alive() { case $0 in sidecar*) cd /ctl; echo "while" *.alive;; esac; }
-trap 'note TERM `alive`; rm /ctl/$0.alive; exit $ON_TERM' TERM
-note start
+trap 'note TERM `alive`; rm /ctl/$0.alive; [ $ON_TERM = ignore ] && exec sleep 1000; exit $ON_TERM' TERM
+note start; rm -f /ctl/$0.doomed
 {
   echo "arguments: $*"; echo "id: `id -u` `id -g` `id -G`"; echo "cwd: $PWD umask: `umask`"; uname -n
   env -0 | tr '\n\0' '~\n' | sort
@@ -29,15 +30,23 @@ note start
   cd /sys/fs/cgroup; grep -s . memory/memory.limit_in_bytes cpu/cpu.shares cpu/cpu.cfs_quota_us memory.max cpu.max cpu.weight
   find -L /v /var/run/secrets -name '..*' -prune -o -printf '%p %y %m %U:%G\n' | sort
   find -L /v -name '..*' -prune -o -type f -exec grep -sH '' {} + | sort
-  stat -f -c '%n %T' /v/*; stat -c '%n %a %u:%g' /dev/termination-log /etc/hosts
+  stat -f -c '%n %T' /v/*; stat -f -c '%n %b blocks' /v/memory /v/unsized; stat -c '%n %a %u:%g' $MESSAGE /etc/hosts
 } > /ctl/$0.new 2>&1
+[ -z $PORT ] || busybox httpd -p $PORT -h /ctl
 mv /ctl/$0.new /ctl/$0.seen; touch /ctl/$0.alive
 echo "log of $0"
 read code <&3
 rm /ctl/$0.alive
-[ $code = 1 ] || echo "exit $code" > /dev/termination-log
+[ $code = 1 ] || echo "exit $code" > $MESSAGE
 exit $code
 """
+#: What an httpGet hook requests, as ``/ctl/cgi-bin/hook``.
+HOOK = r"""#!/bin/sh
+echo "preStop $HTTP_USER_AGENT $HTTP_ACCEPT $HTTP_X_NOTE" >> /ctl/$QUERY_STRING.trace
+printf 'Content-Type: text/plain\r\n\r\n'
+"""
+_PROBES = ("readiness", "liveness", "startup")
+_HOOKS = ("postStart", "preStop")
 _ITEMS = [{"key": "plain", "path": "deep/er/file", "mode": 0o440}, {"key": "with-dash", "path": "second"}]
 _FIELDS = [
     {"path": "labels", "fieldRef": {"fieldPath": "metadata.labels"}},
@@ -46,6 +55,7 @@ _FIELDS = [
 _VOLUMES = {
     "empty": {"emptyDir": {}},
     "memory": {"emptyDir": {"medium": "Memory", "sizeLimit": "8Mi"}},
+    "unsized": {"emptyDir": {"medium": "Memory"}},
     "config": {"configMap": {"name": "data"}},
     "items": {"configMap": {"name": "data", "items": _ITEMS, "defaultMode": 0o600}},
     "secret": {"secret": {"secretName": "data", "defaultMode": 0o400}},
@@ -55,7 +65,7 @@ _VOLUMES = {
 }  # fmt: skip
 _SUB_PATHS = {"empty": "a/b", "memory": "a", "config": "plain", "items": "deep", "secret": "plain", "downward": "name"}
 _POD_FIELDS = ["metadata.name", "metadata.uid", "metadata.labels['app']", "spec.nodeName", "spec.serviceAccountName"]
-_POD_FIELDS += ["status.podIP", "status.podIPs", "status.hostIP", "metadata.annotations['none']"]
+_POD_FIELDS += ["status.podIP", "status.podIPs", "status.hostIP", "status.hostIPs", "metadata.annotations['none']"]
 
 
 def _some(random: Random, chance: float, **fields):
@@ -66,7 +76,7 @@ def _environment(random: Random):
     def variable():
         resource = random.choice(["limits.cpu", "requests.cpu", "limits.memory", "requests.memory"])
         divisor = random.choice(["1", "1m" if "cpu" in resource else "1Mi"])
-        key = {"name": "data", "key": random.choice([*DATA, "missing"]), "optional": True}
+        key = {"name": "data", "key": random.choice([*DATA, "missing"]), **_some(random, 0.7, optional=True)}
         return random.choice(
             [
                 {"value": random.choice(["x", "", "$(A)-$(B)", "$$(A)", "$(NONE) $(A", "$(KUBERNETES_SERVICE_PORT)"])},
@@ -86,7 +96,11 @@ def _mounts(random: Random):
     mounts = []
     for name in random.sample(sorted(_VOLUMES), random.randint(1, 3)):
         mount = {"name": name, "mountPath": f"/v/{name}", **_some(random, 0.3, readOnly=True)}
-        mounts.append(mount | (_some(random, 0.3, subPath=_SUB_PATHS[name]) if name in _SUB_PATHS else {}))
+        if name == "empty" and random.random() < 0.3:
+            mount["subPathExpr"] = random.choice(["on-$(ON_TERM)", "$(ON_TERM)/$(A)"])
+        elif name in _SUB_PATHS:
+            mount |= _some(random, 0.3, subPath=_SUB_PATHS[name])
+        mounts.append(mount)
     return mounts
 
 
@@ -99,8 +113,10 @@ def _identity(random: Random):
 def _container(random: Random, role: str, number: int) -> Step:
     capabilities = random.choice([{"drop": ["ALL"]}, {"add": ["NET_ADMIN"], "drop": ["CHOWN"]}])
     context = _some(random, 0.3, capabilities=capabilities, allowPrivilegeEscalation=False, readOnlyRootFilesystem=True)
+    if "allowPrivilegeEscalation" not in context:
+        context |= _some(random, 0.15, privileged=True)
     sizes = {"cpu": random.choice(["250m", "300m"]), "memory": random.choice(["64Mi", "100M"])}
-    requests = {"cpu": "10m", "memory": "16Mi"}
+    requests = {"cpu": "10m", "memory": random.choice(["16Mi", "60Mi"])}
     source = {random.choice(["configMapRef", "secretRef"]): {"name": "data"}, **_some(random, 0.5, prefix="P_")}
     step = {"do": "container", "name": f"{role}{number}"}
     step |= _some(random, 0.6, env=_environment(random), volumeMounts=_mounts(random))
@@ -113,10 +129,19 @@ def _container(random: Random, role: str, number: int) -> Step:
         args=["$(A)", "$$(B)", "$(plain)"],
         workingDir=random.choice(["/tmp", "/made/here"]),
         terminationMessagePolicy="FallbackToLogsOnError",
+        terminationMessagePath="/var/message",
         onTerm=143,
     )
     if role != "init":
-        step |= _some(random, 0.25, readiness=True, liveness=True, startup=True, preStop=True, postStart=True)
+        step |= _some(
+            random,
+            0.25,
+            readiness=random.choice(["exec", "httpGet", "tcpSocket"]),
+            liveness="exec",
+            startup=random.choice(["exec", "httpGet"]),
+            preStop=random.choice(["exec", "failing", "httpGet", "sleep"]),
+            postStart=random.choice(["exec", "exec", "failing"]),
+        )
     return step
 
 
@@ -138,6 +163,7 @@ def _pod(random: Random) -> Step:
             setHostnameAsFQDN=True,
             hostAliases=[{"ip": "192.0.2.1", "hostnames": ["one.test", "two.test"]}],
             dnsConfig=dns,
+            dnsPolicy="Default",
             enableServiceLinks=False,
             automountServiceAccountToken=False,
             shareProcessNamespace=True,
@@ -149,7 +175,12 @@ def _pod(random: Random) -> Step:
 def generate(random: Random) -> Script:
     roles = [random.choice(["init", "sidecar"]) for _ in range(random.choice([0, 1, 1, 2]))]
     roles += ["app"] * random.choice([1, 1, 2])
-    containers = [_container(random, role, number) for number, role in enumerate(roles)]
+    numbers = random.sample(range(10), len(roles))  # so that the names are in no order
+    containers = [_container(random, role, number) for number, role in zip(numbers, roles, strict=True)]
+    if "sidecar" not in roles:  # which would be left with 2 s to stop: too few on a busy machine
+        containers[-1] |= _some(random, 0.2, onTerm="ignore")
+    if random.random() < 0.1:  # the Guaranteed class
+        containers = [each | {"resources": {"limits": {"cpu": "150m", "memory": "64Mi"}}} for each in containers]
     script = [_pod(random), *containers]
     for container in containers:  # what it takes to get through the start
         name = container["name"]
@@ -162,36 +193,58 @@ def generate(random: Random) -> Script:
         exits = {"do": "exit", "code": random.choice([0, 0, 1, 3])}
         probes = [{"do": probe} for probe in ("readiness", "liveness") if probe in container]
         script.append(random.choice([exits, *probes, *probes]) | {"name": container["name"]})
+    if random.random() < 0.15:  # it may end before it has started
+        del script[random.randint(1 + len(containers), len(script)) :]
+    if random.random() < 0.1:
+        script.append({"do": "deadline"})
     return [*script, {"do": "delete"}]
+
+
+def _shell(line: str):
+    return {"exec": {"command": ["sh", "-c", line]}}
+
+
+def _probe(step: Step, probe: str):
+    file = f"{step['name']}.{probe}"
+    if probe == "liveness":
+        action = _shell(f"! mv /ctl/{file} /ctl/{step['name']}.doomed")  # it fails once
+    elif step[probe] == "exec":
+        action = {"exec": {"command": ["test", "-e", f"/ctl/$(NAME).{probe}"]}}
+    elif step[probe] == "httpGet":
+        action = {"httpGet": {"port": step["name"], "path": file}}
+    else:
+        action = {"tcpSocket": {"port": step["name"]}}
+    return action | {"periodSeconds": 2, "timeoutSeconds": 60, "failureThreshold": 1000 if probe == "startup" else 1}
+
+
+def _hook(step: Step, hook: str):
+    name = step["name"]
+    if step[hook] == "sleep":
+        return {"sleep": {"seconds": 1}}
+    if step[hook] == "httpGet":
+        headers = [{"name": "X-Note", "value": "one"}]
+        return {"httpGet": {"port": name, "path": f"/cgi-bin/hook?{name}", "httpHeaders": headers}}
+    line = f"echo {hook} >> /ctl/{name}.trace"
+    if hook == "postStart":  # it lasts, so that a status that does not wait for it shows
+        line = f"until test -e /ctl/{name}.alive; do sleep 0.5; done; sleep 2; {line}"
+    if step[hook] == "failing":
+        line += f"; ! mkdir /ctl/{name}.{hook}-failed"  # it fails once
+    return _shell(line)
 
 
 def _container_spec(step: Step):
     name = step["name"]
-
-    def shell(line):
-        return {"exec": {"command": ["sh", "-c", line]}}
-
-    probes = {
-        "readiness": (f"test ! -e /ctl/{name}.readiness", 1),
-        "liveness": (f"! rm /ctl/{name}.liveness", 1),  # it fails once
-        "startup": (f"test -e /ctl/{name}.startup", 1000),
-    }
-    hooks = {
-        "postStart": f"until test -e /ctl/{name}.alive; do sleep 0.2; done; echo postStart >> /ctl/{name}.trace",
-        "preStop": f"echo preStop >> /ctl/{name}.trace",
-    }
-    spec = {field: value for field, value in step.items() if field not in ("do", "onTerm", *probes, *hooks)}
+    spec = {field: value for field, value in step.items() if field not in ("do", "onTerm", *_PROBES, *_HOOKS)}
     spec |= {"image": "mk8s.local/host", "imagePullPolicy": "IfNotPresent", "command": ["sh", "-c", _PROGRAM, name]}
-    spec["env"] = [*step.get("env", ()), {"name": "ON_TERM", "value": str(step.get("onTerm", 0))}]
+    variables = {"NAME": name, "ON_TERM": step.get("onTerm", 0)}
+    variables["MESSAGE"] = step.get("terminationMessagePath", "/dev/termination-log")
+    if any(step.get(field) in ("httpGet", "tcpSocket") for field in (*_PROBES, *_HOOKS)):
+        variables["PORT"] = 8000 + int(name[-1])
+        spec["ports"] = [{"name": name, "containerPort": variables["PORT"]}]
+    spec["env"] = [*step.get("env", ()), *({"name": key, "value": str(value)} for key, value in variables.items())]
     spec["volumeMounts"] = [*step.get("volumeMounts", ()), {"name": "ctl", "mountPath": "/ctl"}]
-    spec["lifecycle"] = {hook: shell(line) for hook, line in hooks.items() if hook in step} or None
-    for probe, (line, failures) in probes.items():
-        if probe in step:
-            spec[f"{probe}Probe"] = shell(line) | {
-                "periodSeconds": 2,
-                "timeoutSeconds": 60,
-                "failureThreshold": failures,
-            }
+    spec["lifecycle"] = {hook: _hook(step, hook) for hook in _HOOKS if hook in step} or None
+    spec |= {f"{probe}Probe": _probe(step, probe) for probe in _PROBES if probe in step}
     return spec | ({"restartPolicy": "Always"} if name.startswith("sidecar") else {})
 
 

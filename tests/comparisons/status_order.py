@@ -1,0 +1,58 @@
+"""Compares the order in which two kubelets report the same changes of a pod's status.
+
+A kubelet sends only its latest status, so either may skip a state or report two changes at once. What counts is a pair
+of changes that both report, in opposite orders, although the pod's rules order them.
+"""
+
+import itertools
+from typing import NamedTuple
+
+
+class Change(NamedTuple):
+    """``subject`` is "pod" or a container's name."""
+
+    subject: str
+    field: str
+    value: str
+
+    def __str__(self) -> str:
+        return f"{self.subject} {self.field}={self.value}"
+
+
+def facts(status) -> dict[tuple[str, str], str]:
+    """Return the values of a status whose order is compared, by subject and field."""
+    found = {("pod", "phase"): status["phase"]}
+    found |= {("pod", each["type"]): each["status"] for each in status.get("conditions", ())}
+    for each in (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())):
+        ((state, details),) = each["state"].items()
+        run = f"in run {each['restartCount']}"
+        found[each["name"], "state"] = f"{details.get('reason', state)} {run}"
+        found |= {(each["name"], field): f"{each[field]} {run}" for field in ("started", "ready")}
+    return found
+
+
+def changes(statuses) -> dict[Change, int]:
+    """Return each change after the first status, with the number of the status that first has it."""
+    found = {}
+    for number, (before, after) in enumerate(itertools.pairwise(map(facts, statuses))):
+        for key, value in after.items() - before.items():
+            found.setdefault(Change(*key, value), number)
+    return found
+
+
+def _are_concurrent(one: Change, other: Change) -> bool:
+    """Return whether two changes may come in any order: nothing waits for readiness or for a regular container."""
+    if one.subject == other.subject:
+        return False
+    return "ready" in (one.field, other.field) or (one.subject.startswith("app") and other.subject.startswith("app"))
+
+
+def inversions(real, ours) -> list[tuple[Change, Change]]:
+    """Return the pairs of changes that come in this order in the statuses ``real``, and in the other in ``ours``."""
+    theirs = changes(real)
+    mine = changes(ours)
+    return [
+        (first, second)
+        for first, second in itertools.permutations(sorted(theirs.keys() & mine.keys()), 2)
+        if theirs[first] < theirs[second] and mine[first] > mine[second] and not _are_concurrent(first, second)
+    ]

@@ -1,0 +1,27 @@
+"""Two kubelets may skip statuses, but not report them in opposite orders."""
+
+from tests.comparisons.status_order import Change, inversions
+
+
+def status(phase, **states):
+    fields = {"restartCount": 0, "started": False, "ready": False}
+    return {"phase": phase, "containerStatuses": [{"name": k, "state": {v: {}}, **fields} for k, v in states.items()]}
+
+
+def test_changes_in_opposite_orders_are_found_and_merged_ones_are_not():
+    first = status("Running", app1="running")
+    last = status("Failed", app1="terminated")
+    real = [first, status("Running", app1="terminated"), last]
+    assert inversions(real, [first, last]) == []
+    assert inversions(real, [first, status("Failed", app1="running"), last]) == [
+        (Change("app1", "state", "terminated in run 0"), Change("pod", "phase", "Failed"))
+    ]
+
+
+def test_regular_containers_end_in_any_order_but_not_after_a_sidecar():
+    def ending(one, other):
+        states = [("running", "running"), ("terminated", "running"), ("terminated", "terminated")]
+        return [status("Running", **{one: first, other: second}) for first, second in states]
+
+    assert not inversions(ending("app1", "app2"), ending("app2", "app1"))
+    assert inversions(ending("app1", "sidecar2"), ending("sidecar2", "app1"))
