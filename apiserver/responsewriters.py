@@ -60,6 +60,8 @@ async def _offer_protobuf(request: Request, response: Response) -> None:
     if response.status == 406 or (response.status == 200 and request.info.verb == "list"):
         return  # nothing is acceptable, or the list handler has already chosen JSON
     accept = request.header(b"accept")
+    if response.status >= 400 and accept.count("as=") > accept.count(","):
+        return  # no clause accepts a plain Status, so upstream falls back to JSON
     if len(response.body) > PIECE_BYTES:
         await asyncio.to_thread(_to_preferred_protobuf, response, accept)
     else:

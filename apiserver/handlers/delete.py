@@ -50,8 +50,9 @@ _ANSWER_WITH_OBJECT = frozenset(
 )
 #: Kinds whose default propagation policy is Orphan, as upstream, for backward compatibility.
 _ORPHANING = ("jobs.batch", "replicationcontrollers")
+_DEFINITIONS = "customresourcedefinitions.apiextensions.k8s.io"
 #: Kinds whose storage upstream checks a deletion's preconditions itself, in other words.
-_OWN_PRECONDITIONS = ("namespaces", "customresourcedefinitions.apiextensions.k8s.io")
+_OWN_PRECONDITIONS = ("namespaces", _DEFINITIONS)
 _PODS_STAY = (
     "child pods are preserved by default when jobs are deleted; "
     "set propagationPolicy=Background to remove them or set propagationPolicy=Orphan to suppress this warning"
@@ -260,6 +261,10 @@ async def _decide(
             return _terminate_namespace(endpoint, new, options), False
         if (new.get("spec") or {}).get("finalizers"):
             return current, False
+    if endpoint.resource.group_resource == _DEFINITIONS and not metadata.get("deletionTimestamp"):
+        # As upstream, its generation stays. A new one could end the watches before they see its objects deleted.
+        new["metadata"]["deletionTimestamp"] = meta.now_rfc3339()
+        return new, False
     graceful, pending = _grace(endpoint, new, options)
     if pending:
         return current, False

@@ -110,8 +110,8 @@ async def listing(request: Request, endpoint: Endpoint, selection: Selection) ->
         await cacher.consistent()
     else:
         await cacher.wait_for(version)
-    if version == 0:
-        limit = 0  # upstream's watch cache ignores the limit here
+    if version == 0 and endpoint.resource.storage_prefix != "events":
+        limit = 0  # upstream's watch cache, which Events do not have, ignores the limit here
     if selection.terms:
         await ensure_indexes(endpoint.cache, Query(selection.scope, selection.matches, selection.terms))
     revision = cacher.revision

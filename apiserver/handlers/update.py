@@ -104,7 +104,7 @@ async def admitted_update(
     dedup_owner_references(request, new, admitted=True)
     (prepare or strategy.before_update)(new, current)
     await chain.validate(attributes)
-    if not info.subresource:
+    if info.subresource in ("", "scale"):
         request.warnings += strategy.warnings(new, current)
     # A PUT or an apply states the whole object. A patch or a subresource's write sets only what it changes.
     partial = bool(info.subresource) or (info.verb == "patch" and not owned)

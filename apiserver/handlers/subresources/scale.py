@@ -4,6 +4,7 @@ A manager that writes a Scale owns the workload's ``spec.replicas``, so ``manage
 """
 
 from collections.abc import Callable
+from dataclasses import replace
 from functools import cache
 
 from minik8s.apimachinery import errors
@@ -90,6 +91,16 @@ async def _apply(request: Request, endpoint: Endpoint, context: Context) -> Resp
     return await _write(request, endpoint, context, wanted, options)
 
 
+def _validate(resource: Resource, scale: Object, metadata: Object) -> None:
+    """Raise 422 if a built-in kind's Scale is invalid, or 409 if it names another UID than the object's ``metadata``."""
+    if found := validate_scale(scale):
+        raise errors.invalid(_RESOURCE, metadata["name"], found)
+    uid = scale["metadata"].get("uid")
+    if uid and uid != metadata["uid"]:
+        why = f"Precondition failed: UID in precondition: {uid}, UID in object meta: {metadata['uid']}"
+        raise errors.conflict(replace(resource, plural=f"{resource.plural}/scale"), metadata["name"], why)
+
+
 async def _write(request: Request, endpoint: Endpoint, context: Context, wanted: Wanted, options: Options) -> Response:
     info, scaling, api_version = request.info, endpoint.strategy.scaling, endpoint.resource.api_version
     versions = served_versions(endpoint.resource)
@@ -112,8 +123,8 @@ async def _write(request: Request, endpoint: Endpoint, context: Context, wanted:
         if not left:
             del metadata["managedFields"]
         scaling.write(new, scale)
-        if endpoint.resource.definition is None and (found := validate_scale(scale)):
-            raise errors.invalid(_RESOURCE, info.name, found)
+        if endpoint.resource.definition is None:
+            _validate(endpoint.resource, scale, metadata)
         metadata["resourceVersion"] = scale["metadata"].get("resourceVersion") or metadata["resourceVersion"]
         return await admitted_update(request, endpoint, context.admission, new, current, None, options, owned=True)
 

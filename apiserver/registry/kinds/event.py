@@ -152,4 +152,5 @@ def to_events(event: Object) -> Object:
     """Convert a core/v1 Event to events.k8s.io/v1."""
     if event.get("apiVersion") == "events.k8s.io/v1":
         return event
-    return {**{_BACK.get(k, k): v for k, v in event.items()}, "apiVersion": "events.k8s.io/v1"}
+    # Only core/v1 has fields that are serialized when they are empty strings.
+    return {**{_BACK.get(k, k): v for k, v in event.items() if v != ""}, "apiVersion": "events.k8s.io/v1"}
