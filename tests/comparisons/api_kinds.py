@@ -34,6 +34,29 @@ METADATA_EDITS: list[Edit] = [
     {"metadata/managedFields": None},
     {"unknown": 1},
 ]
+_OWNER = {"apiVersion": "v1", "kind": "Node", "name": "o", "uid": "3"}
+#: Patches with the operations and directives that no edit produces, by verb.
+LITERAL_PATCHES: dict[str, list[Any]] = {
+    "json": [
+        [{"op": "replace", "path": "/metadata/labels/tier", "value": "db"}],
+        [{"op": "test", "path": "/metadata/labels/tier", "value": "web"}, {"op": "remove", "path": "/metadata/labels/tier"}],
+        [{"op": "copy", "from": "/metadata/labels", "path": "/metadata/annotations"}],
+        [{"op": "move", "from": "/metadata/labels/tier", "path": "/metadata/labels/moved"}],
+        [{"op": "add", "path": "/metadata/finalizers/-", "value": "a.io/z"}],
+        [{"op": "remove", "path": "/metadata/finalizers/0"}],
+        [],
+    ],
+    "strategic": [
+        {"metadata": {"annotations": {"$patch": "replace", "other": "1"}}},
+        {"metadata": {"$deleteFromPrimitiveList/finalizers": ["a.io/x"]}},
+        {"metadata": {"$setElementOrder/finalizers": ["a.io/x", "a.io/y"], "finalizers": ["a.io/y"]}},
+        {"metadata": {"ownerReferences": [{"$patch": "delete", "uid": "1"}]}},
+        {"metadata": {"ownerReferences": [{"$patch": "replace"}, _OWNER]}},
+        {"metadata": {"$setElementOrder/ownerReferences": [{"uid": "2"}, {"uid": "3"}], "ownerReferences": [_OWNER]}},
+    ],
+}  # fmt: skip
+#: The API version that a step with ``version: v2`` uses for a built-in kind.
+OTHER_VERSIONS = {"events": "events.k8s.io/v1"}
 _TIME = "2020-01-01T00:00:00Z"
 _READY = {"type": "Ready", "status": "True", "reason": "R", "message": "m", "lastTransitionTime": _TIME}
 _CONDITIONS: list[Edit] = [

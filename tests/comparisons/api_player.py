@@ -112,6 +112,8 @@ class Player:
         verb = step["verb"]
         if verb == "redefine":
             await self._redefine(step)
+        elif verb == "undefine":
+            await self._undefine()
         elif verb == "watch":
             await self._watch(step)
         elif verb == "list":
@@ -137,24 +139,32 @@ class Player:
         for watch in self._watches:
             watch.response.close()
         if self._plural == CUSTOM:
-            for obj in (await self._send("GET", self._path({}))).body.get("items", []):
-                if obj["metadata"].get("finalizers"):
-                    patch = [{"op": "remove", "path": "/metadata/finalizers"}]
-                    path = f"{self._path({})}/{obj['metadata']['name']}"
-                    await self._send("PATCH", path, patch, media_type=PATCHES["json"])
+            await self._remove_finalizers()
             await self._send("DELETE", self._definition_path)
         elif self._plural == "services":  # node ports are few
             await self._send("DELETE", self._path({}))
 
+    async def _remove_finalizers(self) -> None:
+        for obj in (await self._send("GET", self._path({}))).body.get("items", []):
+            if obj["metadata"].get("finalizers"):
+                patch = [{"op": "remove", "path": "/metadata/finalizers"}]
+                path = f"{self._path({})}/{obj['metadata']['name']}"
+                await self._send("PATCH", path, patch, media_type=PATCHES["json"])
+
     def _api_version(self, step: Step) -> str:
         if self._plural == CUSTOM:
             return f"{self._group}/{step.get('version', 'v1')}"
+        if step.get("version") == "v2":
+            return api_kinds.OTHER_VERSIONS[self._plural]
         return self._kind.sample["apiVersion"]
+
+    def _is_in_namespace(self, step: Step) -> bool:
+        return self._kind.namespaced and "all_namespaces" not in step
 
     def _path(self, step: Step) -> str:
         version = self._api_version(step)
         parts = ["/apis" if "/" in version else "/api", version]
-        parts += ["namespaces", self._run] if self._kind.namespaced else []
+        parts += ["namespaces", self._run] if self._is_in_namespace(step) else []
         parts += [self._plural, "name" in step and f"{self._run}-{step['name']}", step.get("subresource")]
         return "/".join(filter(None, parts))
 
@@ -190,7 +200,7 @@ class Player:
             query["fieldSelector"] = f"metadata.name!={self._run}-{excluded}"
         if only := query.pop("only", None):
             query["fieldSelector"] = f"metadata.name={self._run}-{only}"
-        if not self._kind.namespaced:
+        if not self._is_in_namespace(step):
             query["labelSelector"] = ",".join(filter(None, (f"run={self._run}", query.get("labelSelector"))))
         return query
 
@@ -231,7 +241,7 @@ class Player:
             edit = edit | {f"metadata/{field}": value for field, value in required.items()}
             base = self._sample(step)
             bodies = {"json": _json_patch(edit), "apply": _edited(base, edit)}
-            body = bodies.get(verb, _merge_patch(base, edit))
+            body = step.get("patch", bodies.get(verb, _merge_patch(base, edit)))
             return await self._send("PATCH", path, body, media_type=PATCHES[verb], **sent)
         if verb == "create":
             path = path.rpartition("/")[0]
@@ -364,6 +374,25 @@ class Player:
         is_shared = versions[0]["schema"] == versions[1]["schema"]
         versions[1]["selectableFields"] = selectable if is_shared else selectable[::-1]
         await self._define("PATCH", self._definition_path)
+        await self._watch_anew()
+
+    async def _undefine(self) -> None:
+        """Delete the CRD, record the watches up to their end, and create it again."""
+        await self._remove_finalizers()
+        await self._drain_watches()
+        await self._must("DELETE", self._definition_path)
+        async with asyncio.timeout(_DEADLINE_SECONDS):
+            for watch in self._watches:
+                events = [event async for event in api_wire.events(watch.response) if event["type"] != "BOOKMARK"]
+                for event in sorted(events, key=lambda event: _metadata(event).get("name", "")):
+                    event["object"].pop("columnDefinitions", None)
+                    self.transcript.add(event["type"], event["object"])
+            while (await self._send("GET", self._definition_path)).status != 404:
+                await asyncio.sleep(_POLL_SECONDS)
+        await self._define("POST", _DEFINITIONS)
+        await self._watch_anew()
+
+    async def _watch_anew(self) -> None:
         for watch in self._watches:
             watch.response.close()
         self._watches = []

@@ -209,3 +209,29 @@ a limit does not make the list of one name exact:
     - {verb: json, name: a, edit: {template/spec/restartPolicy: Never}}
     - {verb: list, since: 1, query: {only: a, limit: 2}}
     - {verb: list, since: 1, query: {exclude: b, limit: 2}}
+a patch of a scale checks the UID, and warns of the template:
+  kind: statefulsets
+  keep: '^merge( |/details/kind)'
+  steps:
+    - {verb: create, name: a, edit: {spec/template/spec/containers/0/resources: {limits: {memory: 100m}}}}
+    - {verb: merge, name: a, subresource: scale, edit: {spec/replicas: 3}, precondition: uid}
+    - {verb: merge, name: a, subresource: scale, edit: {spec/replicas: 3}}
+    - {verb: merge, name: a, subresource: scale, edit: {spec/replicas: 3}}
+a list of Events has pages at any resourceVersion, and no empty strings in events.k8s.io:
+  kind: events
+  keep: '^list( |/items/0/reporting)'
+  steps:
+    - {verb: create, name: a}
+    - {verb: create, name: b}
+    - {verb: list, query: {resourceVersion: "0", limit: 1}}
+    - {verb: list, version: v2}
+an error is JSON for a client that accepts only metadata:
+  kind: configmaps
+  keep: '^get '
+  steps: [{verb: get, name: a, accept: protobuf-metadata}]
+a watch sees the objects of a deleted CRD go, even if its versions differ:
+  kind: lamps
+  keep: '^DELETED/metadata/name'
+  steps:
+    - {verb: redefine, edit: {schema/openAPIV3Schema/properties/spec/properties/size/maximum: 8}}
+    - {verb: undefine}

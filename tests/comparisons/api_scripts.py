@@ -2,7 +2,9 @@
 
 A step has a ``kind`` and a ``verb``, and may have:
 
-- ``name``, ``subresource``, ``query``, and for the custom kind a ``version`` (``both`` in a change to the CRD);
+- ``name``, ``subresource``, ``query``, and for a kind that has two a ``version`` (``both`` in a change to the CRD);
+- ``all_namespaces``, for a list or a watch;
+- ``patch``: the body of a patch, instead of an edit;
 - ``edit``: what to change, and for an update ``base``: the ``current`` object, the ``first`` one seen, or the ``sample``;
 - ``send`` and ``accept``: the encodings, JSON by default;
 - ``since``: a resourceVersion, as the number of writes to go back;
@@ -23,7 +25,7 @@ _STEPS = 20
 _FAVOURITES = [CUSTOM] * 6 + ["pods"] * 6 + ["deployments", "services", "namespaces"] * 2
 _VERBS = {
     "create": 3, "get": 2, "list": 2, "watch": 2, "update": 5, "merge": 3, "strategic": 2, "json": 2, "apply": 6,
-    "delete": 3, "deletecollection": 0.5, "post": 2, "redefine": 1,
+    "delete": 3, "deletecollection": 0.5, "post": 2, "redefine": 1, "undefine": 0.3,
 }  # fmt: skip
 #: A listed difference: upstream 1.34 lets their writers own fields that it discards. So they are sent no others.
 _NARROW = ("ephemeralcontainers", "resize")
@@ -55,13 +57,15 @@ class _Generator:
             # A listed difference: upstream takes the fields that a write discards from the managers of other versions.
             self._kind = self._kind._replace(status_edits=[])
             self._edited.remove("status")
-        possible = {"post": bool(self._posted), "redefine": plural == CUSTOM}
+        possible = {"post": bool(self._posted), "redefine": plural == CUSTOM, "undefine": plural == CUSTOM}
         self.verbs = {verb: weight for verb, weight in _VERBS.items() if possible.get(verb, True)}
 
     def step(self, verb: str) -> Step:
         step: Step = {"kind": self._plural, "verb": verb}
         if self._has_two_versions and self._chance(0.4):
             step["version"] = "v2"
+        if verb == "undefine":
+            return step
         if verb == "redefine":
             edit = self._random.choice(api_kinds.DEFINITION_EDITS)
             if self._has_two_versions and any(path.endswith(("/extra", "/word")) for path in edit):
@@ -70,11 +74,25 @@ class _Generator:
         if verb in ("list", "watch"):
             step |= self._collection_read(verb)
         elif verb == "deletecollection":
-            step |= {"query": self._selector(verb)} | self._deletion()
+            limit = {"limit": 1} if self._chance(0.2) else {}
+            step |= {"query": self._selector(verb) | limit} | self._deletion()
         else:
             step |= {"name": self._random.choice("aaaaabbc")} | self._object_request(verb)
+        if (
+            verb in api_kinds.LITERAL_PATCHES
+            and not step.keys() & {"subresource", "precondition"}
+            and self._chance(0.3)
+        ):
+            del step["edit"]
+            step["patch"] = self._random.choice(api_kinds.LITERAL_PATCHES[verb])
+        # The samples and edits of a built-in kind fit only its first version.
+        has_no_spec = verb in ("get", "list", "watch", "delete", "deletecollection") or "patch" in step
+        if self._plural in api_kinds.OTHER_VERSIONS and has_no_spec and self._chance(0.4):
+            step["version"] = "v2"
         forms = ["json"] * 4 + ["protobuf"] * 2 + ["yaml"] * (verb != "watch")
-        forms += ["table", "metadata"] * (verb in ("get", "list", "watch") and "subresource" not in step)
+        forms += ["table", "metadata", "protobuf-metadata"] * (
+            verb in ("get", "list", "watch") and "subresource" not in step
+        )
         forms += ["metadata"] * (verb in ("create", "update", "merge", "apply") and "subresource" not in step)
         step["accept"] = self._random.choice(forms)
         if step["accept"] == "table" and self._chance(0.5):
@@ -109,6 +127,8 @@ class _Generator:
         step = self._resource_version()
         query = step["query"]
         query |= self._selector(verb)
+        if self._kind.namespaced and self._chance(0.15):
+            step["all_namespaces"] = True
         if verb == "list":
             if self._chance(0.4):
                 query["limit"] = self._random.choice((1, 2))

@@ -35,6 +35,7 @@ class Transcript:
     def __init__(self, run: str, plural: str = "") -> None:
         self._run = run
         self._is_daemon_set = plural == "daemonsets"
+        self._had_external_name = False
         self._uids: dict[str, int] = {}
         self._versions: dict[str, int] = {}
         self._lines: list[str] = []
@@ -79,8 +80,13 @@ class Transcript:
             value["causes"] = sorted(set(map(_masked, causes)))  # upstream repeats some
         if "finalizers" in value and "kubernetes.io/metadata.name" in value.get("labels", ()):
             value["finalizers"] = sorted(value["finalizers"])  # upstream rebuilds a namespace's from a Go map
-        if value.get("type") == "ExternalName" and not path.startswith(("list/", "item/")):
-            value.pop("internalTrafficPolicy", None)  # a listed difference: upstream does not always hide it
+        # A listed difference: upstream keeps this field, does not always hide it, and so gives it no new owner later.
+        if value.get("type") == "ExternalName":
+            self._had_external_name = True
+            if not path.startswith(("list/", "item/")):
+                value.pop("internalTrafficPolicy", None)
+        if self._had_external_name:
+            value.pop("f:internalTrafficPolicy", None)
         if self._is_daemon_set and isinstance(value.get("metadata"), dict):
             value["metadata"] = _without_template_generation(value)
         if value.get("columnDefinitions"):

@@ -24,9 +24,9 @@ _Loader.add_constructor("tag:yaml.org,2002:timestamp", _Loader.construct_yaml_st
 
 
 def accept_header(form: str, *, is_list: bool, is_custom: bool) -> str:
-    if form in ("table", "metadata"):
+    if form in ("table", "metadata", "protobuf-metadata"):
         kind = "Table" if form == "table" else "PartialObjectMetadata" + "List" * is_list
-        return f"{JSON};as={kind};g=meta.k8s.io;v=v1"
+        return f"{MEDIA_TYPE if form.startswith('protobuf') else JSON};as={kind};g=meta.k8s.io;v=v1"
     return f"{MEDIA_TYPE}, {JSON}" if form == "protobuf" and is_custom else MEDIA_TYPES[form]
 
 

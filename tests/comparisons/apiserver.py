@@ -144,7 +144,7 @@ class ApiComparison(Comparison):
         return None if real == ours else self.difference(steps, real, ours)
 
     def simpler(self, step: Step) -> Iterator[Step]:
-        for key in ("accept", "send", "version", "since", "precondition", "edit", "query", "options"):
+        for key in ("accept", "send", "version", "since", "all_namespaces", "precondition", "edit", "query", "options"):
             if key in step and (key, step["verb"]) != ("edit", "redefine"):
                 yield {k: v for k, v in step.items() if k != key}
         for key in ("edit", "query", "options"):
