@@ -264,6 +264,7 @@ async def _decide(
     if endpoint.resource.group_resource == _DEFINITIONS and not metadata.get("deletionTimestamp"):
         # As upstream, its generation stays. A new one could end the watches before they see its objects deleted.
         new["metadata"]["deletionTimestamp"] = meta.now_rfc3339()
+        new["metadata"]["deletionGracePeriodSeconds"] = 0
         return new, False
     graceful, pending = _grace(endpoint, new, options)
     if pending:

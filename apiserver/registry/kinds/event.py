@@ -145,7 +145,8 @@ def to_core(event: Object) -> Object:
     """Convert an Event to core/v1; one already in that version is returned unchanged."""
     if event.get("apiVersion") != "events.k8s.io/v1":
         return event
-    return {**{_RENAMED.get(k, k): v for k, v in event.items()}, "apiVersion": "v1"}
+    empty = {"reportingComponent": "", "reportingInstance": ""}
+    return {**empty, **{_RENAMED.get(k, k): v for k, v in event.items()}, "apiVersion": "v1"}
 
 
 def to_events(event: Object) -> Object:
