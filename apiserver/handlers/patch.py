@@ -115,7 +115,7 @@ class Patch:
         from minik8s.apimachinery.patch import json_merge, json_patch, strategic
 
         if self._media == patch.JSON_PATCH:
-            return json_patch.apply(current, self._document)
+            return json_patch.apply(current, self._document, missing_is_null=True)
         if self._media == patch.MERGE_PATCH:
             return json_merge.apply(copy_of(current), self._document)
         patched = strategic.apply(current, self._document, self._schema)

@@ -80,7 +80,7 @@ def _patch_locally(item: builder.Info, body: object, kind: str) -> Object:
         raise CliError(f"strategic merge patch is not supported for {gvk} locally, try --type merge")
     try:
         if kind == "json":
-            patched = json_patch.apply(item.found, body)
+            patched = json_patch.apply(item.found, body, missing_is_null=True)
         elif kind == "strategic" and schema is not None:
             patched = strategic.apply(item.found, body, schema)
         else:

@@ -235,3 +235,11 @@ a watch sees the objects of a deleted CRD go, even if its versions differ:
   steps:
     - {verb: redefine, edit: {schema/openAPIV3Schema/properties/spec/properties/size/maximum: 8}}
     - {verb: undefine}
+a JSON patch replaces and copies a missing member, but not one of a missing object:
+  kind: configmaps
+  keep: '^json |^json/metadata/labels/(other|copied)'
+  steps:
+    - {verb: create, name: a, edit: {}}
+    - {verb: json, name: a, patch: [{op: replace, path: /metadata/labels/other, value: db}]}
+    - {verb: json, name: a, patch: [{op: copy, from: /metadata/labels/missing, path: /metadata/labels/copied}]}
+    - {verb: json, name: a, patch: [{op: replace, path: /metadata/missing/other, value: db}]}

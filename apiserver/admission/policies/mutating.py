@@ -66,7 +66,7 @@ def _operation(step: Any, budget: Budget) -> Object:
 def _patched(shown: Object, operations: list[Object]) -> Any:
     """Return the object with a JSON patch applied, or unchanged if a ``test`` operation fails."""
     try:
-        return json_patch.apply(shown, operations)
+        return json_patch.apply(shown, operations, missing_is_null=True)
     except json_patch.TestFailed:
         return shown
     except PatchError as error:

@@ -44,7 +44,8 @@ async def versioned_objects(context: Context, row: Resource, attributes: Attribu
 async def patched(context: Context, row: Resource, attributes: Attributes, operations: list[object]) -> Object:
     """Return the object with a webhook's JSON patch applied. Raise 500, as upstream, if the patch does not apply."""
     try:
-        document = json_patch.apply(await versioned(context, row, attributes.subresource, attributes.obj), operations)
+        shown = await versioned(context, row, attributes.subresource, attributes.obj)
+        document = json_patch.apply(shown, operations, missing_is_null=True)
     except PatchError as error:
         raise errors.internal(str(error)) from None
     return await to_storage_version(context, row, attributes, document)

@@ -18,7 +18,7 @@ MAX_MOVED = 200_000_000
 def apply(original: Json, patch: Json, *, missing_is_null: bool = False) -> Json:
     """Return a patched copy of the document. A missing path or a failed ``test`` raises PatchError with code 422.
 
-    With ``missing_is_null``, as in kustomize, ``replace`` and ``copy`` treat a missing object member as null.
+    With ``missing_is_null``, as in upstream's library, ``replace`` and ``copy`` treat a missing object member as null.
     """
     if not isinstance(patch, list):
         raise PatchError("json: cannot unmarshal object into Go value of type jsonpatch.Patch")
