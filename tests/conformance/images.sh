@@ -1,6 +1,7 @@
 #!/bin/bash
 # Builds the images that upstream's conformance specs run, without a download from any container registry, and pushes them.
-# usage: images.sh BINARIES SOURCE REGISTRY     BINARIES as build.sh leaves them; SOURCE the unpacked kubernetes source;
+# usage: images.sh BINARIES SOURCE REGISTRY     BINARIES holds agnhost, sample-apiserver, nnp and pause;
+#                                               SOURCE the unpacked kubernetes source;
 #                                               REGISTRY host:port. Needs root, debootstrap, etcd, busybox-static and a Docker engine.
 set -euo pipefail
 binaries=$1 source=$2 registry=$3
