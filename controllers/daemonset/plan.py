@@ -64,9 +64,9 @@ def reconcile(owner: Object, nodes: list[Object], own: list[Object], current: st
     return plan
 
 
-def _seniority(pod: Object) -> tuple[bool, str, str]:
-    """Return a sort key that puts scheduled pods first, then the oldest."""
-    return not pods.node_name(pod), pod["metadata"].get("creationTimestamp") or "", meta.name(pod)
+def _seniority(pod: Object) -> tuple[bool, str]:
+    """Return a sort key that puts scheduled pods first, then the oldest. Pods of the same second keep their order."""
+    return not pods.node_name(pod), pod["metadata"].get("creationTimestamp") or ""
 
 
 def _surges(owner: Object) -> bool:
@@ -94,6 +94,7 @@ def _fill(plan: Plan, name: str, place: _NodeState, surging: str | None) -> None
     # Only a set that surges may have a new pod beside one that is still terminating.
     if place.start and not (place.pods if surging is None else running):
         plan.create.append(name)
+    running.sort(key=lambda pod: (_seniority(pod), meta.name(pod)))
     if surging is None:
         plan.delete += running[1:]
     else:

@@ -28,7 +28,8 @@ _NO_ENDPOINT = ("--endpoint-reconciler-type=none", "--advertise-address=127.0.0.
 
 def simulated_control_plane() -> Simulation:
     """Start ours in virtual time, with the same flags."""
-    return Simulation(0, Topology(nodes=0, controller_flags=_MANAGER), start=datetime.now(UTC))
+    start = datetime.now(UTC).replace(microsecond=0)  # so that the same objects share a timestamp in every run
+    return Simulation(0, Topology(nodes=0, controller_flags=_MANAGER), start=start)
 
 
 @contextmanager
