@@ -94,6 +94,7 @@ class _Rollout:
         self.new = self.current()
         next_revision = max((revision.of(rs) for rs in self.old()), default=0) + 1
         if self.new is not None:
+            unreported = status.progressing(self.status) is None or self._creation_is_unreported(self.new)
             annotations = revision.inherited(self.deployment, self.new, next_revision)
             min_ready = self.deployment["spec"].get("minReadySeconds") or 0
             if annotations != meta.annotations(self.new):
@@ -101,7 +102,7 @@ class _Rollout:
             if (self.new["spec"].get("minReadySeconds") or 0) != min_ready:
                 self._update_set(self.new, minReadySeconds=min_ready)
             self.revision = revision.of(self.new)
-            if status.has_deadline(self.deployment) and status.progressing(self.status) is None:
+            if status.has_deadline(self.deployment) and unreported:
                 self._set_progressing(status.FOUND, f'Found new replica set "{meta.name(self.new)}"')
         elif create:
             new_set = template.replica_set(self.deployment)
@@ -118,6 +119,16 @@ class _Rollout:
             self.revision = next_revision
             if status.has_deadline(self.deployment):
                 self._set_progressing(status.CREATED, f'Created new replica set "{meta.name(new_set)}"')
+
+    def _creation_is_unreported(self, rs: Object) -> bool:
+        """Return whether the status write that follows the creation of ``rs`` was lost, as it is in a conflict.
+
+        That write carries the revision too. Without it the status says that the previous rollout has completed, and
+        the progress deadline never starts.
+        """
+        completed = (status.progressing(self.status) or {}).get("reason") == status.AVAILABLE
+        rolled_back = revision.HISTORY in meta.annotations(rs)
+        return completed and not rolled_back and 0 < revision.of(self.deployment) < revision.of(rs)
 
     def _set_progressing(self, reason: str, message: str) -> None:
         status.put(self.status, status.condition("Progressing", "True", reason, message, self.now))

@@ -234,6 +234,26 @@ def test_recreate_waits_until_the_last_old_pod_has_ended() -> None:
     assert world.sizes() == {"img:1": 0, "img:2": 3}
 
 
+@pytest.mark.parametrize(
+    "how", [{"type": "Recreate"}, {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 0, "maxUnavailable": 3}}]
+)
+def test_a_rollout_misses_its_deadline_although_the_write_after_the_creation_was_lost(how: Object) -> None:
+    world = World(deployment(strategy=how))
+    world.roll()
+    world.broken.add("app:broken")
+    world.set_image("app:broken")
+    while len(world.sets) == 1:
+        before = world.deployment
+        world.step()
+        world.settle()
+    world.deployment = before
+    world.roll()
+    world.now += 600
+    world.step()
+    assert world.sizes()["app:broken"] == 3
+    assert status.progressing(world.deployment["status"])["reason"] == status.TIMED_OUT
+
+
 def test_scaling_to_zero_and_back_works_without_a_rollout() -> None:
     world = World(deployment())
     world.roll()
