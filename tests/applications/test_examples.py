@@ -1,6 +1,5 @@
 """Three example applications, each exercised through use, an upgrade and a power loss of its nodes."""
 
-import itertools
 import threading
 import urllib.error
 import urllib.request
@@ -42,15 +41,20 @@ def test_guestbook_keeps_its_entries_through_upgrade_and_power_loss(cluster: Clu
     polite = book["data"]["page.py"].replace("thank you", "many thanks")
     changed: dict[str, Any] = {**book, "metadata": {"name": "guestbook"}, "data": {"page.py": polite}}
     cluster.apply(changed)
+    # As upstream, a new pod gets the ConfigMap from its kubelet's cache, which may not have the change yet.
+    for pod in cluster.list("pods", "app=guestbook"):
+        read = ("exec", pod["metadata"]["name"], "--", "cat", "/app/page.py")
+        cluster.wait_until(lambda read=read: cluster.kubectl(*read) == polite, 60, "the kubelet has the new page")
     cluster.kubectl("rollout", "restart", "deployment/guestbook")
     cluster.kubectl("rollout", "status", "deployment/guestbook", "--timeout=60s")
     # Until the last of the old pods is gone, one may still be asked.
     cluster.wait_until(lambda: len(cluster.list("pods", "app=guestbook")) == 2, 60, "only new pods are there")
-    assert cluster.wait_until(lambda: ask(page, "Grace, too")) == "many thanks, guest 2\n"
+    assert cluster.wait_until(lambda: ask(page, "Grace, too"), 60) == "many thanks, guest 2\n"
 
     lose_power(cluster)
     cluster.wait_until(lambda: ask(page) == "Ada was here\nGrace, too\n", 90, "nothing is lost")
-    assert ask(page, "and Edsger") == "many thanks, guest 3\n"
+    # One pod has answered. The proxy may still send this request to the other, which may not be back.
+    assert cluster.wait_until(lambda: ask(page, "and Edsger"), 60) == "many thanks, guest 3\n"
 
 
 @pytest.mark.binary("mariadbd")
@@ -63,7 +67,7 @@ def test_blog_keeps_its_posts_and_scales_under_load(cluster: Cluster, namespace:
         return ask(page, said, "blog.example")
 
     assert cluster.wait_until(lambda: blog("Hello, wörld'; drop table posts"), 90) == "posted\n"
-    assert blog() == "# My blog\nHello, wörld'; drop table posts\n"
+    assert cluster.wait_until(blog, 60) == "# My blog\nHello, wörld'; drop table posts\n"
 
     over = threading.Event()
 
@@ -96,24 +100,22 @@ def test_indexed_job_results_are_reported_by_a_nightly_cronjob(cluster: Cluster,
     lose_power(cluster)  # in the middle of it
     cluster.wait_for("job/primes", "Complete", timeout=120)
 
-    def told(already: int) -> str:
+    def next_report() -> str:
         """Advance the clock by a day, and return that night's report."""
+        earlier = reports()
         clock.advance(days=1)
-        cluster.wait_until(lambda: len(reports()) > already, 30, "it is night")
-        newest = reports()[-1]["metadata"]["name"]
+        newest = max(cluster.wait_until(lambda: reports() - earlier, 30, "it is night"))
         cluster.wait_for(f"job/{newest}", "Complete", timeout=60)
         return cluster.logs(f"job/{newest}")
 
-    def reports() -> list[dict[str, Any]]:
-        jobs = [job for job in cluster.list("jobs") if job["metadata"]["name"].startswith("report-")]
-        return sorted(jobs, key=lambda job: str(job["metadata"]["name"]))
+    def reports() -> set[str]:
+        return {job["metadata"]["name"] for job in cluster.list("jobs")} - {"primes"}
 
-    nights = itertools.count()
-    assert told(next(nights)) == "9592 primes below 100000\n"
+    assert next_report() == "9592 primes below 100000\n"
     report = cluster.get("cronjob/report")["spec"]
     [container] = report["jobTemplate"]["spec"]["template"]["spec"]["containers"]
     container["command"][-1] = container["command"][-1].replace("primes below", "prime numbers below")
     changed = {"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"name": "report"}, "spec": report}
     cluster.apply(changed)
     # The controller may hear of the change only after the next night has come.
-    cluster.wait_until(lambda: told(next(nights)) == "9592 prime numbers below 100000\n", 120)
+    cluster.wait_until(lambda: next_report() == "9592 prime numbers below 100000\n", 120)
