@@ -1,16 +1,21 @@
 """The StatefulSet controller: watches StatefulSets, pods and claims, and applies the plan."""
 
+from collections.abc import Iterable
+
 from minik8s.apimachinery import meta
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import Object, OwnerReference
 from minik8s.controllers.controller_ref import ControllerRefManager, skip_if_managed_elsewhere
 from minik8s.controllers.dependents import Dependents, selector_of
 from minik8s.controllers.history import ControllerHistory, HashCollision, template_of
 from minik8s.controllers.loop import BaseController, Context
 from minik8s.controllers.podcontrol import CallError
 from minik8s.controllers.statefulset import identity, retention
-from minik8s.controllers.statefulset.plan import Plan, is_pending, reconcile
+from minik8s.controllers.statefulset.plan import Plan, reconcile
 from minik8s.kubeclient import ApiError
 from minik8s.kubeclient.informer import key_of
+
+#: A claim goes with its pod sooner than with its set.
+_LIFETIMES = {"Pod": 0, "StatefulSet": 1}
 
 
 class StatefulSetController(BaseController):
@@ -189,12 +194,13 @@ class StatefulSetController(BaseController):
                 message = f"PersistentVolumeClaim {name} has another controller: the retention policy is ignored for it"
                 self.events.event(owner, "Warning", "ConflictingController", message)
             references = retention.desired_owner_references(claim, owner, pod)
-            if references is not None and (not is_held or retention.keeps_longer(references, claim)):
+            if references is not None and (not is_held or _keeps_longer(references, claim)):
                 await self.claims_api.update(
                     {**claim, "metadata": {**claim["metadata"], "ownerReferences": references}}
                 )
                 changed = changed or is_desired
-        if lacks_claim and is_desired and not is_held and is_pending(pod) and not meta.is_deleting(pod):
+        is_pending = (pod.get("status") or {}).get("phase") == "Pending"
+        if lacks_claim and is_desired and not is_held and is_pending and not meta.is_deleting(pod):
             await self._create_claims(owner, ordinal)
         if changed:
             self._record_event(owner, "update", f"Pod {meta.name(pod)}", None)
@@ -204,3 +210,12 @@ class StatefulSetController(BaseController):
         if {k: v for k, v in before.items() if k != "conditions"} != fresh:
             conditions = {"conditions": before["conditions"]} if before.get("conditions") else {}
             await self.api.update_status({**owner, "status": {**fresh, **conditions}})
+
+
+def _keeps_longer(references: list[OwnerReference], claim: Object) -> bool:
+    """Return whether these ownerReferences would have the claim deleted later than its own, or never."""
+
+    def lifetime(owners: Iterable[OwnerReference]) -> int:
+        return min((_LIFETIMES.get(owner["kind"], 2) for owner in owners), default=2)
+
+    return lifetime(references) > lifetime(meta.owner_references(claim))

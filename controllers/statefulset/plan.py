@@ -50,7 +50,7 @@ def _is_running_and_ready(pod: Object) -> bool:
     return (pod.get("status") or {}).get("phase") == "Running" and pods.is_ready(pod)
 
 
-def is_pending(pod: Object) -> bool:
+def _is_pending(pod: Object) -> bool:
     return (pod.get("status") or {}).get("phase") == "Pending"
 
 
@@ -162,7 +162,7 @@ class _Step:
         for ordinal in self.ordinals:
             pod = self.wanted.get(ordinal)
             if self.monotonic:
-                self.plan.held_from = ordinal + 1 if pod is not None and is_pending(pod) else ordinal
+                self.plan.held_from = ordinal + 1 if pod is not None and _is_pending(pod) else ordinal
             if pod is None:
                 self.plan.create.append((ordinal, self._revision_for(ordinal)))
                 if self.monotonic or len(self.plan.create) == _BURST:

@@ -4,14 +4,9 @@ The policy decides whether the StatefulSet, the pod or neither owns a pod's clai
 deletes the claims with their owner. Upstream: ``updateClaimOwnerRefForSetAndPod`` in pkg/controller/statefulset.
 """
 
-from collections.abc import Iterable
-
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object, OwnerReference
 from minik8s.controllers.statefulset.identity import ordinal_of, ordinals
-
-#: A claim goes with its pod sooner than with its set.
-_LIFETIMES = {"Pod": 0, "StatefulSet": 1}
 
 
 def deletes(owner: Object, when: str) -> bool:
@@ -40,15 +35,6 @@ def desired_owner_references(claim: Object, owner: Object, pod: Object) -> list[
         elif deletes(owner, "whenDeleted"):
             wanted.append(meta.controller_reference(owner))
     return None if len(wanted) == len(current) and all(r in current for r in wanted) else wanted
-
-
-def keeps_longer(references: list[OwnerReference], claim: Object) -> bool:
-    """Return whether these ownerReferences would have the claim deleted later than its own, or never."""
-
-    def lifetime(owners: Iterable[OwnerReference]) -> int:
-        return min((_LIFETIMES.get(owner["kind"], 2) for owner in owners), default=2)
-
-    return lifetime(references) > lifetime(meta.owner_references(claim))
 
 
 def is_stale(claim: Object, pod_name: str) -> bool:

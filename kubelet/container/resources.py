@@ -56,15 +56,6 @@ def _memory_request(container: Object) -> int:
     return quantity.value(requests(container).get("memory", "0"))
 
 
-def pod_memory_limit(pod: Object) -> int:
-    """Return the most bytes that a pod may use, overhead included, or 0 if one of its containers has no limit."""
-    limit = quantity.value(limits(pod["spec"]).get("memory", "0"))
-    if not limit and all("memory" in limits(each) for each in (*spec.init_containers(pod), *spec.containers(pod))):
-        total = podresources.aggregate_resources(pod["spec"], lambda each: podresources.whole_amounts(limits(each)))
-        limit = total.get("memory", 0)
-    return limit and limit + quantity.value((pod["spec"].get("overhead") or {}).get("memory", "0"))
-
-
 def linux_resources(pod: Object, container: Object, memory_capacity: int) -> LinuxResources:
     limited = {**limits(pod["spec"]), **limits(container)}  # pod-level limits are the default
     cpu_limit = quantity.milli(limited.get("cpu", "0"))

@@ -3,10 +3,14 @@
 import asyncio
 
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.release import MINOR
+from minik8s.componentbase.httpstream import HttpError
 from minik8s.kubelet.cri.api import RuntimeService
 from minik8s.kubelet.pleg.cache import PLEG
-from minik8s.kubelet.probes import handlers
+from minik8s.kubelet.probes import handlers, http
 from minik8s.kubelet.probes.handlers import HandlerError
+
+_USER_AGENT = f"kube-lifecycle/1.{MINOR}"
 
 
 class HookFailed(Exception):
@@ -30,10 +34,19 @@ async def _run(runtime: RuntimeService, handler: Object, container: Object, cont
             if not outcome.good:
                 raise HookFailed(f"command '{' '.join(command)}' exited with a failure: {outcome.output.strip()}")
         elif "httpGet" in handler:
-            await handlers.http_hook(handler["httpGet"], container, pod_ip)
+            await _http_hook(handler["httpGet"], container, pod_ip)
         elif "sleep" in handler:
             await asyncio.sleep(handler["sleep"].get("seconds") or 0)
         else:
             raise HookFailed("Invalid handler")  # also tcpSocket, which upstream accepts and fails in the same way
     except HandlerError as error:
         raise HookFailed(str(error)) from None
+
+
+async def _http_hook(action: Object, container: Object, pod_ip: str) -> None:
+    """Send a lifecycle hook's request, and wait for the response, whatever its status. Raises HandlerError."""
+    url, headers = handlers.http_target(action, container, pod_ip, user_agent=_USER_AGENT)
+    try:
+        await http.get(url, headers, None)
+    except HttpError as error:
+        raise HandlerError(str(error)) from None

@@ -28,7 +28,7 @@ from minik8s.kubelet.pods.prerequisites import Prerequisites
 from minik8s.kubelet.pods.reporter import StatusReporter
 from minik8s.kubelet.probes.manager import ProbeManager
 from minik8s.kubelet.resize.resizer import Resizer
-from minik8s.kubelet.status.podstatus import is_initialized
+from minik8s.kubelet.status._termination import is_initialized
 from minik8s.kubelet.volumes.manager import VolumeFailure
 
 if TYPE_CHECKING:

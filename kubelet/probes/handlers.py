@@ -11,7 +11,6 @@ from minik8s.kubelet.cri.api import RuntimeService, RuntimeServiceError
 from minik8s.kubelet.probes import http
 
 _USER_AGENT = f"kube-probe/1.{MINOR}"
-_HOOK_USER_AGENT = f"kube-lifecycle/1.{MINOR}"
 _MAX_OUTPUT = 10 * 1024
 
 
@@ -71,15 +70,6 @@ async def http_get(action: Object, container: Object, pod_ip: str, timeout: floa
     if 200 <= answer.status < 400:
         return ProbeResult(True, answer.body)
     return ProbeResult(False, f"HTTP probe failed with statuscode: {answer.status}")
-
-
-async def http_hook(action: Object, container: Object, pod_ip: str) -> None:
-    """Send a lifecycle hook's request, and wait for the response, whatever its status. Raises HandlerError."""
-    url, headers = http_target(action, container, pod_ip, user_agent=_HOOK_USER_AGENT)
-    try:
-        await http.get(url, headers, None)
-    except HttpError as error:
-        raise HandlerError(str(error)) from None
 
 
 async def tcp_socket(action: Object, container: Object, pod_ip: str, timeout: float) -> ProbeResult:

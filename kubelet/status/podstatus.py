@@ -20,6 +20,7 @@ from minik8s.kubelet.cri.api import ContainerStatus as RuntimeContainer
 from minik8s.kubelet.kuberuntime.actions import should_restart
 from minik8s.kubelet.probes.results import ProbeType, ResultsManager
 from minik8s.kubelet.status import conditions
+from minik8s.kubelet.status._termination import NEVER_STARTED
 
 _MAX_MESSAGES = 12 * 1024  # shared evenly by a pod's containers (upstream's normalizeStatus)
 _NOT_FOUND_MESSAGE = "The container could not be located when the pod was {}.  The container used to be Running"
@@ -31,7 +32,7 @@ class Inputs:
 
     ``failures`` maps a container name to its last start failure. ``rejected`` is (reason, message) if the pod was
     rejected or exceeded its deadline. ``runtime`` is the scheme of container IDs. ``terminating`` means that the
-    containers are being stopped for good, and ``was_initialized`` is :func:`is_initialized` from before that.
+    containers are being stopped for good, and ``was_initialized`` is ``is_initialized`` from before that.
     """
 
     now: str
@@ -92,15 +93,6 @@ def _ended_while_pending(pod: Object, status: Object) -> bool:
     return phase(pod, status) == "Pending"
 
 
-def is_initialized(pod: Object, status: Object) -> bool:
-    """Return whether the pod's last init container, if any, has succeeded or, if it is a sidecar, has started."""
-    init = spec.init_containers(pod)
-    if not init:
-        return True
-    last = (status.get("initContainerStatuses") or [{}])[-1]
-    return bool(last.get("started" if spec.is_sidecar(init[-1]) else "ready"))
-
-
 def _end_waiting_containers(status: Object, *, was_initialized: bool) -> None:
     """Report the containers that a finished pod was waiting for as terminated. Upstream: ``TerminatePod``.
 
@@ -117,7 +109,7 @@ def _end_waiting_containers(status: Object, *, was_initialized: bool) -> None:
     initialized = was_initialized or not init or any(map(has_run, regular))
     for entry in (*reached, *(regular if initialized else ())):
         if "waiting" in entry["state"]:
-            unknown = {"exitCode": 137, "reason": "ContainerStatusUnknown", "message": conditions.NEVER_STARTED}
+            unknown = {"exitCode": 137, "reason": "ContainerStatusUnknown", "message": NEVER_STARTED}
             entry["state"] = {"terminated": {**unknown, "startedAt": None, "finishedAt": None}}
 
 

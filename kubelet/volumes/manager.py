@@ -12,19 +12,17 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import quote
 
-from minik8s.apimachinery import quantity
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.kubelet import hugepages
-from minik8s.kubelet.container.expansion import expand, referenced
+from minik8s.kubelet.container.expansion import _referenced, expand
 from minik8s.kubelet.container.failures import ContainerFailure, config_error
 from minik8s.kubelet.container.mounts import is_recursive_read_only, propagation
-from minik8s.kubelet.container.resources import pod_memory_limit
 from minik8s.kubelet.container.security import fs_group
 from minik8s.kubelet.cri.api import Device, Mount
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.references import ReferenceManager
-from minik8s.kubelet.volumes import _nested, atomic, envfile, hostpath, mounting, payload, subpath
+from minik8s.kubelet.volumes import _memory, _nested, atomic, envfile, hostpath, mounting, payload, subpath
 from minik8s.kubelet.volumes._nested import Backing, Planned
 from minik8s.kubelet.volumes.ownership import may_assign
 from minik8s.kubelet.volumes.payload import DEFAULT_MODE, VolumeError
@@ -142,7 +140,7 @@ class VolumeManager:
             path.chmod(0o777)
         medium = source.get("medium") or ""
         if medium == "Memory" and self._root and not mounting.is_mount(path):
-            mounting.mount_tmpfs(path, _tmpfs_size(pod, source, self._allocatable))
+            mounting.mount_tmpfs(path, _memory.tmpfs_size(pod, source, self._allocatable))
         elif hugepages.is_medium(medium) and not mounting.is_mount(path):
             mounting.mount_huge_pages(path, _page_size(medium, pod))
         elif medium not in ("", "Memory") and not hugepages.is_medium(medium):
@@ -333,19 +331,12 @@ class VolumeManager:
         return min((seconds for seconds in due if seconds is not None), default=None)
 
 
-def _tmpfs_size(pod: Object, source: Object, allocatable: dict[str, str]) -> int:
-    """Return the bytes of a memory-backed emptyDir: the least of its own limit, the pod's and the node's."""
-    own = quantity.value(source.get("sizeLimit") or "0")
-    node = quantity.value(allocatable.get("memory", "0"))
-    return min(filter(None, (own, pod_memory_limit(pod), node)), default=0)
-
-
 def _sub_path(mount: Object, environment: dict[str, str]) -> str:
     """Return a mount's subPath. Raises ContainerFailure if its expression names an unset or empty variable, which
     would give the container a directory that is not its own.
     """
     expression = mount.get("subPathExpr") or ""
-    if missing := sorted(name for name in referenced(expression) if not environment.get(name)):
+    if missing := sorted(name for name in _referenced(expression) if not environment.get(name)):
         raise config_error(f"missing value for {', '.join(missing)}")
     return mount.get("subPath") or expand(expression, environment)
 

@@ -2,10 +2,10 @@ from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.container.resources import (
     linux_resources,
     oom_score_adj,
-    pod_memory_limit,
     pod_requests,
     qos_class,
 )
+from minik8s.kubelet.volumes._memory import pod_memory_limit
 from tests.kubelet.making import container, pod
 
 MEMORY = 10 << 30

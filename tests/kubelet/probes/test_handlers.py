@@ -6,11 +6,11 @@ from typing import Any
 import pytest
 
 from minik8s.apimachinery.release import MINOR
+from minik8s.kubelet.kuberuntime.hooks import _http_hook
 from minik8s.kubelet.probes.handlers import (
     HandlerError,
     exec_command,
     grpc_health,
-    http_hook,
     http_target,
     resolve_port,
     tcp_socket,
@@ -127,7 +127,7 @@ async def test_grpc_probe_fails_on_a_closed_port() -> None:
 async def test_an_http_hook_names_itself_and_fails_only_without_a_response() -> None:
     async with answering(plain(500), b"") as (url, asked):
         action = {"port": url.rpartition(":")[2]}
-        await http_hook(action, container(), "127.0.0.1")
+        await _http_hook(action, container(), "127.0.0.1")
         with pytest.raises(HandlerError):
-            await http_hook(action, container(), "127.0.0.1")
+            await _http_hook(action, container(), "127.0.0.1")
     assert f"User-Agent: kube-lifecycle/1.{MINOR}\r\n".encode() in asked[0]

@@ -11,8 +11,9 @@ from minik8s.kubelet.container.failures import ContainerFailure
 from minik8s.kubelet.csi.plugin import CSIPlugin
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.volumes import mounting
+from minik8s.kubelet.volumes._memory import tmpfs_size
 from minik8s.kubelet.volumes.hostpath import HostPaths, NodeMount
-from minik8s.kubelet.volumes.manager import VolumeFailure, VolumeManager, _tmpfs_size
+from minik8s.kubelet.volumes.manager import VolumeFailure, VolumeManager
 from minik8s.kubelet.volumes.pvc import ClaimVolumes
 from minik8s.kubelet.volumes.tokens import TokenManager
 from tests.kubelet.making import container, pod
@@ -228,7 +229,7 @@ def test_a_sub_path_expr_needs_a_value_for_each_variable(harness: Harness, envir
 )
 def test_a_tmpfs_is_no_larger_than_its_pods_or_nodes_memory(own: str, limit: str, size: int) -> None:
     of = pod(container(resources={"limits": {"memory": limit}}))
-    assert _tmpfs_size(of, {"sizeLimit": own}, {"memory": "900"}) == size
+    assert tmpfs_size(of, {"sizeLimit": own}, {"memory": "900"}) == size
 
 
 @pytest.mark.parametrize("sub", ["../x", "/etc", "a/../../x", "link/x"])

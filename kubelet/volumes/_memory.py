@@ -1,0 +1,22 @@
+"""Sizes memory-backed emptyDir volumes."""
+
+from minik8s.apimachinery import podresources, quantity
+from minik8s.apimachinery.meta import Object
+from minik8s.kubelet.container import spec
+from minik8s.kubelet.container.resources import limits
+
+
+def tmpfs_size(pod: Object, source: Object, allocatable: dict[str, str]) -> int:
+    """Return the bytes of a memory-backed emptyDir: the least of its own limit, the pod's and the node's."""
+    own = quantity.value(source.get("sizeLimit") or "0")
+    node = quantity.value(allocatable.get("memory", "0"))
+    return min(filter(None, (own, pod_memory_limit(pod), node)), default=0)
+
+
+def pod_memory_limit(pod: Object) -> int:
+    """Return the most bytes that a pod may use, overhead included, or 0 if one of its containers has no limit."""
+    limit = quantity.value(limits(pod["spec"]).get("memory", "0"))
+    if not limit and all("memory" in limits(each) for each in (*spec.init_containers(pod), *spec.containers(pod))):
+        total = podresources.aggregate_resources(pod["spec"], lambda each: podresources.whole_amounts(limits(each)))
+        limit = total.get("memory", 0)
+    return limit and limit + quantity.value((pod["spec"].get("overhead") or {}).get("memory", "0"))
