@@ -15,7 +15,7 @@ from minik8s.kubelet.admission import Rejection
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.resources import qos_class
 from minik8s.kubelet.cri.api import ContainerStats, RuntimeService, RuntimeServiceError
-from minik8s.kubelet.eviction import limits, preemption, ranking
+from minik8s.kubelet.eviction import _layers, limits, preemption, ranking
 from minik8s.kubelet.images import gc
 from minik8s.kubelet.images.gc import ImageGCManager
 from minik8s.kubelet.layout import Layout
@@ -138,6 +138,7 @@ class EvictionManager:
         if not limited:
             return False
         volumes, containers = await self._on_disk(limited)
+        await self._add_layers(containers, [pod for pod in limited if _layers.are_limited(pod)])
         gone = False
         for pod in limited:
             uid = pod["metadata"]["uid"]
@@ -162,6 +163,7 @@ class EvictionManager:
         """Return each pod's usage of a resource by UID, omitting pods without measurements."""
         if resource in ("ephemeral-storage", "inodes"):
             volumes, containers = await self._on_disk(pods, inodes=resource == "inodes")
+            await self._add_layers(containers, pods, inodes=resource == "inodes")
             return {uid: {**containers[uid], "": sum(volumes[uid].values())} for uid in volumes}
         found: dict[str, ranking.Use] = {}
         stats = await self._stats()
@@ -182,21 +184,27 @@ class EvictionManager:
         """Measure the pods' disk usage in bytes, or in inodes with ``inodes``. Return two mappings:
 
         - pod UID -> volume name -> usage of that emptyDir volume;
-        - pod UID -> container name -> usage of that container's logs and writable layer.
+        - pod UID -> container name -> usage of that container's logs.
         """
-        stats, places = await self._stats(), []
+        places = []
         for pod in pods:
             of = pod["metadata"]
             uid, logs = of["uid"], self._layout.pod_logs(of["namespace"], of["name"], of["uid"])
             places += [(uid, 0, name, self._layout.volume(uid, "empty-dir", name)) for name in limits.empty_dirs(pod)]
             places += [(uid, 1, container["name"], logs / container["name"]) for container in spec.every_container(pod)]
-            layers = [s for c in self._cache.pod(uid).running if (s := stats.get(c.id)) and s.writable_layer]
-            places += [(uid, 1, layer.name, Path(layer.writable_layer)) for layer in layers]
         sizes = await du.used([place for *_, place in places if place.exists()], inodes=inodes)
         found: tuple[dict[str, dict[str, int]], ...] = tuple({p["metadata"]["uid"]: {} for p in pods} for _ in range(2))
         for uid, which, name, place in places:
-            found[which][uid][name] = found[which][uid].get(name, 0) + sizes.get(place, 0)
+            found[which][uid][name] = sizes.get(place, 0)
         return found[0], found[1]
+
+    async def _add_layers(self, usage: dict[str, dict[str, int]], pods: list[Object], *, inodes: bool = False) -> None:
+        """Add the writable layers of the pods' running containers to ``usage``, by pod UID and container name."""
+        uids = [pod["metadata"]["uid"] for pod in pods]
+        running = {c.id: (uid, c.metadata.name) for uid in uids for c in self._cache.pod(uid).running}
+        for id, size in (await _layers.used(self._runtime, running, inodes=inodes)).items():
+            uid, name = running[id]
+            usage[uid][name] = usage[uid].get(name, 0) + size
 
 
 def _tolerates_memory_pressure(pod: Object) -> bool:

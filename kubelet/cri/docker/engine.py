@@ -107,6 +107,23 @@ class Engine:
         except (docker.errors.DockerException, requests.RequestException) as e:
             raise RuntimeServiceError(f"the Docker engine at {self.endpoint} does not answer: {e}") from e
 
+    async def writable_layer_size(self, container_id: str) -> int:
+        """Return a container's ``SizeRw``, as cri-dockerd does. The engine walks the layer to answer."""
+        path = f"/v{self.api_version}/containers/{container_id}/json"
+        try:
+            async with asyncio.timeout(_TIMEOUT_SECONDS):
+                stream = await request(self.endpoint, "GET", path, {"size": "true"})  # the package lacks this option
+                try:
+                    details = orjson.loads(b"".join([data async for data in stream.body()]))
+                finally:
+                    stream.close()
+        except (OSError, EOFError, ValueError) as e:  # includes TimeoutError
+            raise RuntimeServiceError(f"the Docker engine at {self.endpoint} does not answer: {e!r}") from e
+        size = int(details.get("SizeRw") or 0)
+        if size < 0:
+            raise RuntimeServiceError("the Docker engine's storage driver failed; see the engine's log")
+        return size
+
     async def pull(self, repository: str, tag: str, auth: dict[str, str] | None) -> None:
         """Pull on the event loop, so that a long pull holds no thread and cancelling it stops the download."""
         headers = await self._in_thread(self._registry_auth, repository, auth)

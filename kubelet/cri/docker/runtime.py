@@ -559,6 +559,10 @@ class DockerRuntime:
         """Return the pid of a container's main process; 0 if it is not running."""
         return int((await self._engine.call("inspect_container", container_id))["State"]["Pid"])
 
+    async def writable_layer_usage(self, container_id: str, *, inodes: bool = False) -> int:
+        """Return the bytes in a container's writable layer. Engines do not count inodes, so those are 0."""
+        return 0 if inodes else await self._engine.writable_layer_size(container_id)
+
     async def list_container_stats(self) -> list[api.ContainerStats]:
         running = [c for c in await self.list_containers() if c.state is ContainerState.RUNNING]
         found = await asyncio.gather(*(self._stats(c) for c in running))

@@ -406,6 +406,12 @@ class RemoteRuntime:
         running = answer.status.state == pb.CONTAINER_RUNNING
         return int(orjson.loads(answer.info.get("info") or "{}").get("pid", 0)) if running else 0
 
+    async def writable_layer_usage(self, container_id: str, *, inodes: bool = False) -> int:
+        """Return the bytes or inodes in a container's writable layer, as of the runtime's last measurement."""
+        request = pb.ListContainerStatsRequest(filter=pb.ContainerStatsFilter(id=container_id))
+        layers = [found.writable_layer for found in (await self._connection.call(request)).stats]
+        return sum(layer.inodes_used.value if inodes else layer.used_bytes.value for layer in layers)
+
     async def list_container_stats(self) -> list[api.ContainerStats]:
         request = pb.ListContainerStatsRequest(filter=pb.ContainerStatsFilter(label_selector=self._own))
         return [messages.stats(found) for found in (await self._connection.call(request)).stats]

@@ -25,10 +25,12 @@ from minik8s.kubelet.cri.api import (
     SecurityContext,
 )
 from minik8s.kubelet.cri.shim import syscalls
+from minik8s.kubelet.eviction import _layers
 from minik8s.kubelet.logfiles import rotated
 from tests.disks import loop_device
 from tests.kubelet.cri.conftest import BUSYBOX, CONTAINERD, DOCKER, SECONDS, AnyNode
 from tests.kubelet.cri.test_native_streams import collect, read_until
+from tests.waiting import eventually_async
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("busybox")]
 
@@ -312,6 +314,19 @@ async def test_ports_are_forwarded_and_usage_is_reported(node: AnyNode) -> None:
     (stats,) = await node.runtime.list_container_stats()
     assert (stats.id, stats.name) == (container, "main")
     assert stats.memory_working_set_bytes > 0
+
+
+async def test_the_writable_layer_is_measured_without_the_image_and_volumes(node: AnyNode, tmp_path: Path) -> None:
+    (tmp_path / "volume").mkdir()
+    container = await node.run(await node.sandbox(), "sleep 600", mounts=[Mount("/v", str(tmp_path / "volume"))])
+    await node.shell(container, f"head -c {2 << 20} /dev/urandom | tee /file > /v/file")
+
+    async def written() -> int | None:
+        size = (await _layers.used(node.runtime, [container, "0" * 64])).get(container, 0)
+        return size if size >= 2 << 20 else None
+
+    # containerd measures its snapshots periodically.
+    assert await eventually_async(written, "the file to be counted", 180, interval=0.5) < 3 << 20
 
 
 async def test_pause_process_reaps_orphans_in_a_shared_pid_namespace(node: AnyNode) -> None:

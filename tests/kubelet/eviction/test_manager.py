@@ -4,7 +4,7 @@ import json
 from pathlib import Path
 
 from minik8s.apimachinery.meta import Object
-from minik8s.kubelet.cri.api import ContainerState
+from minik8s.kubelet.cri.api import ContainerState, RuntimeServiceError
 from minik8s.kubelet.thresholds import Observations
 from tests.kubelet.conftest import Node, condition
 
@@ -29,6 +29,32 @@ async def test_a_pod_whose_volume_outgrows_its_limit_is_evicted(node: Node) -> N
 
     assert (await node.until("an event", told))[0]["message"] == said
     assert condition((await node.get("modest")) or {}, "Ready") == "True"
+
+
+async def test_the_runtime_measures_only_the_writable_layers_that_have_a_limit(node: Node) -> None:
+    await node.start(SOON)
+    limited = {"resources": {"limits": {"ephemeral-storage": "5Mi"}}}
+    volumes = [{"name": "scratch", "emptyDir": {"sizeLimit": "1Mi"}}]
+    names = {}
+    for name, container in {"plain": {}, "broken": limited, "modest": limited, "greedy": limited}.items():
+        await node.create(name, container, volumes=volumes)
+        await node.running(name)
+        names[node.runtime.find("c", name).id] = name
+    measured = set()
+
+    async def writable_layer_usage(container_id: str, *, inodes: bool = False) -> int:
+        measured.add(names[container_id])
+        if names[container_id] == "broken":
+            raise RuntimeServiceError("the storage driver failed")
+        return 1 << 20 if names[container_id] == "modest" else 10 << 20
+
+    node.runtime.writable_layer_usage = writable_layer_usage
+    gone = await node.pod("greedy", "evicted", lambda p: p["status"]["phase"] == "Failed")
+    message = "Pod ephemeral local storage usage exceeds the total limit of containers 5Mi. "
+    assert (gone["status"]["reason"], gone["status"]["message"]) == ("Evicted", message)
+    assert measured == {"broken", "modest", "greedy"}
+    for name in ("plain", "broken", "modest"):
+        assert node.runtime.find("c", name).state is ContainerState.RUNNING
 
 
 async def test_memory_pressure_evicts_and_rejects_best_effort_pods(node: Node) -> None:
