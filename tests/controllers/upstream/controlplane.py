@@ -3,7 +3,6 @@
 import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from datetime import UTC, datetime
 from pathlib import Path
 
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
@@ -27,9 +26,8 @@ _NO_ENDPOINT = ("--endpoint-reconciler-type=none", "--advertise-address=127.0.0.
 
 
 def simulated_control_plane() -> Simulation:
-    """Start ours in virtual time, with the same flags."""
-    start = datetime.now(UTC).replace(microsecond=0)  # so that the same objects share a timestamp in every run
-    return Simulation(0, Topology(nodes=0, controller_flags=_MANAGER), start=start)
+    """Start ours with the same flags in virtual time, whose start is fixed: the same timestamps tie in every run."""
+    return Simulation(0, Topology(nodes=0, controller_flags=_MANAGER))
 
 
 @contextmanager
