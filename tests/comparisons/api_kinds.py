@@ -56,7 +56,7 @@ LITERAL_PATCHES: dict[str, list[Any]] = {
     ],
 }  # fmt: skip
 #: The API version that a step with ``version: v2`` uses for a built-in kind.
-OTHER_VERSIONS = {"events": "events.k8s.io/v1"}
+OTHER_VERSIONS = {"events": "events.k8s.io/v1", "horizontalpodautoscalers": "autoscaling/v2"}
 _TIME = "2020-01-01T00:00:00Z"
 _READY = {"type": "Ready", "status": "True", "reason": "R", "message": "m", "lastTransitionTime": _TIME}
 _CONDITIONS: list[Edit] = [
@@ -95,7 +95,7 @@ _STATUS_EDITS: dict[str, list[Edit]] = {
     "persistentvolumeclaims": [{"status/phase": "Bound"}, *_CONDITIONS],
     "resourcequotas": [{"status/used": {"pods": "1"}}],
     "poddisruptionbudgets": [{"status/expectedPods": 1}, *_CONDITIONS],
-    "horizontalpodautoscalers": [{"status/desiredReplicas": 2}],
+    "horizontalpodautoscalers": [{"status/desiredReplicas": 2}, {"status/currentReplicas": 1}],
     "volumeattachments": [{"status/attached": True}],
     "certificatesigningrequests": _CONDITIONS,
     CUSTOM: [{"status/replicas": 2}, {"status/free": {"a": 1}}, {"status": None}],

@@ -56,6 +56,9 @@ class AutoscalerStrategy(Strategy):
         if behavior := spec.get("behavior"):
             _default_behavior(behavior)
 
+    def empty_status(self) -> Object:
+        return {"desiredReplicas": 0, "currentMetrics": []}  # that of the storage version, whichever is served
+
     def rules(self, obj: Object) -> list[FieldError]:
         spec = obj["spec"]
         minimum, maximum, metrics = spec.get("minReplicas", 1), spec.get("maxReplicas", 0), spec.get("metrics") or []
@@ -277,6 +280,7 @@ def to_v1(hpa: Object) -> Object:
     if cpu is not None:
         spec["targetCPUUtilizationPercentage"] = cpu["resource"]["target"]["averageUtilization"]
     kept = {"metrics": others, "behavior": spec.pop("behavior", None)}
+    status.setdefault("currentReplicas", 0)  # only v2 omits a zero
     kept["conditions"] = status.pop("conditions", None)
     kept["currentMetrics"] = status.pop("currentMetrics", None)
     for metric in kept["currentMetrics"] or ():
@@ -312,6 +316,8 @@ def to_v2(hpa: Object) -> Object:
         if isinstance(kept[field], list):
             status[field] = kept[field]
     status.setdefault("currentMetrics", [])
+    if not status.get("currentReplicas"):
+        status.pop("currentReplicas", None)
     return {**hpa, "apiVersion": _V2, "metadata": _annotated(hpa, annotations), "spec": spec, "status": status}
 
 
