@@ -64,7 +64,8 @@ class Kind:
         self.differing = {v["name"] for v in versions if v.get("schema") != versions[stored].get("schema")}
         # Objects may still be stored in a version whose schema is not the storage version's.
         self._mixed = not self.differing.isdisjoint((crd.get("status") or {}).get("storedVersions") or ())
-        self.state = (self.uid, self.generation, self.accepted, self.terminating, repr(called), self._mixed)
+        self._content = (self.uid, self.generation, self.accepted, repr(called), self._mixed)
+        self.state = (*self._content, self.terminating)
 
     def _row(self, spec: Object, version: Version) -> Resource:
         group, called, facts = spec["group"], self.names, version.facts
@@ -104,12 +105,13 @@ class _ServingInfo:
         self.store = cast(Store, self.entrance)
         self.cache = cache
         self.rows: list[Resource] = []
-        self.converted: list[ConvertedCacher] = []
+        self.converted: dict[str, ConvertedCacher] = {}
 
     def close(self) -> None:
-        for cacher in self.converted:
-            cacher.close()
-        self.converted = []
+        """End the watches of converted versions. If the CRD is terminating, they first get the pending changes."""
+        for cacher in self.converted.values():
+            cacher.close(drain=self.kind.terminating)
+        self.converted = {}
 
 
 class CustomKinds:
@@ -216,7 +218,8 @@ class CustomKinds:
         """Register an API resource and an ``Endpoint`` for each served version of a CRD, replacing those registered for
         it before.
         """
-        served.close()
+        if kind._content != served.kind._content:  # watches go on while the objects of a terminating CRD are deleted
+            served.close()
         resources.change(remove=served.rows)
         endpoints = self._context.endpoints
         for row in served.rows:
@@ -257,8 +260,11 @@ class CustomKinds:
         if self._client is None:
             self._client = WebhookClient(self._context)
         convert = _with_schemas(WebhookConverter(self._client, served.kind.webhook or {}).convert, served.kind)
-        cacher = ConvertedCacher(self._context.cacher, served.cache, row, strategy.selectable_fields, convert, _as_is)
-        served.converted.append(cacher)
+        cacher = served.converted.get(version.name)
+        if cacher is None:
+            fields = strategy.selectable_fields
+            cacher = ConvertedCacher(self._context.cacher, served.cache, row, fields, convert, _as_is)
+            served.converted[version.name] = cacher
         storage = served.kind.storage.api_version
         store = ConvertingStore(served.store, cacher.target.codec, raw, storage, convert, _as_is)
         endpoint = Endpoint(row, strategy, cacher, store)

@@ -111,6 +111,7 @@ class ConvertedCacher(Cacher):
         self.target.on_watch = self._start_dispatch
         self._changes: deque[Change] = deque()
         self._resets = 0
+        self._draining = False
         self._stale = self._following = False
         self._turn = asyncio.Lock()
         self._task: asyncio.Task[None] | None = None
@@ -138,10 +139,16 @@ class ConvertedCacher(Cacher):
         await self._cacher.wait_for(revision)
         await self._catch_up()
 
-    def close(self) -> None:
-        """Stop following the source cache; call when the CRD changes or is deleted."""
+    def close(self, *, drain: bool = False) -> None:
+        """Stop following the source cache and end the watches; call when the CRD changes or is deleted.
+
+        With ``drain``, the watches first get the pending changes, unless their conversion fails.
+        """
         if self._following:
             self._source.listeners.remove(self._changed)
+        if drain and self._task is not None:
+            self._draining = True
+            return
         if self._task is not None:
             self._task.cancel()
         self.target.close_watchers()
@@ -168,9 +175,13 @@ class ConvertedCacher(Cacher):
                     await self._catch_up()
                 except StatusError as error:
                     log.warning("%s", error.message)
+                    if self._draining:
+                        break
                     await asyncio.sleep(_RETRY_SECONDS)
         finally:
             self._task = None
+            if self._draining:
+                self.target.close_watchers()
 
     async def _catch_up(self) -> None:
         """Convert the changes made so far. Later ones are not awaited: under steady writes there always are some."""

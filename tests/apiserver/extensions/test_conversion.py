@@ -216,3 +216,28 @@ async def test_field_selectors_apply_to_the_converted_version(api: Api, namespac
         ]  # fmt: skip
         assert await selected(v2, "spec.host!=a") == ["a81", "b80"]
         await api.call("DELETE", f"{DEFINITIONS}/{crd['metadata']['name']}")
+
+
+async def test_watches_see_the_objects_of_a_deleted_crd_go(api: Api, namespace: str, pki: Pki) -> None:
+    async with webhook_server.running(pki) as hooks, AsyncExitStack() as watches:
+        old, new = version("v1", schema(address=TEXT)), version("v2", schema(host=TEXT, port=NUMBER), storage=False)
+        crd = definition("servers", "Server", old, new)
+        webhook = {"clientConfig": hooks.on("/convert", convert), "conversionReviewVersions": ["v1"]}
+        crd["spec"]["conversion"] = {"strategy": "Webhook", "webhook": webhook}
+        group = crd["spec"]["group"]
+        await establish(api, crd)
+        v1, v2 = (f"/apis/{group}/{v}/namespaces/{namespace}/servers" for v in ("v1", "v2"))
+        head = {"apiVersion": f"{group}/v1", "kind": "Server", "metadata": {"name": "a"}}
+        await api.create(v1, {**head, "spec": {"address": "a:80"}})
+        streams = []
+        for path in (v1, v2):
+            since = (await api.get(path))["metadata"]["resourceVersion"]
+            streams.append(await watches.enter_async_context(watching(api, path, resourceVersion=since)))
+
+        await api.call("DELETE", f"{DEFINITIONS}/{crd['metadata']['name']}")
+
+        events = [await stream.next(60) for stream in streams]
+        assert [(event["type"], event["object"]["spec"]) for event in events] == [
+            ("DELETED", {"address": "a:80"}),
+            ("DELETED", {"host": "a", "port": 80}),
+        ]

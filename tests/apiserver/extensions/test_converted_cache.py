@@ -5,10 +5,12 @@ import asyncio
 import orjson
 import pytest
 
+from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.resources import lookup
 from minik8s.apiserver.cacher import Cacher
 from minik8s.apiserver.extensions.conversion import converted
 from minik8s.apiserver.forms import PlainForm
+from tests.waiting import eventually_async
 
 RESOURCE = lookup("", "v1", "configmaps")
 
@@ -92,3 +94,20 @@ async def test_read_does_not_wait_for_changes_made_after_it_began(caches):
     assert await caches.read() == ["ns/a"]
     assert await caches.read() == ["ns/a", "ns/n1"]
     assert caches.converted.revision == 2
+
+
+@pytest.mark.parametrize("fails", [False, True])
+async def test_draining_delivers_pending_changes_if_it_can_and_ends_the_watches(fails):
+    async def refuse(objects, version):
+        raise StatusError(500, "", "out of order")
+
+    caches = Caches()
+    caches.write("a")
+    await caches.read()
+    watcher = caches.target.watch("", None, PlainForm(RESOURCE, caches.target.codec, None), since=1)
+    if fails:
+        caches.converted._convert = refuse
+    caches.write("b")
+    caches.converted.close(drain=True)
+    await eventually_async(lambda: asyncio.sleep(0, watcher.closed), "the watch ends", 60)
+    assert (b'"name":"b"' in (await watcher.take(60) or b"")) is not fails
