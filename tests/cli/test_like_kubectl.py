@@ -151,6 +151,7 @@ create -f {times} --dry-run=client -o yaml
     label --local configmap three a=b
     set image --local -f {web} c=new -o name
     patch --local -f {web} -p {"spec":{"replicas":3}} -o yaml
+    patch --local -f {web} --type=json -p [{"op":"replace","path":"/spec/replicas","value":3}] -o yaml
     create configmap hashed --from-literal=a=b --append-hash
     create secret generic hashed --from-literal=a=b --append-hash
     get configmap three --server-print=false -o name

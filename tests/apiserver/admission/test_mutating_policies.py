@@ -95,6 +95,12 @@ async def test_policy_adds_a_label_to_deployments(api: Api, configure: Configure
     assert kept["metadata"]["labels"] == {"team": "mine"}
 
 
+async def test_json_patch_may_replace_a_missing_member(api: Api, configure: Configure, namespace: str) -> None:
+    await configure(patch("has(object.data) ? [JSONPatch{op: 'replace', path: '/data/b', value: '2'}] : []"))
+
+    assert (await api.create(_maps(namespace), _map(a="1")))["data"] == {"a": "1", "b": "2"}
+
+
 async def test_every_pod_gets_a_sidecar_by_json_patch(api: Api, configure: Configure, namespace: str) -> None:
     sidecar = "Object.spec.containers{name: 'sidecar', image: 'busybox:1', ports: [Object.spec.containers.ports{containerPort: 80}]}"
     key = "'/metadata/annotations/' + jsonpatch.escapeKey('example.com/sidecar')"

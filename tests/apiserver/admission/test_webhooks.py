@@ -137,6 +137,15 @@ async def test_webhook_mutations_are_defaulted_validated_and_stored(
     assert "spec.containers[1].name" in refused["message"]
 
 
+async def test_webhook_may_replace_a_missing_member(
+    api: Api, hooks: WebhookServer, configure: Configure, namespace: str
+) -> None:
+    replace = patch({"op": "replace", "path": "/data/b", "value": "2"})
+    await configure("mutating", {"clientConfig": hooks.on("/replace", replace)})
+
+    assert (await api.create(_maps(namespace), _map(a="1")))["data"] == {"a": "1", "b": "2"}
+
+
 async def test_mutating_webhooks_see_earlier_changes_and_are_reinvoked_if_needed(
     api: Api, hooks: WebhookServer, configure: Configure, namespace: str
 ) -> None:
