@@ -40,7 +40,7 @@ def field_manager(resource: Resource, strategy: Strategy, subresource: str = "")
         status = fields("spec", "metadata") if custom else fields("spec")
         usual = {"status": status, "": fields("status") if strategy.has_status else {}}
         not_written = usual.get(subresource, {})
-    versions = served_versions(resource)
+    versions = _managed_versions(strategy)
     return FieldManager(
         schema_for(resource),
         resource.group,
@@ -56,6 +56,16 @@ def field_manager(resource: Resource, strategy: Strategy, subresource: str = "")
 def served_versions(resource: Resource) -> dict[str, Resource]:
     """Return every served version of a resource, by API version."""
     return {r.api_version: r for r in served() if r.storage_prefix == resource.storage_prefix}
+
+
+def _managed_versions(strategy: Strategy) -> dict[str, Resource]:
+    """Return the API versions whose managers survive a write to the strategy's resource.
+
+    Upstream knows every version in a CRD, served or not. It does not know core Events in events.k8s.io, or the reverse.
+    """
+    resource = strategy.resource
+    versions = strategy._defined_versions or served_versions(resource).values()
+    return {each.api_version: each for each in versions if each.group == resource.group}
 
 
 def _converter(versions: dict[str, Resource]) -> Converter:

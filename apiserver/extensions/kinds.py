@@ -233,6 +233,7 @@ class CustomKinds:
             if not kind.accepted or not version.facts["served"] or taken is not None:
                 continue
             strategy = CustomStrategy(row, version, terminating=kind.terminating, has_versions=len(kind.versions) > 1)
+            strategy._set_versions(kind.rows, kind.versions)
             strategies.append(strategy)
             endpoints[row] = self._endpoint(row, version, strategy, served)
             served.rows.append(row)

@@ -1,5 +1,7 @@
 """The ``/scale`` subresource, which presents any kind with replicas as an ``autoscaling/v1`` Scale."""
 
+from collections.abc import Mapping
+
 from minik8s.apimachinery.apply.fieldset import Path
 from minik8s.apimachinery.apply.scale import REPLICAS
 from minik8s.apimachinery.errors import FieldError, invalid_value
@@ -44,6 +46,8 @@ class Scaling:
     """Converts between a kind and its Scale. The default uses ``spec.replicas``; custom kinds override it."""
 
     replicas: Path = REPLICAS
+    _replicas_by_version: Mapping[str, Path | None] = {}
+    """For a custom kind, ``replicas`` in each API version of its CRD; None in one without the subresource."""
 
     def show(self, obj: Object) -> Object:
         """Return the Scale that a GET of ``/scale`` responds with."""

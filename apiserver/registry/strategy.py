@@ -50,6 +50,8 @@ class Strategy:
     has_versions = False
     """Whether objects may be stored in an older version than the current storage version."""
     scaling = Scaling()
+    _defined_versions: tuple[Resource, ...] = ()
+    """For a custom kind, every version in its CRD, served or not."""
 
     def __init__(self, resource: Resource) -> None:
         self.resource = resource

@@ -243,3 +243,28 @@ a JSON patch replaces and copies a missing member, but not one of a missing obje
     - {verb: json, name: a, patch: [{op: replace, path: /metadata/labels/other, value: db}]}
     - {verb: json, name: a, patch: [{op: copy, from: /metadata/labels/missing, path: /metadata/labels/copied}]}
     - {verb: json, name: a, patch: [{op: replace, path: /metadata/missing/other, value: db}]}
+a write to an Event drops the managers of its other API group, even if it changes nothing:
+  kind: events
+  keep: '^(json|apply)( |/metadata/managedFields/.*/fieldsType)'
+  steps:
+    - {verb: create, name: a, query: {fieldManager: ann}}
+    - {verb: json, name: a, version: v2, patch: [{op: add, path: /metadata/labels/tier, value: db}]}
+    - {verb: apply, name: a, edit: {metadata/labels/tier: web}, query: {fieldManager: bob}}
+    - {verb: json, name: a, version: v2, patch: []}
+a scale takes the replicas from no manager of a version without that subresource:
+  kind: lamps
+  keep: '^get/.*f:replicas'
+  steps:
+    - {verb: apply, name: a, query: {fieldManager: ann}}
+    - {verb: redefine, edit: {subresources/scale: null}}
+    - {verb: merge, name: a, version: v2, subresource: scale, edit: {spec/replicas: 3}}
+    - {verb: get, name: a}
+only autoscaling/v2 omits a current count of zero:
+  kind: horizontalpodautoscalers
+  keep: '^get/status/\w+Replicas'
+  steps:
+    - {verb: create, name: a}
+    - {verb: get, name: a, version: v2}
+    - {verb: merge, name: a, subresource: status, edit: {status/desiredReplicas: 2}}
+    - {verb: get, name: a, version: v2}
+    - {verb: get, name: a}

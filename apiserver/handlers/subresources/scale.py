@@ -20,7 +20,6 @@ from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.decode import Options
 from minik8s.apiserver.handlers.patch import applies, read_patch
 from minik8s.apiserver.handlers.update import admitted_update, check_name, check_uid
-from minik8s.apiserver.managedfields import served_versions
 from minik8s.apiserver.registry.scale import validate_scale
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response
@@ -103,7 +102,7 @@ def _validate(resource: Resource, scale: Object, metadata: Object) -> None:
 
 async def _write(request: Request, endpoint: Endpoint, context: Context, wanted: Wanted, options: Options) -> Response:
     info, scaling, api_version = request.info, endpoint.strategy.scaling, endpoint.resource.api_version
-    versions = served_versions(endpoint.resource)
+    versions = scaling._replicas_by_version
     before = len(request.warnings)
 
     async def modify(current: Object) -> Object:

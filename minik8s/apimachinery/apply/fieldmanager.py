@@ -114,7 +114,7 @@ class FieldManager:
         changes = _Changes(self, live, new)
         changed, removed = changes.at(self.api_version)
         if not changed and not removed:
-            return owners
+            return {identity: owned for identity, owned in owners.items() if changes.known(owned.api_version)}
         identity = managed.manager_of(manager, UPDATE, self.api_version, self.subresource)
         owners = self._take_ownership(
             owners, changes, fieldset.union(changed, removed) if removed else changed, identity

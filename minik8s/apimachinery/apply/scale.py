@@ -4,7 +4,7 @@ A manager that writes the scale subresource owns the parent's replicas field, an
 Scale lose it in the parent too.
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from minik8s.apimachinery.apply import fieldset, managed
@@ -15,24 +15,32 @@ SCALE_VERSION = "autoscaling/v1"
 REPLICAS: Path = ("f:spec", "f:replicas")
 
 Entries = list[dict[str, Any]]
+#: The parent's API versions. A mapping gives the path of each one's replicas, or None if it has no scale subresource.
+_Versions = Collection[str] | Mapping[str, Path | None]
 
 
-def to_scale(entries: Entries, api_version: str, path: Path = REPLICAS, versions: Collection[str] = ()) -> Entries:
+def _paths(api_version: str, path: Path, versions: _Versions) -> dict[str, Path | None]:
+    others = versions if isinstance(versions, Mapping) else dict.fromkeys(versions, path)
+    return {**others, api_version: path}
+
+
+def to_scale(entries: Entries, api_version: str, path: Path = REPLICAS, versions: _Versions = ()) -> Entries:
     """Derive the managedFields of a Scale from its parent's. Raises ManagedFieldsError.
 
     ``versions`` are the parent's other API versions, whose managers count too.
     """
     in_scale = fieldset.from_paths([REPLICAS])
+    paths = _paths(api_version, path, versions)
     shown = {
         manager: Owned(in_scale, SCALE_VERSION, owned.time)
         for manager, owned in managed.decode(entries, trusted=True).items()
-        if owned.api_version in (api_version, *versions) and fieldset.has(owned.fields, path)
+        if (own_path := paths.get(owned.api_version)) and fieldset.has(owned.fields, own_path)
     }
     return managed.encode(shown)
 
 
 def to_object(
-    entries: Entries, scale_entries: Entries, api_version: str, path: Path = REPLICAS, versions: Collection[str] = ()
+    entries: Entries, scale_entries: Entries, api_version: str, path: Path = REPLICAS, versions: _Versions = ()
 ) -> Entries:
     """Return the parent's managedFields after a write to its Scale. Raises ManagedFieldsError."""
     scalers = {
@@ -40,13 +48,15 @@ def to_object(
         for manager, owned in managed.decode(scale_entries, trusted=True).items()
     }
     replicas = fieldset.from_paths([path])
+    paths = _paths(api_version, path, versions)
     out: Managed = {}
     ours = managed.decode(entries, trusted=True)
     for manager, owned in ours.items():
-        if owned.api_version not in (api_version, *versions):
+        if owned.api_version not in paths:
             continue
-        if fieldset.has(owned.fields, path) and scalers.pop(manager, None) is None:
-            owned = managed.with_fields(owned, fieldset.difference(owned.fields, replicas))
+        own_path = paths[owned.api_version]
+        if own_path and fieldset.has(owned.fields, own_path) and scalers.pop(manager, None) is None:
+            owned = managed.with_fields(owned, fieldset.difference(owned.fields, fieldset.from_paths([own_path])))
         if owned.fields:
             out[manager] = owned
     for manager, owned in scalers.items():

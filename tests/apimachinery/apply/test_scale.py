@@ -44,3 +44,11 @@ def test_unchanged_scale_keeps_the_parents_managed_fields() -> None:
 def test_manager_owning_only_replicas_is_dropped_when_it_loses_them() -> None:
     entries = [_entry("a", "Apply", "apps/v1", _REPLICAS, T[1])]
     assert to_object(entries, [], "apps/v1") == []
+
+
+def test_each_version_has_its_own_replicas_path_or_none() -> None:
+    sized = _entry("a", "Apply", "g/v1", {"f:spec": {"f:size": {}}}, T[1])
+    unscaled = _entry("b", "Apply", "g/v2", _REPLICAS, T[2])
+    versions = {"g/v1": ("f:spec", "f:size"), "g/v2": None}
+    assert [entry["manager"] for entry in to_scale([sized, unscaled], "g/v3", versions=versions)] == ["a"]
+    assert to_object([sized, unscaled], [], "g/v3", versions=versions) == [unscaled]

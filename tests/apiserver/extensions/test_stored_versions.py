@@ -107,3 +107,15 @@ async def test_watch_from_any_version_may_be_the_first_request(pins, api):
     async with watching(api, pins.path("v2"), resourceVersion="0") as events:
         event = await events.next(20)
     assert (event["type"], event["object"]["spec"]) == ("ADDED", {"size": 5})
+
+
+async def test_managers_of_a_version_last_until_it_leaves_the_crd(pins):
+    async def versions_after(patch):
+        entries = (await pins.api.patch(f"{pins.path('v1')}/a", patch))["metadata"]["managedFields"]
+        return sorted(entry["apiVersion"].rpartition("/")[2] for entry in entries)
+
+    await pins.create("a", "v2", size=1)
+    await pins.redefine(version("v1", OLD), version("v2", NEW, storage=False, served=False))
+    assert await versions_after({"spec": {"old": "x"}}) == ["v1", "v2"]
+    await pins.redefine(version("v1", OLD))
+    assert await versions_after({}) == ["v1"]
