@@ -7,6 +7,10 @@ from tests.comparisons.comparison import Difference, Listed, Step
 LISTED = [
     Listed("a nil list or map is empty here, not null", r"^.*=(null|\[\])\n"),
     Listed("a complete list has no empty continue token", r'^.*/metadata/continue=""\n'),
+    Listed(
+        "the last page of a selection has no continue token",
+        r"^deletecollection/metadata/continue=<token>\n(?!deletecollection/metadata/remainingItemCount)",
+    ),
     Listed("CSIDrivers have this field since 1.35", r"^.*preventPodSchedulingIfMissing.*\n"),
     Listed("CSINodes have a status in 1.37", r"^.*/status=\{\}\n"),
     Listed("a TokenRequest has no UID and no managers", r"^post/metadata/(uid|managedFields).*\n"),
