@@ -130,15 +130,16 @@ async def _write(
     lease: int,
     shed: bool,
 ) -> Object:
-    if should_delete_during_update(endpoint, new, old):
-        if not dry_run:
-            released_keys = endpoint.release(new) if endpoint.release is not None else ()
-            revision = await endpoint.store.delete(endpoint.storage_key(key), revision, also=released_keys)
-            new["metadata"]["resourceVersion"] = str(revision)
-        return new
     extra_keys: ExtraKeys | None = None
     if endpoint.allocate is not None:
         extra_keys = await endpoint.allocate(new, old)
+    if should_delete_during_update(endpoint, new, old):
+        if not dry_run:
+            # What the update has allocated is shown in the response, as upstream does, but never taken.
+            released_keys = endpoint.release(old) if endpoint.release is not None else ()
+            revision = await endpoint.store.delete(endpoint.storage_key(key), revision, also=released_keys)
+            new["metadata"]["resourceVersion"] = str(revision)
+        return new
     if dry_run:
         return new
     storage_key = endpoint.storage_key(key)

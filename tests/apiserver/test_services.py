@@ -64,6 +64,17 @@ async def test_node_ports_are_allocated_and_released_with_the_service_type(api: 
     assert "provided port is not in the valid range. The range of valid ports is 30000-32767" in status["message"]
 
 
+async def test_the_update_that_completes_a_deletion_releases_what_the_service_held(api: Api, path: str) -> None:
+    kept = service("web")
+    kept["metadata"]["finalizers"] = ["example.com/keep"]
+    address = (await api.create(path, kept))["spec"]["clusterIP"]
+    await api.call("DELETE", f"{path}/web")
+    spec = {"type": "ExternalName", "externalName": "a.example"}
+    await api.patch(f"{path}/web", {"metadata": {"finalizers": None}, "spec": spec})
+    await api.get(f"{path}/web", code=404)
+    await api.get(f"/apis/networking.k8s.io/v1/ipaddresses/{address}", code=404)
+
+
 async def test_both_protocols_of_a_port_share_one_node_port(api: Api, path: str) -> None:
     ports = [{"name": "tcp", "port": 53, "protocol": "TCP"}, {"name": "udp", "port": 53, "protocol": "UDP"}]
     spec = (await api.create(path, service("dns", type="NodePort", ports=ports)))["spec"]

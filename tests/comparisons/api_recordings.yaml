@@ -268,3 +268,10 @@ only autoscaling/v2 omits a current count of zero:
     - {verb: merge, name: a, subresource: status, edit: {status/desiredReplicas: 2}}
     - {verb: get, name: a, version: v2}
     - {verb: get, name: a}
+the update that completes the deletion of a Service shows a new node port:
+  kind: services
+  keep: '^json( |.*nodePort=)'
+  steps:
+    - {verb: create, name: a, edit: {metadata/finalizers: [a.io/x]}}
+    - {verb: delete, name: a}
+    - {verb: json, name: a, edit: {metadata/finalizers: null, spec/type: NodePort}}
