@@ -85,4 +85,4 @@ def _address(node: Object) -> tuple[str, int]:
     for kind in _ADDRESS_TYPES:
         if by_type.get(kind):
             return by_type[kind], port
-    raise errors.internal(f"no preferred addresses found; known addresses: {list(by_type.values())}")
+    raise StatusError(500, "", f"no preferred addresses found; known addresses: {list(by_type.values())}")

@@ -59,6 +59,8 @@ class Response:
     async def send(self, request: Request) -> None:
         body = self.body
         headers = [self.caching, (b"content-type", self.content_type), *request.flow_headers, *self.headers]
+        if not self.content_type:
+            del headers[1]
         if request.warnings:
             headers += map(_warning, _limited(request.warnings))
         if len(body) >= GZIP_FROM and "gzip" in request.header(b"accept-encoding"):

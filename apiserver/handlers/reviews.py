@@ -1,14 +1,19 @@
 """Handlers for TokenReview and the access, rules and self-subject reviews, which are POSTed but never stored."""
 
 from collections.abc import Awaitable, Callable
+from dataclasses import replace
+from functools import cache
 
 from minik8s.apimachinery import errors, meta
+from minik8s.apimachinery.apply import FieldManager
 from minik8s.apimachinery.errors import FieldError
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.resources import Resource
+from minik8s.apimachinery.schema import schema_for
 from minik8s.apiserver.authentication.serviceaccount import InvalidToken
 from minik8s.apiserver.authorization import Action
 from minik8s.apiserver.context import Context
-from minik8s.apiserver.handlers import decode
+from minik8s.apiserver.handlers import _review_selectors, decode
 from minik8s.apiserver.negotiation import negotiate
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response
@@ -27,13 +32,21 @@ async def create(request: Request, context: Context) -> Response:
     negotiate(request.header(b"accept"), collection=False, table=False)
     options = decode.options(request)
     review = await decode.read(request, resource, options.validation)
+    metadata = review.setdefault("metadata", {})
+    if not resource.namespaced:
+        metadata.pop("namespace", None)
+    review = _field_manager(resource).update(None, review, options.manager)
     review["status"] = await answer(request, context, review)
-    review.setdefault("metadata", {})
     return json_response(review, request, 201)
 
 
+@cache
+def _field_manager(resource: Resource) -> FieldManager:
+    return FieldManager(schema_for(resource), resource.group, resource.version, resource.kind)
+
+
 async def _self_subject(request: Request, context: Context, review: Object) -> Object:
-    review.setdefault("metadata", {})["creationTimestamp"] = meta.now_rfc3339()
+    review["metadata"] = {"creationTimestamp": meta.now_rfc3339()}
     return {"userInfo": request.user.info()}
 
 
@@ -81,13 +94,14 @@ async def _local_access(request: Request, context: Context, review: Object) -> O
 def _wrong_attributes(review: Object) -> list[FieldError]:
     spec = review.get("spec") or {}
     resource, other = spec.get("resourceAttributes"), spec.get("nonResourceAttributes")
+    found = _review_selectors.validate(resource or {})
     if resource is not None and other is not None:
         text = "cannot be specified in combination with resourceAttributes"
-        return [errors.invalid_value("spec.nonResourceAttributes", other, text)]
+        return [errors.invalid_value("spec.nonResourceAttributes", other, text), *found]
     if resource is None and other is None:
         text = "exactly one of nonResourceAttributes or resourceAttributes must be specified"
         return [errors.invalid_value("spec.resourceAttributes", None, text)]
-    return []
+    return found
 
 
 def _wrong_user(review: Object) -> list[FieldError]:
@@ -108,7 +122,9 @@ def _check(request: Request, review: Object, found: list[FieldError], empty: str
         found.append(errors.invalid_value("metadata", metadata, empty))
     if found:
         assert request.info.resource is not None, "reviews are resources"
-        raise errors.invalid(request.info.resource, (review.get("metadata") or {}).get("name", ""), found)
+        error = errors.invalid(replace(request.info.resource, kind=""), "", found)  # upstream names neither
+        (error.details or {}).pop("kind")
+        raise error
 
 
 async def _decide(context: Context, review: Object, user: User) -> Object:
@@ -126,7 +142,8 @@ async def _decide(context: Context, review: Object, user: User) -> Object:
     else:
         action = Action(verb=other.get("verb", ""), path=other.get("path", ""))
     allowed, reason = await context.authorizer.authorize(user, action)
-    return {"allowed": allowed, **({"reason": reason} if reason else {})}
+    texts = {"reason": reason, "evaluationError": _review_selectors.evaluation_error(resource or {})}
+    return {"allowed": allowed} | {field: text for field, text in texts.items() if text}
 
 
 def _field_selector(selector: Object) -> str:
@@ -146,6 +163,7 @@ async def _rules(request: Request, context: Context, review: Object) -> Object:
     namespace = (review.get("spec") or {}).get("namespace") or ""
     if not namespace:
         raise errors.bad_request("no namespace on request")
+    review.update(metadata={}, spec={})  # upstream answers with a new object
     return context.authorizer.rules(request.user, namespace)
 
 

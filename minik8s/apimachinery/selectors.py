@@ -321,11 +321,12 @@ def validate_label_selector(selector: Mapping[str, Any] | None, path: str) -> li
         found += [invalid_value(f"{path}.matchLabels", key, p) for p in names.qualified_name(key)]
         found += [invalid_value(f"{path}.matchLabels", value, p) for p in names.label_value(value)]
     for i, expression in enumerate(selector.get("matchExpressions") or ()):
-        found += _validate_expression(expression, f"{path}.matchExpressions[{i}]")
+        found += validate_expression(expression, f"{path}.matchExpressions[{i}]")
     return found
 
 
-def _validate_expression(expression: Mapping[str, Any], path: str) -> list[FieldError]:
+def validate_expression(expression: Mapping[str, Any], path: str) -> list[FieldError]:
+    """Return the validation errors of a ``LabelSelectorRequirement``."""
     found: list[FieldError] = []
     operator, values, key = expression.get("operator", ""), expression.get("values") or (), expression.get("key", "")
     if operator in ("In", "NotIn"):

@@ -27,10 +27,9 @@ async def create_old(request: Request, context: Context) -> Response:
     pods = context.endpoint("", "pods")
     options = decode.options(request)
     binding = await decode.read(request, pods.resource, options.validation, kind=_BINDING)
-    name = (binding.get("metadata") or {}).get("name") or ""
-    if not name:
-        raise errors.bad_request("name is required for a Binding")
-    return await bind(request, pods, context, binding, name, options)
+    metadata = binding.setdefault("metadata", {})
+    metadata.pop("uid", None)  # as in any create that is not a subresource's
+    return await bind(request, pods, context, binding, metadata.get("name") or "", options)
 
 
 async def bind(
@@ -40,11 +39,14 @@ async def bind(
     namespace = request.info.namespace
     await admit_created(request, endpoint, context, "binding", name, binding, options)
     metadata = binding.get("metadata") or {}
-    if metadata.get("name") != name:
+    if metadata.get("name", "") != name:
         raise errors.bad_request("name in URL does not match name in Binding object")
     node = _target(binding.get("target") or {})
+    if not name:
+        raise errors.bad_request("Name parameter required.")
 
     async def modify(current: Object) -> Object:
+        _check_preconditions(endpoint, metadata, current["metadata"])
         return _bound(current, metadata, node)
 
     await commit.update(endpoint, endpoint.key(namespace, name), name, modify, dry_run=options.dry_run)
@@ -64,11 +66,21 @@ def _target(target: Object) -> str:
     return node
 
 
+def _check_preconditions(endpoint: Endpoint, required: Object, stored: Object) -> None:
+    """Raise 409 if the Binding's metadata has a UID or a resourceVersion that is not the pod's."""
+    for field, title in (("uid", "UID"), ("resourceVersion", "ResourceVersion")):
+        if required.get(field) and required[field] != stored[field]:
+            key = endpoint.store.prefix + endpoint.storage_key(endpoint.key(stored["namespace"], stored["name"]))
+            why = (
+                f"StorageError: invalid object, Code: 4, Key: {key}, ResourceVersion: 0, AdditionalErrorMsg: "
+                f"Precondition failed: {title} in precondition: {required[field]}, "
+                f"{title} in object meta: {stored[field]}"
+            )
+            raise errors.conflict(endpoint.resource, stored["name"], why)
+
+
 def _bound(current: Object, metadata: Object, node: str) -> Object:
     name = current["metadata"]["name"]
-    if metadata.get("uid") and metadata["uid"] != current["metadata"]["uid"]:
-        why = f"Precondition failed: UID in precondition: {metadata['uid']}, UID in object meta: {current['metadata']['uid']}"
-        raise errors.conflict(_RESOURCE, name, why)
     if meta.is_deleting(current):
         raise errors.conflict(_RESOURCE, name, f"pod {name} is being deleted, cannot be assigned to a host")
     if current["spec"].get("nodeName"):

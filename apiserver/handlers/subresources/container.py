@@ -6,6 +6,8 @@ from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.request import Request
 
+_CONTAINER_FIELDS = ("initContainers", "containers", "ephemeralContainers")
+
 
 async def find_pod(request: Request, endpoint: Endpoint) -> Object:
     info = request.info
@@ -22,20 +24,16 @@ def choose_container(pod: Object, asked: str) -> str:
     """
     name, spec = pod["metadata"]["name"], pod["spec"]
     containers = [c["name"] for c in spec.get("containers") or ()]
-    others = [c["name"] for field in ("initContainers", "ephemeralContainers") for c in spec.get(field) or ()]
+    names = [c["name"] for field in _CONTAINER_FIELDS for c in spec.get(field) or ()]
     if asked:
-        if asked not in containers and asked not in others:
+        if asked not in names:
             raise errors.bad_request(f"container {asked} is not valid for pod {name}")
         return asked
     if len(containers) == 1:
         return containers[0]
     if not containers:
         raise errors.bad_request(f"a container name must be specified for pod {name}")
-    text = f"a container name must be specified for pod {name}, choose one of: [{' '.join(containers)}]"
-    inits = [c["name"] for c in spec.get("initContainers") or ()]
-    if inits:
-        text += f" or one of the init containers: [{' '.join(inits)}]"
-    raise errors.bad_request(text)
+    raise errors.bad_request(f"a container name must be specified for pod {name}, choose one of: [{' '.join(names)}]")
 
 
 def node_of(pod: Object, context: Context) -> Object:

@@ -23,7 +23,7 @@ async def get(request: Request, endpoint: Endpoint, context: Context) -> Respons
     pod = await find_pod(request, endpoint)
     container = choose_container(pod, query.container)
     if not pod["spec"].get("nodeName"):
-        return Response(b"", 204, _TEXT)
+        return Response(b"", 204, b"")
     target = "/containerLogs/" + "/".join(map(quote, (request.info.namespace, request.info.name, container)))
     if options:
         target += "?" + urlencode(options)
@@ -54,7 +54,7 @@ def _kubelet_query(request: Request, query: PodLogOptions) -> dict[str, str]:
     if query.since_time:
         if "sinceSeconds" in options:
             text = "at most one of `sinceTime` or `sinceSeconds` may be specified"
-            found.append(errors.forbidden_field("sinceSeconds", text))
+            found.append(errors.forbidden_field("[]", text))  # how upstream prints an empty path
         options["sinceTime"] = _time(query.since_time)
     stream = query.stream
     if stream:

@@ -37,10 +37,10 @@ async def attach(request: Request, endpoint: Endpoint, context: Context) -> None
 
 
 async def port_forward(request: Request, endpoint: Endpoint, context: Context) -> None:
+    ports = [("port", str(port)) for port in _ports(PodStreamOptions.of(request))]
     pod = await find_pod(request, endpoint)
     node = node_of(pod, context)
     target = f"/portForward/{quote(request.info.namespace)}/{quote(request.info.name)}"
-    ports = [("port", p) for p in PodStreamOptions.of(request).each_port]
     await _join(request, endpoint, context, node, target, ports)
 
 
@@ -62,9 +62,23 @@ async def _container_stream(
     await _join(request, endpoint, context, node_of(pod, context), target, parameters)
 
 
+def _ports(options: PodStreamOptions) -> list[int]:
+    """Return the ports to forward. Raises upstream's 400 for one that is not a 16-bit number."""
+    ports = []
+    for text in options.each_port:
+        prefix = f"cannot convert to []int32: strconv.ParseUint: parsing {errors.quote(text)}"
+        if not (text.isascii() and text.isdigit()):
+            raise errors.bad_request(f"{prefix}: invalid syntax")
+        digits = text.lstrip("0") or "0"
+        if len(digits) > 5 or int(digits) > 0xFFFF:
+            raise errors.bad_request(f"{prefix}: value out of range")
+        ports.append(int(digits))
+    return ports
+
+
 def _options(request: Request) -> Object:
     options = PodStreamOptions.of(request)
-    ports = [int(port) for port in options.each_port if port.isascii() and port.isdigit() and len(port) < 6]
+    ports = _ports(options) if request.info.subresource == "portforward" else []
     streams = options.model_dump(include={"stdin", "stdout", "stderr", "tty"})
     return {**streams, "ports": ports, "container": options.container, "command": list(options.command)}
 
@@ -78,6 +92,7 @@ async def _join(
     parameters: list[tuple[str, str]],
 ) -> None:
     await admit_connection(request, endpoint, context, _options(request))
+    location = context.kubelets.location(dict(node))
     if "upgrade" not in request.header(b"connection").lower():
         raise errors.bad_request("Upgrade request required")
     headers = [
@@ -88,7 +103,6 @@ async def _join(
     headers = [(name, value) for name, value in headers if value]
     if parameters:
         target += "?" + urlencode(parameters)
-    location = context.kubelets.location(dict(node))
     headers.append(("Host", location.authority))
     try:
         answer = await httpstream.send(location, request.method, target, headers)

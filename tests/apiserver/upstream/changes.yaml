@@ -55,10 +55,6 @@
   question: 'nodePort=80$'
 - why: ours, data of a ControllerRevision that say the same are the same, whatever spaces stand between them
   question: '^controllerrevisions: patch .* a label$'
-- why: ours, a review that is refused is called by its kind
-  question: '^reviews: may (I nothing|I both|nobody|ann elsewhere)$'
-- why: ours, an empty log has a media type, too
-  question: '^subresources: get pod/log\?container=c$'
 - why: ours, the field that is missing is named, where upstream names its neighbour
   question: 'clientConfig=\{"service": \{"name": ""'
 
