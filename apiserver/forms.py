@@ -211,10 +211,12 @@ class TableForm(_DecodedForm):
 
     def empty(self, metadata: Object) -> Object:
         # A client reads the bookmark's version and annotations from the object in its row.
-        partial = {"kind": "PartialObjectMetadata", "apiVersion": f"{_META}/{self._version}", "metadata": metadata}
+        obj = {"kind": "PartialObjectMetadata", "apiVersion": f"{_META}/{self._version}", "metadata": metadata}
+        if self._include == "Object":
+            obj |= {"kind": self._strategy.resource.kind, "apiVersion": self._strategy.resource.api_version}
         columns: Sequence[Column] = self._strategy.columns
         empty: list[Any] = ["" if c.type == "string" else 0 for c in columns]
-        return self._table([Row(empty, partial)], {"resourceVersion": metadata["resourceVersion"]})
+        return self._table([Row(empty, obj)], {"resourceVersion": metadata["resourceVersion"]})
 
     def _table(self, rows: list[Row], metadata: Object) -> Object:
         built = build_table(self._strategy.columns, rows, metadata, with_columns=self._with_columns)

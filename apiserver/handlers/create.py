@@ -9,7 +9,7 @@ from minik8s.apiserver.admission_chain import Attributes, Chain
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.decode import Options
-from minik8s.apiserver.handlers.read import protobuf_form
+from minik8s.apiserver.handlers.read import body_response, protobuf_form
 from minik8s.apiserver.negotiation import negotiate
 from minik8s.apiserver.queryoptions import TableOptions
 from minik8s.apiserver.registry import unsupported
@@ -82,7 +82,8 @@ async def create_object(
                 raise
             if name_is_generated:
                 continue
-            raise await _describe_name_conflict(endpoint, key, error) from None
+            conflict = errors.generate_name_conflict(endpoint.resource, name) if metadata.get("generateName") else error
+            raise await _describe_name_conflict(endpoint, key, conflict) from None
         if has_resource_version:  # a dry run, in which no store replaces it
             created["metadata"]["resourceVersion"] = sent_version
         request.warnings += endpoint.warnings(created)
@@ -152,4 +153,6 @@ def object_response(request: Request, endpoint: Endpoint, obj: Object, status: i
     body = endpoint.codec.body(endpoint.encode(obj), revision)
     if not revision:  # the dry run of a create; a body's metadata begins with this field
         body = body.replace(b'"resourceVersion":"0",', b"", 1)
-    return Response(representation.object(body), status)
+    response = body_response(request, representation.object(body))
+    response.status = status
+    return response

@@ -17,7 +17,7 @@ from minik8s.apiserver.admission_chain import Attributes, Chain
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
 from minik8s.apiserver.handlers.create import object_response
-from minik8s.apiserver.handlers.read import listing
+from minik8s.apiserver.handlers.read import body_response, listing
 from minik8s.apiserver.negotiation import negotiate
 from minik8s.apiserver.queryoptions import DeleteOptions
 from minik8s.apiserver.request import Request
@@ -101,7 +101,7 @@ async def delete_collection(request: Request, endpoint: Endpoint, chain: Chain) 
     for result in results:
         if isinstance(result, BaseException):
             raise result
-    return Response(endpoint.plain.list(found.bodies, found.metadata))
+    return body_response(request, endpoint.plain.list(found.bodies, found.metadata))
 
 
 def _warn_of_orphans(request: Request, endpoint: Endpoint, options: Object) -> None:

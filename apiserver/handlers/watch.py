@@ -32,7 +32,7 @@ async def watch(request: Request, endpoint: Endpoint) -> Stream:
     """Serve a watch. With ``sendInitialEvents`` it is a streaming list: every object, a bookmark, then the changes."""
     form = _negotiate(request, endpoint)
     representation = _representation(request, endpoint, form)
-    check_list_options(request.query, watch=True)
+    check_list_options(request.query, watch=request.flag("watch"))  # upstream checks /watch/ paths as lists
     selection = select(request, endpoint.strategy)
     options = WatchOptions.of(request)
     version = parse_resource_version(options.resource_version)

@@ -79,6 +79,9 @@ def validate_update(new: Metadata, old: Metadata) -> list[FieldError]:
     for field in ("name", "namespace", "uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds"):
         if new.get(field) != old.get(field):
             found.append(invalid_value(f"metadata.{field}", new.get(field, ""), IMMUTABLE))
+    prefix = new.get("generateName")
+    if prefix and prefix != old.get("generateName") and prefix not in (".", ".."):
+        found += [invalid_value("metadata.generateName", prefix, p) for p in names.path_segment_name(prefix)]
     finalizers = new.get("finalizers")
     # Only if one is added: earlier releases stored invalid ones, which must stay removable one by one.
     if finalizers and not set(finalizers) <= set(old.get("finalizers") or ()):
