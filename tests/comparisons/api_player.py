@@ -3,7 +3,6 @@
 import asyncio
 import itertools
 from collections.abc import AsyncIterator
-from contextlib import suppress
 from typing import Any, NamedTuple
 
 import aiohttp
@@ -11,58 +10,23 @@ import aiohttp
 from minik8s.apimachinery.meta import Object
 from tests.apiserver.upstream.questions import PATCHES, changed
 from tests.comparisons import api_kinds, api_wire
-from tests.comparisons.api_kinds import CUSTOM, Edit, script_kinds
+from tests.comparisons.api_calls import CallPlayer
+from tests.comparisons.api_client import DEADLINE_SECONDS, POLL_SECONDS, Client, Response, query_values
+from tests.comparisons.api_edits import edited, json_patch, merge_patch
+from tests.comparisons.api_kinds import CUSTOM, script_kinds
+from tests.comparisons.api_scripts import CLUSTER_CUSTOM
 from tests.comparisons.api_transcript import Transcript
 from tests.comparisons.comparison import Step
 
 WATCH_ENDED = "the watch has ended"
 _DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
-_DEADLINE_SECONDS = 90.0
-_POLL_SECONDS = 0.25
-
-
-class Response(NamedTuple):
-    status: int
-    media_type: str
-    warnings: list[str]
-    body: Any
+#: Both servers send a bookmark two seconds before a watch ends.
+_BOOKMARK_TIMEOUT_SECONDS = 5
 
 
 class _Watch(NamedTuple):
     response: aiohttp.ClientResponse
     step: Step
-
-
-def _edited(obj: Object, edit: Edit) -> Object:
-    for path, value in edit.items():
-        with suppress(IndexError, KeyError, AttributeError, TypeError):  # an earlier edit removed the parent
-            obj = changed(obj, {path: value})
-    return obj
-
-
-def _merge_patch(obj: Object, edit: Edit) -> Object:
-    """Return a patch with the edit's values. A list is sent whole, as it is in the edited ``obj``."""
-    obj = _edited(obj, edit)
-    patch: Object = {}
-    for path in edit:
-        source: Any = obj
-        target = patch
-        *parents, last = (part.replace("~1", "/") for part in path.split("/"))
-        for parent in parents:
-            if not isinstance(source.get(parent), dict):
-                last = parent
-                break
-            source = source[parent]
-            target = target.setdefault(parent, {})
-        target[last] = source.get(last)
-    return patch
-
-
-def _json_patch(edit: Edit) -> list[Object]:
-    return [
-        {"op": "remove", "path": f"/{path}"} if value is None else {"op": "add", "path": f"/{path}", "value": value}
-        for path, value in edit.items()
-    ]
 
 
 def _is_removed(obj: Object) -> bool:
@@ -72,13 +36,25 @@ def _is_removed(obj: Object) -> bool:
     return "deletionTimestamp" in metadata and not kept and not obj.get("spec", {}).get("finalizers")
 
 
+def _is_selection(query: dict[str, Any]) -> bool:
+    """Return whether a query has a selector, in which case it is up to the server where a page ends."""
+    return bool(query.keys() & {"labelSelector", "fieldSelector"})
+
+
 def _metadata(event: Object) -> Object:
     obj = event["object"]
     return (obj["rows"][0]["object"] if obj.get("rows") else obj).get("metadata", {})
 
 
-def _query_values(query: dict[str, Any]) -> dict[str, Any]:
-    return {key: str(value).lower() if isinstance(value, bool) else value for key, value in query.items()}
+def _revision(event: Object) -> int:
+    return int(_metadata(event).get("resourceVersion") or 0)
+
+
+def _bookmark_object(event: Object) -> Object:
+    """Return a bookmark's object without the listed differences: zero values, and the cells that show them."""
+    for row in event["object"].get("rows", ()):
+        row["cells"] = len(row["cells"])
+    return api_wire.without_zeros(event["object"])
 
 
 class Player:
@@ -89,13 +65,19 @@ class Player:
     def __init__(self, session: aiohttp.ClientSession, plural: str, run: str) -> None:
         self.transcript = Transcript(run, plural)
         self._session = session
-        self._plural = plural
-        self._kind = script_kinds()[plural]
+        self._client = Client(session)
+        self._calls = CallPlayer(self._client, self.transcript, run)
+        self._plural = CUSTOM if plural == CLUSTER_CUSTOM else plural
+        self._kind = script_kinds()[self._plural]
         self._run = run
         self._group = f"{run}.example.com"
         self._definition = api_kinds.definition(self._group)
+        if plural == CLUSTER_CUSTOM:
+            self._kind = self._kind._replace(namespaced=False)
+            self._definition["spec"]["scope"] = "Cluster"
         self._definition_path = f"{_DEFINITIONS}/{self._definition['metadata']['name']}"
         self._first: dict[str, Object] = {}
+        self._generated: dict[str, str] = {}
         self._revisions: list[int] = []
         self._defined_at = 0
         self._collection_deletions: list[range] = []
@@ -104,13 +86,17 @@ class Player:
 
     async def set_up(self) -> None:
         if self._kind.namespaced:
-            await self._must("POST", "/api/v1/namespaces", {"metadata": {"name": self._run}})
+            await self._client.must("POST", "/api/v1/namespaces", {"metadata": {"name": self._run}})
         if self._plural == CUSTOM:
             await self._define("POST", _DEFINITIONS)
 
     async def play(self, step: Step) -> None:
         verb = step["verb"]
-        if verb == "redefine":
+        if verb == "call":
+            await self._calls.play(step)
+        elif verb == "bookmark":
+            await self._bookmark(step)
+        elif verb == "redefine":
             await self._redefine(step)
         elif verb == "undefine":
             await self._undefine()
@@ -120,7 +106,10 @@ class Player:
             await self._list(step)
         elif verb == "deletecollection":
             start = await self._catch_up(step)
-            self._record(verb, await self._request(step))
+            response = await self._request(step)
+            if _is_selection(self._selecting(step)):
+                response.body.get("metadata", {}).pop("continue", None)
+            self._record(verb, response)
             self._collection_deletions.append(range(start + 1, await self._catch_up(step) + 1))
         else:
             response = await self._request(step)
@@ -161,15 +150,20 @@ class Player:
     def _is_in_namespace(self, step: Step) -> bool:
         return self._kind.namespaced and "all_namespaces" not in step
 
+    def _name(self, step: Step) -> str:
+        return self._generated.get(step["name"], f"{self._run}-{step['name']}")
+
     def _path(self, step: Step) -> str:
         version = self._api_version(step)
-        parts = ["/apis" if "/" in version else "/api", version]
+        parts = ["/apis" if "/" in version else "/api", version, "watch" if "legacy_path" in step else ""]
         parts += ["namespaces", self._run] if self._is_in_namespace(step) else []
-        parts += [self._plural, "name" in step and f"{self._run}-{step['name']}", step.get("subresource")]
+        parts += [self._plural, "name" in step and self._name(step), step.get("subresource")]
         return "/".join(filter(None, parts))
 
     def _sample(self, step: Step) -> Object:
-        metadata = {"name": f"{self._run}-{step['name']}"}
+        metadata = {"name": self._name(step)}
+        if "generate" in step:
+            metadata = {"generateName": f"{self._run}-{step['name']}{step['generate']}"}
         subresource = step.get("subresource")
         if subresource == "scale":
             return {"apiVersion": "autoscaling/v1", "kind": "Scale", "metadata": metadata, "spec": {}}
@@ -240,13 +234,13 @@ class Player:
             required = await self._preconditions(step)
             edit = edit | {f"metadata/{field}": value for field, value in required.items()}
             base = self._sample(step)
-            bodies = {"json": _json_patch(edit), "apply": _edited(base, edit)}
-            body = step.get("patch", bodies.get(verb, _merge_patch(base, edit)))
+            bodies = {"json": json_patch(edit), "apply": edited(base, edit)}
+            body = step.get("patch", bodies.get(verb, merge_patch(base, edit)))
             return await self._send("PATCH", path, body, media_type=PATCHES[verb], **sent)
         if verb == "create":
             path = path.rpartition("/")[0]
         method = "PUT" if verb == "update" else "POST"
-        body = _edited(await self._base(step), edit)
+        body = edited(await self._base(step), edit)
         return await self._send(method, path, body, form=step.get("send", "json"), **sent)
 
     async def _preconditions(self, step: Step) -> dict[str, str]:
@@ -272,6 +266,8 @@ class Player:
         if response.status >= 300 or step["verb"] in ("get", "delete", "post"):
             return
         if "dryRun" not in step.get("query", {}):
+            if "generate" in step:
+                self._generated[step["name"]] = response.body["metadata"]["name"]
             if step.get("accept") not in ("protobuf", "metadata"):  # the former has lost its zero values
                 self._first.setdefault(self._path(step), response.body)
             revision = int(response.body["metadata"]["resourceVersion"])
@@ -285,9 +281,9 @@ class Player:
         while True:
             page = await self._send("GET", self._path(step), query=query, accept=self._accept(step, is_list=True))
             token = page.body.get("metadata", {}).get("continue")
-            if page.status != 200 or not query.keys() & {"labelSelector", "fieldSelector"}:
+            if page.status != 200 or not _is_selection(query):
                 self._record("list", page)
-            else:  # where the pages of a selection end is up to the server
+            else:
                 for item in page.body.get("items") or page.body.get("rows") or []:
                     self.transcript.add("item", item)
             if not token:
@@ -297,12 +293,12 @@ class Player:
     async def _catch_up(self, step: Step) -> int:
         """Wait until the watch cache has every write so far, as a consistent list does. Return the store's revision."""
         path = self._path({"version": step.get("version", "v1")})
-        listed = await self._must("GET", path, query={"labelSelector": "run=none"})
+        listed = await self._client.must("GET", path, query={"labelSelector": "run=none"})
         return int(listed["metadata"]["resourceVersion"])
 
     async def _watch(self, step: Step) -> None:
         await self._catch_up(step)
-        query = _query_values(self._selecting(step) | {"watch": True})
+        query = query_values(self._selecting(step) | ({} if "legacy_path" in step else {"watch": True}))
         response = await self._session.get(self._path(step), params=query, headers={"Accept": self._accept(step)})
         self.transcript.note(f"watch {response.status} {response.headers.get('Content-Type')}")
         if response.status == 200:
@@ -310,16 +306,45 @@ class Player:
         else:
             self.transcript.add("watch", api_wire.decoded(await response.read(), response.content_type))
 
+    async def _bookmark(self, step: Step) -> None:
+        """Watch one write, record the periodic bookmark that follows it, and leave a watch that resumes from there."""
+        start = await self._catch_up(step)
+        await self._create_marker()
+        await self._catch_up(step)
+        query = self._selecting(step) | {"watch": True, "allowWatchBookmarks": True, "resourceVersion": start}
+        params = query_values(query | {"timeoutSeconds": _BOOKMARK_TIMEOUT_SECONDS})
+        async with asyncio.timeout(DEADLINE_SECONDS):
+            while True:  # on a busy machine, a watch may end without its bookmark
+                sent = self._session.get(self._path(step), params=params, headers={"Accept": self._accept(step)})
+                async with sent as response:
+                    assert response.status == 200, await response.text()
+                    events = [event async for event in api_wire.events(response)]
+                if events and events[-1]["type"] in ("BOOKMARK", "ERROR"):
+                    break
+        for event in events:
+            event["object"].pop("columnDefinitions", None)
+            if event["type"] != "BOOKMARK":
+                self.transcript.add(event["type"], event["object"])
+        self.transcript.add(events[-1]["type"], _bookmark_object(events[-1]))
+        revisions = [_revision(event) for event in events]
+        self.transcript.note(f"the bookmark is not older than any event: {revisions[-1] == max(start, *revisions)}")
+        await self._watch(step | {"query": step.get("query", {}) | {"resourceVersion": revisions[-1]}})
+
+    async def _create_marker(self) -> str:
+        """Create an object that every watch selects, and return its name."""
+        self._markers += 1
+        marker = edited(self._sample({"name": f"z{self._markers}"}), {"metadata/labels/tier": "web"})
+        await self._client.must("POST", self._path({}), marker)
+        return marker["metadata"]["name"]
+
     async def _drain_watches(self) -> None:
-        """Create a marker object that every watch selects, and record the events before it."""
+        """Create a marker, and record every watch's events before it."""
         if not self._watches:
             return
-        self._markers += 1
-        marker = _edited(self._sample({"name": f"z{self._markers}"}), {"metadata/labels/tier": "web"})
-        await self._must("POST", self._path({}), marker)
+        marker = await self._create_marker()
         for watch in self._watches:
-            async with asyncio.timeout(_DEADLINE_SECONDS):
-                await self._record_events(watch, marker["metadata"]["name"])
+            async with asyncio.timeout(DEADLINE_SECONDS):
+                await self._record_events(watch, marker)
 
     async def _record_events(self, watch: _Watch, marker: str) -> None:
         events = [event async for event in self._events_before(watch, marker)]
@@ -329,7 +354,7 @@ class Player:
                 self.transcript.add(event["type"], event["object"])
 
     def _collection_deletion_of(self, event: Object) -> range | None:
-        revision = int(_metadata(event).get("resourceVersion") or 0)
+        revision = _revision(event)
         found = (revisions for revisions in self._collection_deletions if revision in revisions)
         return next(found, None) if event["type"] in ("MODIFIED", "DELETED") else None
 
@@ -339,22 +364,26 @@ class Player:
         # A listed difference: upstream marks the end of the initial events even if the client did not ask for them.
         is_streaming_list = watch.step.get("query", {}).get("sendInitialEvents")
         bookmark = 0
+        newest = 0
         may_have_columns = not has_bookmarks  # they come with the first event, which may be a bookmark
         async for event in api_wire.events(watch.response):
             obj = event["object"]
             metadata = _metadata(event)
-            revision = int(metadata.get("resourceVersion") or 0)
+            revision = _revision(event)
             if metadata.get("name") == marker:
                 return
             if not may_have_columns:
                 obj.pop("columnDefinitions", None)  # a listed difference: upstream may repeat them
             may_have_columns = False
+            newest = max(newest, revision)
             if event["type"] == "BOOKMARK":
                 bookmark = revision
+                if bookmark < newest:
+                    self.transcript.note("a bookmark is older than an earlier event")
                 ends_list = is_streaming_list and "k8s.io/initial-events-end" in metadata.get("annotations", ())
                 if has_bookmarks and not ends_list:
                     continue
-                obj = {key: obj[key] for key in ("apiVersion", "kind", "metadata")}  # upstream adds zero values
+                obj = _bookmark_object(event)
             elif 0 < revision <= bookmark:
                 self.transcript.note(f"a {event['type']} event is older than the last bookmark")
             yield event | {"object": obj}
@@ -366,7 +395,7 @@ class Player:
         versions = self._definition["spec"]["versions"]
         for index, version in enumerate(versions):
             if step.get("version", "v1") in (version["name"], "both"):
-                versions[index] = _edited(version, step["edit"])
+                versions[index] = edited(version, step["edit"])
             elif "storage" in step["edit"]:
                 version["storage"] = False
         # A listed difference: upstream wants these lists to be equal exactly if the schemas are.
@@ -380,15 +409,15 @@ class Player:
         """Delete the CRD, record the watches up to their end, and create it again."""
         await self._remove_finalizers()
         await self._drain_watches()
-        await self._must("DELETE", self._definition_path)
-        async with asyncio.timeout(_DEADLINE_SECONDS):
+        await self._client.must("DELETE", self._definition_path)
+        async with asyncio.timeout(DEADLINE_SECONDS):
             for watch in self._watches:
                 events = [event async for event in api_wire.events(watch.response) if event["type"] != "BOOKMARK"]
                 for event in sorted(events, key=lambda event: _metadata(event).get("name", "")):
                     event["object"].pop("columnDefinitions", None)
                     self.transcript.add(event["type"], event["object"])
             while (await self._send("GET", self._definition_path)).status != 404:
-                await asyncio.sleep(_POLL_SECONDS)
+                await asyncio.sleep(POLL_SECONDS)
         await self._define("POST", _DEFINITIONS)
         await self._watch_anew()
 
@@ -406,51 +435,22 @@ class Player:
         for version in self._definition["spec"]["versions"]:
             version["additionalPrinterColumns"] = [column]
         media_type = PATCHES["merge"] if method == "PATCH" else api_wire.JSON
-        await self._must(method, path, self._definition, media_type=media_type)
-        async with asyncio.timeout(_DEADLINE_SECONDS):
+        await self._client.must(method, path, self._definition, media_type=media_type)
+        async with asyncio.timeout(DEADLINE_SECONDS):
             for version in ("v1", "v2"):
                 step = {"version": version, "accept": "table"}
                 while True:
                     table = await self._send("GET", self._path(step), accept=self._accept(step))
                     if column["name"] in (each["name"] for each in table.body.get("columnDefinitions", [])):
                         break
-                    await asyncio.sleep(_POLL_SECONDS)
+                    await asyncio.sleep(POLL_SECONDS)
                 self._defined_at = await self._catch_up(step)
 
     def _record(self, label: str, response: Response) -> None:
-        self.transcript.note(f"{label} {response.status} {response.media_type}")
-        for warning in sorted(response.warnings):
-            self.transcript.note(f"{label} warning {warning}")
-        self.transcript.add(label, response.body)
+        response.record(label, self.transcript)
 
-    async def _must(self, method: str, path: str, body: Any = None, **more: Any) -> Any:
-        response = await self._send(method, path, body, **more)
-        assert response.status < 300, f"{method} {path}: {response}"
-        return response.body
-
-    async def _send(
-        self,
-        method: str,
-        path: str,
-        body: Any = None,
-        *,
-        form: str = "json",
-        media_type: str = "",
-        query: dict[str, Any] | None = None,
-        accept: str = api_wire.JSON,
-    ) -> Response:
-        headers = {"Accept": accept, "Content-Type": media_type or api_wire.MEDIA_TYPES[form]}
-        data = None if body is None else api_wire.encoded(body, form)
-        params = _query_values(query or {})
-        async with asyncio.timeout(_DEADLINE_SECONDS):
-            while True:
-                async with self._session.request(method, path, data=data, params=params, headers=headers) as response:
-                    raw = await response.read()
-                # Upstream answers 429 while a watch cache starts, and 504 while one lags.
-                if response.status not in (429, 504) or method != "GET":
-                    break
-                await asyncio.sleep(_POLL_SECONDS)
+    async def _send(self, method: str, path: str, body: Any = None, **more: Any) -> Response:
+        response = await self._client.send(method, path, body, **more)
         if response.status == 404 and self._plural == CUSTOM and path.endswith(("/status", "/scale")):
             return Response(404, "", [], {})  # a listed difference: plain text here, if the CRD lacks the subresource
-        decoded = api_wire.decoded(raw, response.content_type)
-        return Response(response.status, response.content_type, response.headers.getall("Warning", []), decoded)
+        return response

@@ -3,29 +3,34 @@
 A step has a ``kind`` and a ``verb``, and may have:
 
 - ``name``, ``subresource``, ``query``, and for a kind that has two a ``version`` (``both`` in a change to the CRD);
-- ``all_namespaces``, for a list or a watch;
+- ``all_namespaces``, for a list or a watch, and ``legacy_path`` for a watch below ``/watch/``;
+- ``generate``: what follows ``name`` in a create's ``generateName``. Later steps find the object by ``name``;
 - ``patch``: the body of a patch, instead of an edit;
 - ``edit``: what to change, and for an update ``base``: the ``current`` object, the ``first`` one seen, or the ``sample``;
 - ``send`` and ``accept``: the encodings, JSON by default;
 - ``since``: a resourceVersion, as the number of writes to go back;
 - ``options``: those of a deletion or an eviction;
 - ``precondition``: the field of ``base`` that a deletion, an eviction or a patch requires.
+
+Some scripts come from :mod:`.api_calls` instead.
 """
 
 import itertools
 from random import Random
 from typing import Any
 
-from tests.comparisons import api_kinds
+from tests.comparisons import api_calls, api_kinds
 from tests.comparisons.api_kinds import CUSTOM, Edit, script_kinds
 from tests.comparisons.comparison import Script, Step
 
+#: The custom kind, defined with the scope Cluster.
+CLUSTER_CUSTOM = f"cluster-{CUSTOM}"
 _STEPS = 20
 #: Besides an equal share for every kind.
-_FAVOURITES = [CUSTOM] * 6 + ["pods"] * 6 + ["deployments", "services", "namespaces"] * 2
+_FAVOURITES = [CUSTOM] * 6 + [CLUSTER_CUSTOM] * 3 + ["pods"] * 6 + ["deployments", "services", "namespaces"] * 2
 _VERBS = {
     "create": 3, "get": 2, "list": 2, "watch": 2, "update": 5, "merge": 3, "strategic": 2, "json": 2, "apply": 6,
-    "delete": 3, "deletecollection": 0.5, "post": 2, "redefine": 1, "undefine": 0.3,
+    "delete": 3, "deletecollection": 0.5, "post": 2, "redefine": 1, "undefine": 0.3, "generate": 1.5, "bookmark": 0.3,
 }  # fmt: skip
 #: A listed difference: upstream 1.34 lets their writers own fields that it discards. So they are sent no others.
 _NARROW = ("ephemeralcontainers", "resize")
@@ -35,20 +40,29 @@ _DELETE_OPTIONS: list[dict[str, Any]] = [
     *({"gracePeriodSeconds": seconds} for seconds in (0, 0, 900, 2000)),
     *({"orphanDependents": orphan} for orphan in (True, False)),
     {"dryRun": ["All"]},
+    {"ignoreStoreReadErrorWithClusterBreakingPotential": False},
 ]
+#: The long one is cut to make room for the suffix. Some kinds refuse the last two.
+_PREFIX_ENDS = ["-", "-", "-", "", "-" + "a" * 60, ".", "_"]
+_PREFIX_EDITS: list[Edit] = [{"metadata/generateName": prefix} for prefix in ("other-", "other-", None)]
 
 
 def generate(random: Random) -> Script:
+    if random.random() < 0.12:
+        return random.choice((api_calls.reviews, api_calls.connections))(random)
     generator = _Generator(random, random.choice([*script_kinds(), *_FAVOURITES]))
     verbs = random.choices(list(generator.verbs), list(generator.verbs.values()), k=_STEPS - 2)
     return [generator.step(verb) for verb in ("watch", "create", *verbs)]
 
 
 class _Generator:
-    def __init__(self, random: Random, plural: str) -> None:
+    def __init__(self, random: Random, label: str) -> None:
+        plural = CUSTOM if label == CLUSTER_CUSTOM else label
         self._random = random
+        self._label = label
         self._plural = plural
         self._kind = script_kinds()[plural]
+        self._names = list("aaaaabbc")
         self._counts = itertools.count(10)
         self._posted = [each for each in self._kind.subresources if each in api_kinds.POSTED]
         self._edited = [each for each in self._kind.subresources if each not in api_kinds.POSTED]
@@ -58,10 +72,11 @@ class _Generator:
             self._kind = self._kind._replace(status_edits=[])
             self._edited.remove("status")
         possible = {"post": bool(self._posted), "redefine": plural == CUSTOM, "undefine": plural == CUSTOM}
+        possible["bookmark"] = plural != "events"  # a listed difference: upstream has no watch cache for them
         self.verbs = {verb: weight for verb, weight in _VERBS.items() if possible.get(verb, True)}
 
     def step(self, verb: str) -> Step:
-        step: Step = {"kind": self._plural, "verb": verb}
+        step: Step = {"kind": self._label, "verb": verb}
         if self._has_two_versions and self._chance(0.4):
             step["version"] = "v2"
         if verb == "undefine":
@@ -73,11 +88,23 @@ class _Generator:
             return step | {"edit": edit}
         if verb in ("list", "watch"):
             step |= self._collection_read(verb)
+        elif verb == "bookmark":
+            step["query"] = self._selector("watch")
+            verb = "watch"
+        elif verb == "generate":
+            verb = "create"
+            name = f"g{next(self._counts)}"  # each has its own, so that the suffix does not decide the order of a list
+            self._names += [name] * 3
+            step |= self._object_request(verb)
+            # A listed difference: upstream 1.34 has another rule for the names of Services.
+            ends = _PREFIX_ENDS[:-2] if self._plural == "services" else _PREFIX_ENDS
+            step |= {"verb": verb, "name": name, "generate": self._random.choice(ends)}
+            step["edit"].pop("metadata/generateName", None)
         elif verb == "deletecollection":
             limit = {"limit": 1} if self._chance(0.2) else {}
             step |= {"query": self._selector(verb) | limit} | self._deletion()
         else:
-            step |= {"name": self._random.choice("aaaaabbc")} | self._object_request(verb)
+            step |= {"name": self._random.choice(self._names)} | self._object_request(verb)
         if (
             verb in api_kinds.LITERAL_PATCHES
             and not step.keys() & {"subresource", "precondition"}
@@ -99,6 +126,8 @@ class _Generator:
             # The events of a watch are told apart by their metadata.
             included = ("Object", "Metadata") if verb == "watch" else ("Object", "Metadata", "None")
             step["query"] = step.get("query", {}) | {"includeObject": self._random.choice(included)}
+        if verb != "watch" and self._chance(0.05):
+            step["query"] = step.get("query", {}) | self._random.choice(({"pretty": True}, {"timeout": "80s"}))
         if self._plural == CUSTOM and (verb == "delete" or step.get("subresource") == "scale"):
             # Listed differences: upstream has no protobuf here, and its apply drops other managers or fails.
             step["accept"] = step["accept"].replace("protobuf", "json")
@@ -129,6 +158,10 @@ class _Generator:
         query |= self._selector(verb)
         if self._kind.namespaced and self._chance(0.15):
             step["all_namespaces"] = True
+        if verb == "watch" and self._chance(0.1):
+            step["legacy_path"] = True
+        if self._chance(0.1):
+            query["timeoutSeconds"] = 900
         if verb == "list":
             if self._chance(0.4):
                 query["limit"] = self._random.choice((1, 2))
@@ -205,4 +238,6 @@ class _Generator:
         pools = [pool for pool in (api_kinds.METADATA_EDITS, kind.edits) * 3 + (kind.status_edits,) if pool]
         for _ in range(self._random.choice((0, 1) if subresource else (0, 1, 1, 2, 2))):
             edit |= self._random.choice(self._random.choice(pools))
+        if self._chance(0.04):
+            edit |= self._random.choice(_PREFIX_EDITS)
         return edit

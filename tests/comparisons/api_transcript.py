@@ -18,6 +18,7 @@ _MASKS = [
     (re.compile(pattern), replacement)
     for pattern, replacement in (
         (r"\b(?!2020)\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z", "<time>"),
+        (r"(RUN-g\d\d[-._]?a*)[bcdfghjklmnpqrstvwxz2456789]{5}\b", r"\1<suffix>"),
         (r"(?<![\w.])10\.96\.\d+\.\d+", "<address>"),
         (r"(?m)(odePort=|\d:)3\d{4}\b", r"\1<port>"),
         (r'(?m)(continue|token)=".+"$', r"\1=<token>"),

@@ -38,19 +38,21 @@ def encoded(body: Any, form: str) -> bytes:
     return orjson.dumps(body)
 
 
-def _without_zeros(value: Any) -> Any:
+def without_zeros(value: Any) -> Any:
     """Drop zero values. Upstream's protobuf has one for every field that is not a pointer, and ours leaves them out."""
     if isinstance(value, list):
-        return [_without_zeros(item) for item in value]
+        return [without_zeros(item) for item in value]
     if isinstance(value, dict):
-        inner = {key: each if key == "fieldsV1" else _without_zeros(each) for key, each in value.items()}
+        inner = {key: each if key == "fieldsV1" else without_zeros(each) for key, each in value.items()}
         return {key: each for key, each in inner.items() if each}
     return value
 
 
 def decoded(raw: bytes, media_type: str) -> Any:
+    if not raw:
+        return {}
     if media_type == MEDIA_TYPE:
-        return _without_zeros(decode.decode_body(raw))
+        return without_zeros(decode.decode_body(raw))
     if media_type == MEDIA_TYPES["yaml"]:
         return yaml.load(raw, _Loader)
     with suppress(orjson.JSONDecodeError):

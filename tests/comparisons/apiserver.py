@@ -18,7 +18,7 @@ from tests.apiserver.harness import TOKEN, ApiServer, Pki, Process, Store
 from tests.apiserver.upstream.answers import FLAGS
 from tests.apiserver.upstream.questions import PATCHES
 from tests.apiserver.upstream.write import RealApiServer
-from tests.comparisons import api_scripts
+from tests.comparisons import api_calls, api_scripts
 from tests.comparisons.api_differences import (
     LISTED,
     has_lost_its_precondition,
@@ -40,6 +40,10 @@ _STORE_AS_NEWER = (
     "runpy.run_module('minik8s.etcd_raft', run_name='__main__')"
 )
 _MAX_RESTARTS = 4
+_OPTIONAL = (
+    "accept", "send", "version", "since", "all_namespaces", "legacy_path", "precondition", "edit", "query", "options",
+    "headers",
+)  # fmt: skip
 
 
 class NewerStore(Store):
@@ -62,7 +66,7 @@ def session(url: str, ca: Path) -> aiohttp.ClientSession:
 class ApiComparison(Comparison):
     parallel = 16
     shrink_runs = 100
-    listed = LISTED
+    listed = (*LISTED, *api_calls.LISTED)
 
     def generate(self, random: Random) -> Script:
         return api_scripts.generate(random)
@@ -100,7 +104,7 @@ class ApiComparison(Comparison):
                     return None
                 step = script[difference.steps - 1]
                 is_cut_short = WATCH_ENDED in difference.real and WATCH_ENDED not in difference.ours
-                if is_cut_short and step["kind"] == CUSTOM and restarts < _MAX_RESTARTS:
+                if is_cut_short and step["kind"] in (CUSTOM, api_scripts.CLUSTER_CUSTOM) and restarts < _MAX_RESTARTS:
                     restarts += 1
                     continue
                 if not (has_lost_its_precondition(difference) or await self._is_idle_write(players, step, difference)):
@@ -144,7 +148,7 @@ class ApiComparison(Comparison):
         return None if real == ours else self.difference(steps, real, ours)
 
     def simpler(self, step: Step) -> Iterator[Step]:
-        for key in ("accept", "send", "version", "since", "all_namespaces", "precondition", "edit", "query", "options"):
+        for key in _OPTIONAL:
             if key in step and (key, step["verb"]) != ("edit", "redefine"):
                 yield {k: v for k, v in step.items() if k != key}
         for key in ("edit", "query", "options"):

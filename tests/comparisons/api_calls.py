@@ -1,0 +1,290 @@
+"""Generates and plays scripts of reviews, bindings and connect subresources: requests that no edit of a kind makes.
+
+A step has the verb ``call``, a ``method`` and a ``path``, and may have a ``body``, a ``query``, ``headers``, ``send``
+and ``accept``. In all of them ``RUN`` stands for the name of the run, and ``TOKEN`` for a service account's token.
+
+No pod, node or Endpoints here has an address, so neither server has anything to dial.
+"""
+
+import asyncio
+import re
+from random import Random
+from typing import Any
+
+import orjson
+
+from minik8s.apimachinery.meta import Object
+from tests.comparisons import api_wire
+from tests.comparisons.api_client import DEADLINE_SECONDS, POLL_SECONDS, Client
+from tests.comparisons.api_transcript import Transcript
+from tests.comparisons.comparison import Listed, Script, Step
+
+LISTED = [
+    Listed(
+        "an invalid Binding gets 400 here, not 500",
+        r'^call (?:400|500) (.*\n(?:call/.*\n)*?)call/code=.*\n(call/kind=.*\ncall/message="\[?target\..*\n(?:call/metadata.*\n)?)'
+        r"(?:call/reason=.*\n)?",
+        r"call \1\2",
+    ),
+]
+_STEPS = 12
+_CORE = "/api/v1/namespaces/RUN"
+_RBAC = "rbac.authorization.k8s.io"
+_AUTHORIZATION = "authorization.k8s.io/v1"
+_AUTHENTICATION = "authentication.k8s.io/v1"
+_RULES = [
+    {"verbs": ["get", "list"], "apiGroups": [""], "resources": ["pods", "pods/log"]},
+    {"verbs": ["*"], "apiGroups": ["apps"], "resources": ["deployments", "*/scale"], "resourceNames": ["a"]},
+]
+_SUBJECTS = [
+    {"kind": "User", "name": "RUN-user"},
+    {"kind": "Group", "name": "RUN-group"},
+    {"kind": "ServiceAccount", "name": "robot"},
+]
+_ROBOT = "system:serviceaccount:RUN:robot"
+_CALLERS = [
+    {},
+    {"Authorization": "Bearer TOKEN"},
+    {"Impersonate-User": "RUN-user"},
+    {"Impersonate-User": _ROBOT},
+    {"Impersonate-User": "RUN-other", "Impersonate-Group": "RUN-group", "Impersonate-Uid": "7"},
+    {"Impersonate-User": "RUN-other", "Impersonate-Extra-Scope": "view"},
+]
+
+#: For each field its values, of which the first is the usual one. None leaves the field out.
+Choices = dict[str, list[Any]]
+_IN = {"key": "a", "operator": "In", "values": ["b"]}
+_SELECTORS = [
+    None,
+    {"rawSelector": "a=b"},
+    {"rawSelector": "a b"},
+    {"requirements": [_IN]},
+    {"requirements": [_IN], "rawSelector": "a=b"},
+    {"requirements": [_IN | {"values": []}]},
+    {"requirements": [_IN | {"operator": "Exists"}]},
+    {"requirements": [_IN | {"operator": "Near"}]},
+    {"requirements": [_IN | {"key": ""}]},
+    {},
+]
+_RESOURCE_ATTRIBUTES: Choices = {
+    "namespace": ["RUN", "default", None],
+    "verb": ["get", "list", "delete", "*", None],
+    "group": [None, "apps", "*"],
+    "version": [None, "v1"],
+    "resource": ["pods", "deployments", "*"],
+    "subresource": [None, "log", "scale"],
+    "name": [None, "a"],
+    "fieldSelector": _SELECTORS,
+    "labelSelector": _SELECTORS,
+}
+_PATH_ATTRIBUTES: Choices = {"path": ["/apis", "/apis/apps", "/metrics", None], "verb": ["get", "post", None]}
+_SUBJECT: Choices = {
+    "user": ["RUN-user", "RUN-other", _ROBOT, None],
+    "groups": [None, ["RUN-group"], ["system:authenticated"], ["system:masters"]],
+    "uid": [None, "7"],
+    "extra": [None, {"scope": ["view"]}],
+}
+_TOKEN: Choices = {
+    "token": ["TOKEN", "plain-token", "unknown", None],
+    "audiences": [None, ["a"], ["b"], ["b", "a"], ["https://kubernetes.default.svc.cluster.local"]],
+}
+_REVIEW: Choices = {
+    "metadata": [None, {}, {"name": "a"}, {"namespace": "RUN"}, {"labels": {"a": "b"}}],
+    "status": [None, {}],
+    "unknown": [None, 1],
+}
+_CREATE_OPTIONS: Choices = {
+    "dryRun": [None, "All", "Some"],
+    "fieldManager": [None, "ann"],
+    "fieldValidation": [None, "Strict", "Ignore"],
+    "pretty": [None, True],
+}
+_BINDING: Choices = {
+    "target": [{"name": "RUN-a"}, {"kind": "Node", "name": "RUN-b"}, {"kind": "Pod", "name": "a"}, {}],
+}
+#: A listed difference: upstream 1.34 does not copy labels to the pod.
+_BINDING_METADATA: Choices = {
+    "name": ["a", "b", None],
+    "uid": [None, "1"],
+    "resourceVersion": [None, "1"],
+    "annotations": [None, {"note": "1"}],
+}
+
+_CONTAINER = {"name": "c", "image": "i"}
+_POD_SPECS: Choices = {
+    "containers": [[_CONTAINER], [_CONTAINER, _CONTAINER | {"name": "d", "ports": [{"containerPort": 80}]}]],
+    "initContainers": [None, [_CONTAINER | {"name": "init"}]],
+    "nodeName": [None, "RUN-a", "RUN-a", "RUN-b"],
+}
+_FLAG = [None, True, False]
+_CONTAINERS = [None, "c", "d", "init", "other"]
+_STREAMS: Choices = {"container": _CONTAINERS, "stdin": _FLAG, "stdout": [True, None], "stderr": _FLAG, "tty": _FLAG}
+#: A listed difference: only ours accepts the option ``stream`` of a log.
+_CONNECT_OPTIONS: dict[str, Choices] = {
+    "pods/log": {
+        "container": _CONTAINERS,
+        "follow": _FLAG,
+        "previous": _FLAG,
+        "timestamps": _FLAG,
+        "insecureSkipTLSVerifyBackend": _FLAG,
+        "tailLines": [None, 0, 5, -1, "x"],
+        "limitBytes": [None, 0, 5],
+        "sinceSeconds": [None, 0, 5],
+        "sinceTime": [None, "2020-01-01T00:00:00Z", "x"],
+    },
+    "pods/exec": _STREAMS | {"command": ["true", None]},
+    "pods/attach": _STREAMS,
+    "pods/portforward": {"ports": [None, "80", "80,81", "0", "x", "65536"]},
+    "pods/proxy": {"path": [None, "x"]},
+    "services/proxy": {"path": [None, "x"]},
+    "nodes/proxy": {"path": [None, "x"]},
+}
+_PROXIED = ["{}", "{}", "{}:80", "{}:81", "{}:web", "https:{}:80", "http:{}:", "ftp:{}:80", "{}:1:2:3"]
+_WEBSOCKET = {
+    "Connection": "Upgrade",
+    "Upgrade": "websocket",
+    "Sec-WebSocket-Version": "13",
+    "Sec-WebSocket-Key": "AAAAAAAAAAAAAAAAAAAAAA==",
+}
+_UPGRADES = [{}, {}, {"Connection": "Upgrade", "Upgrade": "SPDY/3.1"}, _WEBSOCKET]
+
+
+def reviews(random: Random) -> Script:
+    return [_review(random) for _ in range(_STEPS)]
+
+
+def connections(random: Random) -> Script:
+    ports = [{"name": "web", "port": 80}]
+    objects = [
+        (f"{_CORE}/pods", "a", {"spec": _drawn(random, _POD_SPECS, 0.6)}),
+        (f"{_CORE}/services", "a", {"spec": {"clusterIP": "None", "ports": ports}}),
+        (f"{_CORE}/endpoints", "a", {}),
+        ("/api/v1/nodes", "RUN-a", {}),
+    ]
+    script = [_call("POST", path, body=body | {"metadata": {"name": name}}) for path, name, body in objects]
+    script = [step for step in script if random.random() < 0.85]
+    script += [_binding(random) if random.random() < 0.15 else _connection(random) for _ in range(_STEPS)]
+    return [*script, _call("GET", f"{_CORE}/pods")]
+
+
+def _call(method: str, path: str, **more: Any) -> Step:
+    given = {key: value for key, value in more.items() if value and value != "json"}
+    return {"kind": "pods", "verb": "call", "method": method, "path": path, **given}
+
+
+def _drawn(random: Random, choices: Choices, unusual: float) -> Object:
+    drawn = {key: random.choice(values) if random.random() < unusual else values[0] for key, values in choices.items()}
+    return {key: value for key, value in drawn.items() if value is not None}
+
+
+def _posted(random: Random, path: str, body: Object, **more: Any) -> Step:
+    send, accept = random.choices(("json", "json", "yaml", "protobuf"), k=2)
+    query = _drawn(random, _CREATE_OPTIONS, 0.15)
+    return _call("POST", path, body=body, query=query, send=send, accept=accept, **more)
+
+
+def _attributes(random: Random) -> Object:
+    both = {
+        "resourceAttributes": _drawn(random, _RESOURCE_ATTRIBUTES, 0.25),
+        "nonResourceAttributes": _drawn(random, _PATH_ATTRIBUTES, 0.5),
+    }
+    keys = random.choices((list(both)[:1], list(both)[1:], list(both), []), (12, 4, 1, 1))[0]
+    return {key: both[key] for key in keys}
+
+
+def _review(random: Random) -> Step:
+    access = _attributes(random) | _drawn(random, _SUBJECT, 0.4)
+    version, kind, spec = random.choice([
+        (_AUTHENTICATION, "TokenReview", _drawn(random, _TOKEN, 0.6)),
+        (_AUTHENTICATION, "SelfSubjectReview", None),
+        (_AUTHORIZATION, "SubjectAccessReview", access),
+        (_AUTHORIZATION, "LocalSubjectAccessReview", access),
+        (_AUTHORIZATION, "SelfSubjectAccessReview", _attributes(random)),
+        (_AUTHORIZATION, "SelfSubjectRulesReview", _drawn(random, {"namespace": ["RUN", "default", None]}, 0.4)),
+    ])  # fmt: skip
+    path = f"/apis/{version}{'/namespaces/RUN' * kind.startswith('Local')}/{kind.lower()}s"
+    if random.random() < 0.04:
+        return _call(random.choice(("GET", "DELETE")), path)
+    body = {"apiVersion": version, "kind": kind} | ({} if spec is None else {"spec": spec})
+    caller = random.choice(_CALLERS) if kind.startswith("Self") or random.random() < 0.1 else {}
+    return _posted(random, path, body | _drawn(random, _REVIEW, 0.15), headers=caller)
+
+
+def _binding(random: Random) -> Step:
+    body = {"apiVersion": "v1", "kind": "Binding", "metadata": _drawn(random, _BINDING_METADATA, 0.25)}
+    path = random.choice((f"{_CORE}/bindings", f"{_CORE}/pods/a/binding"))
+    return _posted(random, path, body | _drawn(random, _BINDING, 0.3))
+
+
+def _connection(random: Random) -> Step:
+    resource = random.choice([*_CONNECT_OPTIONS, "pods/log"])
+    plural, subresource = resource.split("/")
+    name = random.choice("aaaaab")
+    methods = ["GET"] * 4 + ["POST"] * (1 if subresource == "log" else 4) + ["PUT"]
+    if subresource == "proxy":
+        name = random.choice(_PROXIED).format(f"RUN-{name}" if plural == "nodes" else name)
+        subresource += random.choice(("", "/", "/x/y"))
+        methods += ["PATCH", "DELETE", "HEAD", "OPTIONS"]
+    path = f"{'/api/v1' if plural == 'nodes' else _CORE}/{plural}/{name}/{subresource}"
+    query = _drawn(random, _CONNECT_OPTIONS[resource], 0.25)
+    # The log of an unscheduled pod is empty, which a WebSocket would show only after its upgrade.
+    headers = {} if subresource == "log" else random.choice(_UPGRADES)
+    return _call(random.choice(methods), path, query=query, headers=headers)
+
+
+def _comparable_rules(rules: list[Object]) -> list[str]:
+    """Sort rules, because upstream visits bindings in the order of a Go map. Drop those of listed differences."""
+    texts = sorted(orjson.dumps(rule, option=orjson.OPT_SORT_KEYS).decode().replace('"', "'") for rule in rules)
+    texts = [re.sub(r",'[^']*/(openid-configuration|jwks)/'", "", text) for text in texts]
+    return [text for text in texts if "/dashboard/" not in text and "clustertrustbundles" not in text]
+
+
+class CallPlayer:
+    """Plays calls in the namespace ``run``, which must exist."""
+
+    def __init__(self, client: Client, transcript: Transcript, run: str) -> None:
+        self._client = client
+        self._transcript = transcript
+        self._run = run
+        self._token = ""
+
+    async def play(self, step: Step) -> None:
+        if step["path"].endswith("reviews") and not self._token:
+            await self._create_subjects()
+        step = self._filled(step)
+        response = await self._client.send(
+            step["method"],
+            step["path"],
+            step.get("body"),
+            form=step.get("send", "json"),
+            query=step.get("query"),
+            accept=api_wire.MEDIA_TYPES[step.get("accept", "json")],
+            headers=step.get("headers"),
+        )
+        if response.body.get("kind") == "SelfSubjectRulesReview":
+            for field in ("resourceRules", "nonResourceRules"):
+                response.body["status"][field] = _comparable_rules(response.body["status"].get(field) or [])
+        response.record("call", self._transcript)
+
+    def _filled(self, value: Any) -> Any:
+        return orjson.loads(orjson.dumps(value).decode().replace("RUN", self._run).replace("TOKEN", self._token))
+
+    async def _post(self, path: str, body: Object) -> Object:
+        return await self._client.must("POST", self._filled(path), self._filled(body))
+
+    async def _create_subjects(self) -> None:
+        """Create a service account with a token, and a role for the subjects. Wait until the authorizer knows it."""
+        named = {"metadata": {"name": "robot"}}
+        rbac = f"/apis/{_RBAC}/v1/namespaces/RUN"
+        await self._post(f"{_CORE}/serviceaccounts", named)
+        await self._post(f"{rbac}/roles", named | {"rules": _RULES})
+        role = {"apiGroup": _RBAC, "kind": "Role", "name": "robot"}
+        await self._post(f"{rbac}/rolebindings", named | {"roleRef": role, "subjects": _SUBJECTS})
+        audiences = ["a", "https://kubernetes.default.svc.cluster.local"]
+        issued = await self._post(f"{_CORE}/serviceaccounts/robot/token", {"spec": {"audiences": audiences}})
+        self._token = issued["status"]["token"]
+        spec = {"user": "RUN-user", "resourceAttributes": {"namespace": "RUN", "verb": "get", "resource": "pods"}}
+        path = f"/apis/{_AUTHORIZATION}/subjectaccessreviews"
+        async with asyncio.timeout(DEADLINE_SECONDS):
+            while not (await self._post(path, {"spec": spec}))["status"]["allowed"]:
+                await asyncio.sleep(POLL_SECONDS)
