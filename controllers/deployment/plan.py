@@ -48,9 +48,9 @@ def reconcile(deployment: Object, replica_sets: list[Object], *, old_pods_runnin
     status.check_paused(deployment, rollout.status, now)
     if deployment["spec"].get("paused") or rollout.was_scaled():
         rollout.select_new_set(create=False)
-        rollout.scale()
         if deployment["spec"].get("paused"):
-            rollout.clean_up()
+            rollout.clean_up()  # first: as upstream, an empty set beyond the limit goes, even if it is the last one
+        rollout.scale()
         return rollout.finish(check_progress=False)
     if strategy.is_rolling(deployment):
         rollout.roll()
@@ -280,6 +280,7 @@ class _Rollout:
             if idle and rs["metadata"].get("generation", 0) <= observed:
                 self.plan.delete.append(rs)
                 self.plan.update.pop(meta.name(rs), None)
+                del self.sets[meta.name(rs)]
 
     def finish(self, *, check_progress: bool) -> Plan:
         old_status = self.deployment.get("status") or {}

@@ -269,6 +269,15 @@ def test_a_paused_deployment_without_pods_scales_its_latest_replica_set():
     assert sizes_after(deployment_plan(sets, paused=True, template=template("next")), sets) == [0, 10]
 
 
+@pytest.mark.parametrize(("limit", "deleted", "scaled"), [(0, ["web-1", "web-2"], []), (1, ["web-1"], ["web-2"])])
+def test_a_paused_deployment_does_not_revive_a_replica_set_beyond_the_history_limit(limit, deleted, scaled):
+    plan = deployment_plan(
+        revisions((0, 0), (0, 0)), paused=True, template=template("next"), revisionHistoryLimit=limit
+    )
+    assert [meta.name(rs) for rs in plan.delete] == deleted
+    assert list(plan.update) == scaled
+
+
 def test_surge_never_takes_the_new_replica_set_beyond_the_deployments_replicas():
     sets = revisions((0, 0), (9, 9))
     assert sizes_after(deployment_plan(sets), sets) == [0, 10]
