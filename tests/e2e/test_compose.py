@@ -253,18 +253,18 @@ def test_load_balancer_on_a_taken_port_stays_pending_and_says_why(composed: Comp
     eventually(shop_answers, "the first Service has kept the port")
 
 
-def await_recovery(composed: Composed) -> None:
-    """Wait until each node's pod reads both pages through their Services' names, and the shop answers from outside."""
+def has_recovered(composed: Composed) -> bool:
+    """Return whether each node's pod reads both pages through their Services' names, and the shop answers from outside."""
     fetch = "; ".join(f"timeout 5 busybox wget -qO- http://www-{node}/" for node in NODES)
+    for node in NODES:
+        if composed.kubectl("exec", f"page-{node}", "--", "sh", "-c", fetch, check=False) != f"{PAGE}\n" * 2:
+            return False
+    return shop_answers()
 
-    def recovered() -> bool:
-        for node in NODES:
-            if composed.kubectl("exec", f"page-{node}", "--", "sh", "-c", fetch, check=False) != f"{PAGE}\n" * 2:
-                return False
-        return shop_answers()
 
+def await_recovery(composed: Composed) -> None:
     began = time.monotonic()
-    eventually(recovered, "the pages answer again", RECOVERY_SECONDS, interval=0.3)
+    eventually(partial(has_recovered, composed), "the pages answer again", RECOVERY_SECONDS, interval=0.3)
     print(f"recovered in {time.monotonic() - began:.0f} s")
 
 
@@ -315,11 +315,20 @@ def test_recovers_from_the_crash_of_all_containers(composed: Composed, workloads
     await_recovery(composed)
 
 
+def is_refused() -> bool:
+    """Return whether admin has met a rare fault of Docker: after a crash, it may never start a container again."""
+    return "id already in use" in run("sh", "-c", 'docker logs "$0" 2>&1', container_of("admin"))
+
+
 @pytest.mark.parametrize("signal", ["TERM", "KILL"])
 def test_recovers_from_a_restart_of_the_engine(composed: Composed, workloads: None, signal: str) -> None:
     eventually(lambda: "Ready" in admin_log_since_its_start(), "admin is up", RECOVERY_SECONDS, interval=0.5)
     composed.engine.stop(signal)
     composed.engine.start()
+    if signal == "KILL":
+        eventually(lambda: is_refused() or has_recovered(composed), "admin is back", RECOVERY_SECONDS, interval=0.3)
+        if is_refused():
+            composed.compose("up", "-d", "--force-recreate")  # as admin advises
     await_recovery(composed)
 
 
