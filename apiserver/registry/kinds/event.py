@@ -1,9 +1,10 @@
 """The strategy of Events, and their conversion between core/v1 (the storage version) and events.k8s.io/v1."""
 
+from dataclasses import replace
 from typing import Any
 
 from minik8s.apimachinery import duration, names
-from minik8s.apimachinery.errors import FieldError, invalid_value, required, too_long
+from minik8s.apimachinery.errors import FieldError, invalid, invalid_value, required
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apimachinery.table import Column
@@ -13,6 +14,10 @@ _FIELDS = (
     "involvedObject.kind", "involvedObject.namespace", "involvedObject.name", "involvedObject.uid",
     "involvedObject.apiVersion", "involvedObject.resourceVersion", "involvedObject.fieldPath", "reason",
     "reportingComponent", "source", "type",
+)  # fmt: skip
+_IMMUTABLE = (
+    "involvedObject", "reason", "message", "source", "firstTimestamp", "lastTimestamp", "count", "type", "eventTime",
+    "action", "related", "reportingComponent", "reportingInstance",
 )  # fmt: skip
 
 
@@ -39,7 +44,8 @@ class EventStrategy(Strategy):
     )  # fmt: skip
 
     def validate_name(self, name: str, prefix: bool) -> list[str]:
-        return []  # upstream applies only the generic name rules
+        # In core/v1, upstream applies only the generic name rules.
+        return super().validate_name(name, prefix) if self.resource.group else []
 
     def rules(self, obj: Object) -> list[FieldError]:
         event = to_core(obj)
@@ -47,16 +53,30 @@ class EventStrategy(Strategy):
         namespace = obj["metadata"].get("namespace", "")
         about = involved.get("namespace", "")
         found: list[FieldError] = []
-        if (about or "default") != namespace and not (not about and namespace in ("", "kube-system")):
+        if event.get("eventTime"):
+            is_in_place = bool(about) or namespace in ("default", "kube-system")
+        else:
+            is_in_place = about == namespace if about else namespace in ("", "default")
+        if not is_in_place:
             found.append(invalid_value("involvedObject.namespace", about, "does not match event.namespace"))
         if event.get("eventTime"):
-            found += _new_style(event)
+            found += _new_style(event, "reportingController" if self.resource.group else "reportingComponent")
         return found
+
+    def validate(self, obj: Object) -> list[FieldError]:
+        found = super().validate(obj)
+        return found + _strict_create(to_core(obj)) if self.resource.group else found
+
+    def update_rules(self, new: Object, old: Object) -> list[FieldError]:
+        return _strict_update(to_core(new), to_core(old)) if self.resource.group else []
+
+    def _raise_if_invalid(self, obj: Object, field_errors: list[FieldError]) -> None:
+        if field_errors:  # upstream names the core kind in either API group
+            raise invalid(replace(self.resource, group=""), obj["metadata"].get("name") or "", field_errors)
 
     def __init__(self, resource: Resource) -> None:
         super().__init__(resource)
         self.selectable = tuple(_REGARDING) if resource.group else _FIELDS
-        self._finalizers_have_domains = False
 
     def check_field_label(self, label: str) -> str:
         """Translate a field selector label, which events.k8s.io/v1 names differently, to its core/v1 name."""
@@ -108,21 +128,52 @@ def _source(event: Object) -> str:
     return f"{component}, {host}" if host else component
 
 
-def _new_style(event: Object) -> list[FieldError]:
+def _new_style(event: Object, reporter_field: str) -> list[FieldError]:
     """Validate an Event that has an ``eventTime``; it comes from the newer API and must identify its reporter."""
     found: list[FieldError] = []
     reporter = event.get("reportingComponent", "")
     if not reporter:
-        found.append(required("reportingComponent"))
-    found += [invalid_value("reportingComponent", reporter, p) for p in names.qualified_name(reporter)]
+        found.append(required(reporter_field))
+    found += [invalid_value(reporter_field, reporter, p) for p in names.qualified_name(reporter)]
     for field, limit, needed in (("reportingInstance", 128, True), ("action", 128, True), ("reason", 128, True)):
         value = event.get(field, "")
         if needed and not value:
             found.append(required(field))
         elif len(value) > limit:
-            found.append(too_long(field, limit))
+            found.append(invalid_value(field, "", f"can have at most {limit} characters"))
     if len(event.get("message", "")) > 1024:
-        found.append(too_long("message", 1024))
+        found.append(invalid_value("message", "", "can have at most 1024 characters"))
+    return found
+
+
+def _strict_create(event: Object) -> list[FieldError]:
+    """Return what only events.k8s.io refuses in a new Event."""
+    found = _series(event)
+    if not event.get("eventTime"):
+        found.append(required("eventTime"))
+    if event.get("type") not in ("Normal", "Warning"):
+        found.append(invalid_value("type", "", f"has invalid value: {event.get('type', '')}"))
+    deprecated = ("firstTimestamp", "lastTimestamp", "count", "source")
+    return found + [invalid_value(field, "", "needs to be unset") for field in deprecated if event.get(field)]
+
+
+def _strict_update(new: Object, old: Object) -> list[FieldError]:
+    """Return errors for what an update through events.k8s.io has changed, other than metadata and a valid series."""
+    found = [] if new.get("series") == old.get("series") else _series(new)
+    for field in _IMMUTABLE:
+        if (new.get(field) or None) != (old.get(field) or None):
+            path = "reportingController" if field == "reportingComponent" else field
+            found.append(invalid_value(path, new.get(field, 0 if field == "count" else ""), "field is immutable"))
+    return found
+
+
+def _series(event: Object) -> list[FieldError]:
+    series = event.get("series")
+    found: list[FieldError] = []
+    if series is not None and series.get("count", 0) < 2:
+        found.append(invalid_value("series.count", "", "should be at least 2"))
+    if series is not None and not series.get("lastObservedTime"):
+        found.append(required("series.lastObservedTime"))
     return found
 
 
