@@ -275,3 +275,45 @@ the update that completes the deletion of a Service shows a new node port:
     - {verb: create, name: a, edit: {metadata/finalizers: [a.io/x]}}
     - {verb: delete, name: a}
     - {verb: json, name: a, edit: {metadata/finalizers: null, spec/type: NodePort}}
+events.k8s.io validates Events strictly:
+  kind: events
+  keep: '^(create|merge)( |/details/(causes|group))'
+  steps:
+    - verb: create
+      name: a
+      version: v2
+      edit: {involvedObject: null, message: null, regarding: {namespace: other}, type: X, deprecatedCount: 1, series: {count: 1}}
+    - verb: create
+      name: a
+      version: v2
+      edit: &event {involvedObject: null, message: null, regarding: {namespace: other}, eventTime: "2024-01-01T00:00:00.000001Z"}
+    - {verb: create, name: a, version: v2, edit: {<<: *event, action: A, reportingController: a.io/c, reportingInstance: c}}
+    - {verb: merge, name: a, version: v2, edit: {note: other, reportingController: a.io/d}}
+    - {verb: merge, name: a, version: v2, edit: {series: {count: 2, lastObservedTime: "2024-01-01T00:00:01.000001Z"}}}
+    - {verb: merge, name: a, edit: {message: other}}
+the annotations of an autoscaling/v1 autoscaler have v1's field names:
+  kind: horizontalpodautoscalers
+  keep: '^(merge |get/(spec/(metrics|behavior)|status/currentMetrics/|metadata/annotations))'
+  steps:
+    - verb: create
+      name: a
+      version: v2
+      edit:
+        spec/behavior: {scaleDown: {stabilizationWindowSeconds: 5}}
+        spec/metrics:
+          - {type: Resource, resource: {name: cpu, target: {type: Utilization, averageUtilization: 50}}}
+          - {type: Pods, pods: {metric: {name: p, selector: {matchLabels: {a: b}}}, target: {type: AverageValue, averageValue: "1"}}}
+          - {type: Object, object: {describedObject: {kind: Service, name: s}, metric: {name: o}, target: {type: Value, value: "2"}}}
+          - {type: External, external: {metric: {name: e}, target: {type: AverageValue, averageValue: "3"}}}
+          - {type: ContainerResource, containerResource: {name: cpu, container: c, target: {type: Utilization, averageUtilization: 4}}}
+    - verb: merge
+      name: a
+      version: v2
+      subresource: status
+      edit:
+        status/currentMetrics:
+          - {type: Resource, resource: {name: cpu, current: {averageUtilization: 7}}}
+          - {type: External, external: {metric: {name: e}, current: {averageValue: "8"}}}
+    - {verb: get, name: a}
+    - {verb: merge, name: a, edit: {spec/maxReplicas: 4}}
+    - {verb: get, name: a, version: v2}

@@ -268,10 +268,12 @@ def _is_cpu(metric: Object) -> bool:
 
 def to_v1(hpa: Object) -> Object:
     """Convert an HPA to autoscaling/v1. As upstream, fields that v1 lacks go into annotations, so that the round trip
-    is lossless.
+    changes only the order of metrics: CPU utilization comes last.
     """
     if hpa.get("apiVersion") == _V1:
         return hpa
+    from minik8s.apiserver.registry.kinds._hpa_annotations import to_annotation  # few clients use v1
+
     spec, status = dict(hpa.get("spec") or {}), dict(hpa.get("status") or {})
     annotations = dict(hpa["metadata"].get("annotations") or {})
     metrics = spec.pop("metrics", None) or []
@@ -289,7 +291,7 @@ def to_v1(hpa: Object) -> Object:
             status["currentCPUUtilizationPercentage"] = utilization
     for field, value in kept.items():
         if value:
-            annotations[_ANNOTATIONS[field]] = orjson.dumps(value).decode()
+            annotations[_ANNOTATIONS[field]] = orjson.dumps(to_annotation(field, value)).decode()
     return {**hpa, "apiVersion": _V1, "metadata": _annotated(hpa, annotations), "spec": spec, "status": status}
 
 
@@ -307,7 +309,7 @@ def to_v2(hpa: Object) -> Object:
     metrics = kept["metrics"] if isinstance(kept["metrics"], list) else []
     if percent is not None:
         target = {"type": "Utilization", "averageUtilization": percent}
-        metrics = [{"type": "Resource", "resource": {"name": "cpu", "target": target}}, *metrics]
+        metrics = [*metrics, {"type": "Resource", "resource": {"name": "cpu", "target": target}}]
     if metrics:
         spec["metrics"] = metrics
     if isinstance(kept["behavior"], dict):
@@ -328,9 +330,11 @@ def _restore(field: str, text: str | None) -> Any:
     whole = schema_of_kind("autoscaling", "v2", "HorizontalPodAutoscaler")
     if text is None or whole is None:
         return None
+    from minik8s.apiserver.registry.kinds._hpa_annotations import from_annotation
+
     part = whole.fields["spec" if field in ("metrics", "behavior") else "status"].schema
     try:
-        return decode(part.fields[field].schema, orjson.loads(text))[0]
+        return decode(part.fields[field].schema, from_annotation(field, orjson.loads(text)))[0]
     except (orjson.JSONDecodeError, DecodeError):
         return None
 

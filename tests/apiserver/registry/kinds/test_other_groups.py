@@ -3,6 +3,7 @@
 # Tables of upstream's messages read best with one on a line.
 # ruff: noqa: E501
 
+import json
 from typing import Any
 
 import pytest
@@ -120,7 +121,7 @@ def test_hpa_converts_between_v1_and_v2() -> None:
         "pods": {"metric": {"name": "rps"}, "target": {"type": "AverageValue", "averageValue": "10"}},
     }
     made = create(hpa(behavior={"scaleDown": {"selectPolicy": "Min"}}))
-    made["spec"]["metrics"].append(pods)
+    made["spec"]["metrics"].insert(0, pods)
     old = to_v1(made)
     assert old["spec"]["targetCPUUtilizationPercentage"] == 80
     assert "metrics" not in old["spec"]
@@ -130,6 +131,8 @@ def test_hpa_converts_between_v1_and_v2() -> None:
     foreign = hpa("v1")
     foreign["metadata"]["annotations"] = {"autoscaling.alpha.kubernetes.io/metrics": "{broken"}
     assert "metrics" not in to_v2(foreign)["spec"]
+    foreign["metadata"]["annotations"] = {"autoscaling.alpha.kubernetes.io/metrics": json.dumps([pods])}
+    assert to_v2(foreign)["spec"]["metrics"] == [pods], "earlier releases wrote the annotation in v2's form"
 
 
 def test_pvcs_and_pvs_are_defaulted_and_validated() -> None:
