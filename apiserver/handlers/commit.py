@@ -104,7 +104,8 @@ async def update(
                 continue
         if rejection is not None:
             raise rejection
-        if is_unchanged and not await _is_outdated(endpoint, key):
+        is_noop = is_unchanged and not should_delete_during_update(endpoint, new, current)
+        if is_noop and not await _is_outdated(endpoint, key):
             return new
         try:
             return await _write(endpoint, key, new, current, revision, dry_run=dry_run, lease=lease, shed=shed)

@@ -317,3 +317,13 @@ the annotations of an autoscaling/v1 autoscaler have v1's field names:
     - {verb: get, name: a}
     - {verb: merge, name: a, edit: {spec/maxReplicas: 4}}
     - {verb: get, name: a, version: v2}
+an update that changes nothing completes the deletion of a namespace without finalizers:
+  kind: namespaces
+  keep: '^(update|get) '
+  steps:
+    - {verb: create, name: a}
+    - {verb: update, name: a, subresource: finalize, base: current, edit: {spec/finalizers: []}}
+    - {verb: delete, name: a}
+    - {verb: get, name: a}
+    - {verb: update, name: a, base: current}
+    - {verb: get, name: a}
