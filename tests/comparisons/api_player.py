@@ -13,9 +13,9 @@ from tests.comparisons import api_kinds, api_wire
 from tests.comparisons.api_calls import CallPlayer
 from tests.comparisons.api_client import DEADLINE_SECONDS, POLL_SECONDS, Client, Response, query_values
 from tests.comparisons.api_edits import edited, json_patch, merge_patch
-from tests.comparisons.api_kinds import CUSTOM, script_kinds
-from tests.comparisons.api_scripts import CLUSTER_CUSTOM
+from tests.comparisons.api_kinds import CUSTOM
 from tests.comparisons.api_transcript import Transcript
+from tests.comparisons.api_variants import CONVERTED_CUSTOM, plural_of, variants
 from tests.comparisons.comparison import Step
 
 WATCH_ENDED = "the watch has ended"
@@ -59,22 +59,23 @@ def _bookmark_object(event: Object) -> Object:
 
 class Player:
     """``run`` names the script's namespace and API group. It is also in the name and a label of every object, which
-    keeps cluster-scoped objects apart.
+    keeps cluster-scoped objects apart. ``webhook`` is the ``clientConfig`` of the conversion webhook.
     """
 
-    def __init__(self, session: aiohttp.ClientSession, plural: str, run: str) -> None:
-        self.transcript = Transcript(run, plural)
+    def __init__(self, session: aiohttp.ClientSession, variant: str, run: str, webhook: Object | None = None) -> None:
+        self.transcript = Transcript(run, variant)
         self._session = session
         self._client = Client(session)
         self._calls = CallPlayer(self._client, self.transcript, run)
-        self._plural = CUSTOM if plural == CLUSTER_CUSTOM else plural
-        self._kind = script_kinds()[self._plural]
+        self._plural = plural_of(variant)
+        self._kind = variants()[variant]
         self._run = run
         self._group = f"{run}.example.com"
         self._definition = api_kinds.definition(self._group)
-        if plural == CLUSTER_CUSTOM:
-            self._kind = self._kind._replace(namespaced=False)
-            self._definition["spec"]["scope"] = "Cluster"
+        self._definition["spec"]["scope"] = "Namespaced" if self._kind.namespaced else "Cluster"
+        if variant == CONVERTED_CUSTOM:
+            called = {"clientConfig": webhook, "conversionReviewVersions": ["v1"]}
+            self._definition["spec"]["conversion"] = {"strategy": "Webhook", "webhook": called}
         self._definition_path = f"{_DEFINITIONS}/{self._definition['metadata']['name']}"
         self._first: dict[str, Object] = {}
         self._generated: dict[str, str] = {}
@@ -132,6 +133,8 @@ class Player:
             await self._send("DELETE", self._definition_path)
         elif self._plural == "services":  # node ports are few
             await self._send("DELETE", self._path({}))
+        elif self._plural.endswith("webhookconfigurations"):  # every later write would be matched against them
+            await self._send("DELETE", self._path({}), query=self._selecting({}))
 
     async def _remove_finalizers(self) -> None:
         for obj in (await self._send("GET", self._path({}))).body.get("items", []):

@@ -20,14 +20,15 @@ from random import Random
 from typing import Any
 
 from tests.comparisons import api_calls, api_kinds
-from tests.comparisons.api_kinds import CUSTOM, Edit, script_kinds
+from tests.comparisons.api_kinds import CUSTOM, Edit
+from tests.comparisons.api_variants import CLUSTER_CUSTOM, CONVERTED_CUSTOM, plural_of, variants
 from tests.comparisons.comparison import Script, Step
 
-#: The custom kind, defined with the scope Cluster.
-CLUSTER_CUSTOM = f"cluster-{CUSTOM}"
 _STEPS = 20
 #: Besides an equal share for every kind.
-_FAVOURITES = [CUSTOM] * 6 + [CLUSTER_CUSTOM] * 3 + ["pods"] * 6 + ["deployments", "services", "namespaces"] * 2
+_FAVOURITES = (
+    [CUSTOM] * 6 + [CLUSTER_CUSTOM, CONVERTED_CUSTOM] * 2 + ["pods"] * 6 + ["deployments", "services", "namespaces"] * 2
+)
 _VERBS = {
     "create": 3, "get": 2, "list": 2, "watch": 2, "update": 5, "merge": 3, "strategic": 2, "json": 2, "apply": 6,
     "delete": 3, "deletecollection": 0.5, "post": 2, "redefine": 1, "undefine": 0.3, "generate": 1.5, "bookmark": 0.3,
@@ -50,23 +51,23 @@ _PREFIX_EDITS: list[Edit] = [{"metadata/generateName": prefix} for prefix in ("o
 def generate(random: Random) -> Script:
     if random.random() < 0.12:
         return random.choice((api_calls.reviews, api_calls.connections))(random)
-    generator = _Generator(random, random.choice([*script_kinds(), *_FAVOURITES]))
+    generator = _Generator(random, random.choice([*variants(), *_FAVOURITES]))
     verbs = random.choices(list(generator.verbs), list(generator.verbs.values()), k=_STEPS - 2)
     return [generator.step(verb) for verb in ("watch", "create", *verbs)]
 
 
 class _Generator:
-    def __init__(self, random: Random, label: str) -> None:
-        plural = CUSTOM if label == CLUSTER_CUSTOM else label
+    def __init__(self, random: Random, variant: str) -> None:
+        plural = plural_of(variant)
         self._random = random
-        self._label = label
+        self._variant = variant
         self._plural = plural
-        self._kind = script_kinds()[plural]
+        self._kind = variants()[variant]
         self._names = list("aaaaabbc")
         self._counts = itertools.count(10)
         self._posted = [each for each in self._kind.subresources if each in api_kinds.POSTED]
         self._edited = [each for each in self._kind.subresources if each not in api_kinds.POSTED]
-        self._has_two_versions = plural == CUSTOM and self._chance(0.5)
+        self._has_two_versions = variant == CONVERTED_CUSTOM or (plural == CUSTOM and self._chance(0.5))
         if self._has_two_versions:
             # A listed difference: upstream takes the fields that a write discards from the managers of other versions.
             self._kind = self._kind._replace(status_edits=[])
@@ -76,7 +77,7 @@ class _Generator:
         self.verbs = {verb: weight for verb, weight in _VERBS.items() if possible.get(verb, True)}
 
     def step(self, verb: str) -> Step:
-        step: Step = {"kind": self._label, "verb": verb}
+        step: Step = {"kind": self._variant, "verb": verb}
         if self._has_two_versions and self._chance(0.4):
             step["version"] = "v2"
         if verb == "undefine":

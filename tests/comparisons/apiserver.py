@@ -14,6 +14,8 @@ from random import Random
 
 import aiohttp
 
+from minik8s.apimachinery.meta import Object
+from tests.apiserver.admission import webhook_server
 from tests.apiserver.harness import TOKEN, ApiServer, Pki, Process, Store
 from tests.apiserver.upstream.answers import FLAGS
 from tests.apiserver.upstream.questions import PATCHES
@@ -28,6 +30,7 @@ from tests.comparisons.api_differences import (
 )
 from tests.comparisons.api_kinds import CUSTOM
 from tests.comparisons.api_player import WATCH_ENDED, Player
+from tests.comparisons.api_variants import convert, has_pruned_its_metadata, plural_of
 from tests.comparisons.clusters import leave_the_network
 from tests.comparisons.comparison import Comparison, Difference, Script, Step, Targets
 
@@ -67,6 +70,7 @@ class ApiComparison(Comparison):
     parallel = 16
     shrink_runs = 100
     listed = (*LISTED, *api_calls.LISTED)
+    _webhook: Object | None = None
 
     def generate(self, random: Random) -> Script:
         return api_scripts.generate(random)
@@ -85,6 +89,8 @@ class ApiComparison(Comparison):
                 for process in (server.store, server):
                     stack.callback(process.stop)
                     process.start()
+            hooks = await stack.enter_async_context(webhook_server.running(pki))
+            self._webhook = hooks.on("/convert", convert)
             yield Targets(*[await stack.enter_async_context(session(server.url, pki.ca)) for server in servers])
 
     async def compare(self, targets: Targets, script: Script, name: str) -> Difference | None:
@@ -96,7 +102,7 @@ class ApiComparison(Comparison):
         restarts = 0
         while True:
             run = f"{name}x{len(script) - len(steps) + restarts:02}"
-            players = [Player(target, script[0]["kind"], run) for target in targets]
+            players = [Player(target, script[0]["kind"], run, self._webhook) for target in targets]
             try:
                 await asyncio.gather(*(player.set_up() for player in players))
                 difference = await self._play(players, steps, len(script))
@@ -104,10 +110,11 @@ class ApiComparison(Comparison):
                     return None
                 step = script[difference.steps - 1]
                 is_cut_short = WATCH_ENDED in difference.real and WATCH_ENDED not in difference.ours
-                if is_cut_short and step["kind"] in (CUSTOM, api_scripts.CLUSTER_CUSTOM) and restarts < _MAX_RESTARTS:
+                if is_cut_short and plural_of(step["kind"]) == CUSTOM and restarts < _MAX_RESTARTS:
                     restarts += 1
                     continue
-                if not (has_lost_its_precondition(difference) or await self._is_idle_write(players, step, difference)):
+                is_refused = has_lost_its_precondition(difference) or has_pruned_its_metadata(difference)
+                if not (is_refused or await self._is_idle_write(players, step, difference)):
                     return difference
                 del steps[difference.steps]
             finally:

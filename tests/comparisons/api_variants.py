@@ -1,0 +1,81 @@
+"""More kinds for API scripts: variants of the custom kind, and built-in kinds with samples and edits of their own."""
+
+import re
+from functools import cache
+
+from minik8s.apimachinery.meta import Object
+from tests.apiserver.upstream.questions import kinds
+from tests.comparisons.api_kinds import CUSTOM, Edit, Kind, script_kinds
+from tests.comparisons.comparison import Difference
+
+CLUSTER_CUSTOM = f"cluster-{CUSTOM}"
+#: Its versions are converted by a webhook that calls :func:`convert`.
+CONVERTED_CUSTOM = f"converted-{CUSTOM}"
+
+_DEVICES = "resource.k8s.io/v1"
+_REQUEST = {"name": "a", "exactly": {"deviceClassName": "c"}}
+_TEMPLATE = {"apiVersion": _DEVICES, "kind": "ResourceClaimTemplate", "spec": {"spec": {"devices": {"requests": [_REQUEST]}}}}  # fmt: skip
+#: All valid. A listed difference: upstream 1.34 also validates a spec that it refuses as changed.
+_TEMPLATE_EDITS: list[Edit] = [
+    {"spec/metadata": {"labels": {"a": "b"}}},
+    {"spec/spec/devices/requests/0/exactly": {"deviceClassName": "c", "count": 2}},
+    {"spec/spec/devices/requests/0/exactly": {"deviceClassName": "c", "allocationMode": "All"}},
+]
+_POOL = {"name": "p", "generation": 1, "resourceSliceCount": 1}
+_SLICE = {"apiVersion": _DEVICES, "kind": "ResourceSlice", "spec": {"driver": "a.io", "pool": _POOL, "nodeName": "n"}}
+_SLICE_EDITS: list[Edit] = [
+    {"spec/devices": [{"name": "a"}]},
+    {"spec/devices": [{"name": "b", "attributes": {"size": {"int": 1}}, "capacity": {"memory": {"value": "1024Mi"}}}]},
+    {"spec/pool/generation": 2},
+    {"spec/pool/name": "q"},
+]
+#: None of these makes a webhook match a request: the sample's rule names a group that does not exist.
+_WEBHOOK_EDITS: list[Edit] = [
+    {"webhooks/0/timeoutSeconds": 5},
+    {"webhooks/0/timeoutSeconds": 31},
+    {"webhooks/0/matchPolicy": "Exact"},
+    {"webhooks/0/objectSelector": {"matchLabels": {"a": "b"}}},
+    {"webhooks/0/matchConditions": [{"name": "never", "expression": "false"}]},
+    {"webhooks": None},
+]
+_BINDING_EDITS: list[Edit] = [
+    {"spec/validationActions": ["Warn", "Audit"]},
+    {"spec/matchResources": {}},
+    {"spec/policyName": "other"},
+]
+
+
+def plural_of(variant: str) -> str:
+    return CUSTOM if variant in (CLUSTER_CUSTOM, CONVERTED_CUSTOM) else variant
+
+
+@cache
+def variants() -> dict[str, Kind]:
+    """Return what the ``kind`` of a step may name."""
+    found = dict(script_kinds())
+    found[CLUSTER_CUSTOM] = found[CUSTOM]._replace(namespaced=False)
+    found[CONVERTED_CUSTOM] = found[CUSTOM]
+    found["resourceclaimtemplates"] = Kind(_TEMPLATE, True, (), _TEMPLATE_EDITS, [])
+    found["resourceslices"] = Kind(_SLICE, False, (), _SLICE_EDITS, [])
+    for plural, edits in (
+        ("mutatingwebhookconfigurations", _WEBHOOK_EDITS),
+        ("validatingwebhookconfigurations", _WEBHOOK_EDITS),
+        ("validatingadmissionpolicybindings", _BINDING_EDITS),
+    ):
+        found[plural] = Kind(kinds()[plural].sample, False, (), edits, [])
+    return found
+
+
+def has_pruned_its_metadata(difference: Difference) -> bool:
+    """Return whether only upstream failed an apply, because it sent the webhook an object without metadata."""
+    message = r'(?m)^apply/message="failed to prune fields: .*missing metadata in converted object"$'
+    return bool(re.search(message, difference.real)) and not re.search(r"(?m)^apply 5", difference.ours)
+
+
+def convert(request: Object) -> Object:
+    """Answer a ConversionReview's request. The two versions spell ``spec.word`` in opposite cases."""
+    for obj in request["objects"]:
+        if obj["apiVersion"] != request["desiredAPIVersion"] and obj.get("spec", {}).get("word"):
+            obj["spec"]["word"] = obj["spec"]["word"].swapcase()
+        obj["apiVersion"] = request["desiredAPIVersion"]
+    return {"convertedObjects": request["objects"], "result": {"status": "Success"}}
