@@ -28,7 +28,8 @@ def validate(metadata: Metadata, namespaced: bool, validate_name: Callable[[str,
     found: list[FieldError] = []
     generate_name = metadata.get("generateName")
     if generate_name:
-        found += [invalid_value("metadata.generateName", generate_name, p) for p in validate_name(generate_name, True)]
+        problems = validate_name(generate_name, True) or _path_segment_prefix(generate_name)
+        found += [invalid_value("metadata.generateName", generate_name, p) for p in problems]
     name = metadata.get("name")
     if not name:
         found.append(required("metadata.name", "name or generateName is required"))
@@ -49,6 +50,10 @@ def validate(metadata: Metadata, namespaced: bool, validate_name: Callable[[str,
     if finalizers := metadata.get("finalizers"):
         found += _finalizers(finalizers)
     return found
+
+
+def _path_segment_prefix(prefix: str) -> list[str]:
+    return [] if prefix in (".", "..") else names.path_segment_name(prefix)
 
 
 def validate_finalizer_domains(metadata: Metadata) -> list[FieldError]:
@@ -80,8 +85,8 @@ def validate_update(new: Metadata, old: Metadata) -> list[FieldError]:
         if new.get(field) != old.get(field):
             found.append(invalid_value(f"metadata.{field}", new.get(field, ""), IMMUTABLE))
     prefix = new.get("generateName")
-    if prefix and prefix != old.get("generateName") and prefix not in (".", ".."):
-        found += [invalid_value("metadata.generateName", prefix, p) for p in names.path_segment_name(prefix)]
+    if prefix and prefix != old.get("generateName"):
+        found += [invalid_value("metadata.generateName", prefix, p) for p in _path_segment_prefix(prefix)]
     finalizers = new.get("finalizers")
     # Only if one is added: earlier releases stored invalid ones, which must stay removable one by one.
     if finalizers and not set(finalizers) <= set(old.get("finalizers") or ()):
@@ -103,14 +108,20 @@ def carry_over(new: Metadata, old: Metadata) -> None:
 
 
 def keep_for_status(new: Metadata, old: Metadata, *, reset_uid: bool = False) -> None:
-    """Reset all metadata except ``managedFields``, ``resourceVersion`` and ``uid`` to the stored values, for status
-    updates. Validation then refuses a patch that names another UID, unless ``reset_uid`` is set.
+    """Reset all metadata except ``managedFields``, ``resourceVersion``, ``uid`` and ``generateName`` to the stored
+    values, for status updates. Validation then refuses a patch that names another UID. ``reset_uid`` also resets the
+    last two.
     """
     written = {field: new[field] for field in ("managedFields", "resourceVersion", "uid") if field in new}
+    stored = {field: value for field, value in old.items() if field != "managedFields"}
     if reset_uid:
         written.pop("uid", None)
+    elif "generateName" in new:
+        written["generateName"] = new["generateName"]
+    else:
+        stored.pop("generateName", None)
     new.clear()
-    new.update({field: value for field, value in old.items() if field != "managedFields"} | written)
+    new.update(stored | written)
 
 
 def _shared(metadata: Metadata) -> list[FieldError]:

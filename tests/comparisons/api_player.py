@@ -97,6 +97,8 @@ class Player:
             await self._calls.play(step)
         elif verb == "bookmark":
             await self._bookmark(step)
+        elif verb == "drain":  # for recordings
+            await self._drain_watches()
         elif verb == "redefine":
             await self._redefine(step)
         elif verb == "undefine":
