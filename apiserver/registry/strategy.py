@@ -32,6 +32,19 @@ def age(obj: Object, now: float) -> str:
 NAME = Column("Name", at("metadata.name"), "string", "name", objectmeta.NAME_DESCRIPTION)
 AGE = Column("Age", age, description=objectmeta.CREATED_DESCRIPTION)
 
+#: The resources whose updates upstream validates like creates, so that their rule for names applies to ``generateName``.
+_REVALIDATED = frozenset({
+    "configmaps", "endpoints", "limitranges", "namespaces", "nodes", "persistentvolumeclaims", "persistentvolumes",
+    "pods", "replicationcontrollers", "secrets", "serviceaccounts", "controllerrevisions.apps", "jobs.batch",
+    "endpointslices.discovery.k8s.io", "ingressclasses.networking.k8s.io", "ingresses.networking.k8s.io",
+    "networkpolicies.networking.k8s.io", "runtimeclasses.node.k8s.io", "deviceclasses.resource.k8s.io",
+    "resourceclaims.resource.k8s.io", "csinodes.storage.k8s.io", "storageclasses.storage.k8s.io",
+    "volumeattachments.storage.k8s.io", "resourceclaimtemplates.resource.k8s.io",
+    "mutatingwebhookconfigurations.admissionregistration.k8s.io",
+    "validatingwebhookconfigurations.admissionregistration.k8s.io",
+    "validatingadmissionpolicybindings.admissionregistration.k8s.io",
+})  # fmt: skip
+
 
 class Strategy:
     """The defaulting, validation and printing of one kind. ``STRATEGIES`` holds an instance for each resource."""
@@ -146,13 +159,21 @@ class Strategy:
         """
         self._carry_over(new, old)
         self.prepare_for_update(new, old)
-        field_errors = self.validate_update(new, old)
+        field_errors = self.validate_update(new, old) + self._prefix_errors(new["metadata"], old["metadata"])
         self._raise_if_invalid(new, address_rules.without_existing_errors(field_errors, lambda: self.rules(old)))
+
+    def _prefix_errors(self, new: Object, old: Object) -> list[FieldError]:
+        prefix = new.get("generateName")
+        if not prefix or prefix == old.get("generateName") or self.resource.group_resource not in _REVALIDATED:
+            return []
+        return [errors.invalid_value("metadata.generateName", prefix, p) for p in self.validate_name(prefix, True)]
 
     def before_status_update(self, new: Object, old: Object) -> None:
         self._carry_over(new, old)
         self.prepare_for_status_update(new, old)
         field_errors = self.validate_status_update(new, old)
+        if self.resource.group_resource == "volumeattachments.storage.k8s.io":  # upstream reuses the update's checks
+            field_errors += self._prefix_errors(new["metadata"], old["metadata"])
         new_errors = address_rules.without_existing_errors(field_errors, lambda: self.status_rules(old, old))
         self._raise_if_invalid(new, new_errors)
 

@@ -1,4 +1,65 @@
 # Shrunk scripts that once showed a difference. The lines of each transcript that match `keep` are in api_recordings.txt.
+generateName is checked in an update, and named in a conflict:
+  kind: configmaps
+  keep: '^(create|merge)( \d|/message|/metadata/name)'
+  steps:
+    - {verb: create, name: g10, generate: '-'}
+    - {verb: create, name: g10, edit: {metadata/generateName: other-}}
+    - {verb: merge, name: g10, edit: {metadata/generateName: Not/valid}}
+a write to the status keeps its generateName:
+  kind: resourceclaims
+  keep: '^merge( \d|/metadata/generateName)'
+  steps: [{verb: create, name: a}, {verb: merge, name: a, subresource: status, edit: {metadata/generateName: other-}}]
+no kind accepts a generateName with a slash:
+  kind: poddisruptionbudgets
+  keep: '^create( \d|/message)'
+  steps: [{verb: create, name: a, edit: {metadata/generateName: a/b}}]
+pretty applies to metadata and to a deleted collection:
+  kind: configmaps
+  keep: '^\w+ \d'
+  steps:
+    - {verb: create, name: a, accept: metadata, query: {pretty: true}}
+    - {verb: deletecollection, query: {pretty: true}}
+a bookmark's row includes the object, and a legacy watch has a list's options:
+  kind: configmaps
+  keep: '^(watch \d|BOOKMARK/rows/0/object/kind)'
+  steps:
+    - verb: watch
+      accept: table
+      query: &streaming {sendInitialEvents: true, resourceVersionMatch: NotOlderThan, allowWatchBookmarks: true, includeObject: Object}
+    - {verb: watch, legacy_path: true, query: *streaming}
+    - {verb: drain}
+reviews check their selectors and metadata:
+  kind: pods
+  keep: '^call( \d|/message|/status/eval|/metadata(=|/name|.*/time)|/spec=)'
+  steps:
+    - &review
+      verb: call
+      method: POST
+      path: /apis/authorization.k8s.io/v1/selfsubjectaccessreviews
+      body: {metadata: {namespace: RUN}, spec: {resourceAttributes: {labelSelector: {rawSelector: a b}}}}
+    - <<: *review
+      body: {spec: {resourceAttributes: {labelSelector: {}, fieldSelector: {rawSelector: a=b, requirements: [{key: '', operator: In}]}}}}
+    - <<: *review
+      body: {spec: {resourceAttributes: {fieldSelector: {requirements: [{key: a, operator: In, values: [b]}, {key: a, operator: Near}]}}}}
+    - {<<: *review, path: /apis/authorization.k8s.io/v1/selfsubjectrulesreviews, body: {spec: {namespace: RUN}}}
+    - {<<: *review, path: /apis/authentication.k8s.io/v1/selfsubjectreviews, body: {metadata: {name: a}}}
+bindings and streams are refused without a kubelet:
+  kind: pods
+  keep: '^call( \d|/message)'
+  steps:
+    - &post {verb: call, method: POST, path: /api/v1/nodes, body: {metadata: {name: RUN}}}
+    - <<: *post
+      path: /api/v1/namespaces/RUN/pods
+      body: {metadata: {name: a}, spec: {initContainers: [{name: i, image: i}], containers: [{name: c, image: i}, {name: d, image: i}]}}
+    - &log {verb: call, method: GET, path: /api/v1/namespaces/RUN/pods/a/log}
+    - {<<: *log, query: {container: c}}
+    - {<<: *log, query: {sinceSeconds: 5, sinceTime: '2020-01-01T00:00:00Z'}}
+    - {<<: *log, path: /api/v1/namespaces/RUN/pods/a/portforward, query: {ports: '80,65536'}}
+    - {<<: *post, path: /api/v1/namespaces/RUN/pods/a/binding, body: {metadata: {name: a, resourceVersion: '1'}, target: {name: RUN}}}
+    - {<<: *post, path: /api/v1/namespaces/RUN/bindings, body: {target: {name: RUN}}}
+    - {<<: *post, path: /api/v1/namespaces/RUN/bindings, body: {metadata: {name: a, uid: '1'}, target: {name: RUN}}}
+    - {<<: *log, path: /api/v1/namespaces/RUN/pods/a/exec, query: {container: c}}
 the items of a custom list name their kind:
   kind: lamps
   keep: 'items/0/(kind|apiVersion)'

@@ -45,7 +45,7 @@ _DELETE_OPTIONS: list[dict[str, Any]] = [
 ]
 #: The long one is cut to make room for the suffix. Some kinds refuse the last two.
 _PREFIX_ENDS = ["-", "-", "-", "", "-" + "a" * 60, ".", "_"]
-_PREFIX_EDITS: list[Edit] = [{"metadata/generateName": prefix} for prefix in ("other-", "other-", None)]
+_PREFIX_EDITS: list[Edit] = [{"metadata/generateName": prefix} for prefix in ("other-", "other-", None, "Not/valid")]
 
 
 def generate(random: Random) -> Script:
@@ -240,5 +240,5 @@ class _Generator:
         for _ in range(self._random.choice((0, 1) if subresource else (0, 1, 1, 2, 2))):
             edit |= self._random.choice(self._random.choice(pools))
         if self._chance(0.04):
-            edit |= self._random.choice(_PREFIX_EDITS)
+            edit |= self._random.choice(_PREFIX_EDITS[:-1] if self._plural == "services" else _PREFIX_EDITS)
         return edit
