@@ -31,7 +31,7 @@ def validate(attributes: Object) -> list[FieldError]:
 
 def _validate_requirement(requirement: Object, path: str, is_label: bool) -> list[FieldError]:
     """Accept an unknown operator, which a newer client may send."""
-    found = selectors.validate_expression(requirement, path)
+    found = selectors._validate_expression(requirement, path)
     if is_label:
         return [error for error in found if error.field != f"{path}.operator"]
     missing = [] if requirement.get("key") else [errors.required(f"{path}.key", "must be specified")]

@@ -112,7 +112,7 @@ def keep_for_status(new: Metadata, old: Metadata, *, reset_uid: bool = False) ->
     values, for status updates. Validation then refuses a patch that names another UID. ``reset_uid`` also resets the
     last two.
     """
-    written = {field: new[field] for field in ("managedFields", "resourceVersion", "uid") if field in new}
+    written: dict[str, Any] = {key: new[key] for key in ("managedFields", "resourceVersion", "uid") if key in new}
     stored = {field: value for field, value in old.items() if field != "managedFields"}
     if reset_uid:
         written.pop("uid", None)

@@ -32,7 +32,7 @@ def age(obj: Object, now: float) -> str:
 NAME = Column("Name", at("metadata.name"), "string", "name", objectmeta.NAME_DESCRIPTION)
 AGE = Column("Age", age, description=objectmeta.CREATED_DESCRIPTION)
 
-#: The resources whose updates upstream validates like creates, so that their rule for names applies to ``generateName``.
+#: Upstream validates updates of these resources like creates, so their rule for names applies to ``generateName``.
 _REVALIDATED = frozenset({
     "configmaps", "endpoints", "limitranges", "namespaces", "nodes", "persistentvolumeclaims", "persistentvolumes",
     "pods", "replicationcontrollers", "secrets", "serviceaccounts", "controllerrevisions.apps", "jobs.batch",

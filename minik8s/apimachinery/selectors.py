@@ -321,11 +321,11 @@ def validate_label_selector(selector: Mapping[str, Any] | None, path: str) -> li
         found += [invalid_value(f"{path}.matchLabels", key, p) for p in names.qualified_name(key)]
         found += [invalid_value(f"{path}.matchLabels", value, p) for p in names.label_value(value)]
     for i, expression in enumerate(selector.get("matchExpressions") or ()):
-        found += validate_expression(expression, f"{path}.matchExpressions[{i}]")
+        found += _validate_expression(expression, f"{path}.matchExpressions[{i}]")
     return found
 
 
-def validate_expression(expression: Mapping[str, Any], path: str) -> list[FieldError]:
+def _validate_expression(expression: Mapping[str, Any], path: str) -> list[FieldError]:
     """Return the validation errors of a ``LabelSelectorRequirement``."""
     found: list[FieldError] = []
     operator, values, key = expression.get("operator", ""), expression.get("values") or (), expression.get("key", "")
