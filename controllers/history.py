@@ -35,7 +35,8 @@ def template_of(revision: Object) -> Object:
 
 def make(owner: Object, number: int, collisions: int | None) -> Object:
     template = owner["spec"]["template"]
-    suffix = templates.compute_hash(template, collisions)
+    # A StatefulSet's count is unset before its first status, and 0 after it. Both must give a template the same name.
+    suffix = templates.compute_hash(template, collisions or None)
     label = POD_LABEL if owner["kind"] == "DaemonSet" else HASH_LABEL
     labels = {**((template.get("metadata") or {}).get("labels") or {}), label: suffix}
     metadata: Object = {

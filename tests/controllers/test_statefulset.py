@@ -5,7 +5,7 @@ from typing import Any
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.controllers.history import obsolete
+from minik8s.controllers.history import make, obsolete
 from minik8s.controllers.statefulset import identity, retention
 from minik8s.controllers.statefulset.plan import Plan, reconcile
 from tests.controllers.objects import NOW, metadata, pod, template
@@ -151,6 +151,11 @@ def test_pod_gets_its_stable_name_identity_and_claims() -> None:
 def test_only_unused_revisions_are_deleted_oldest_first() -> None:
     history = [{"metadata": {"name": f"r{n}"}, "revision": n} for n in range(5)]
     assert [meta.name(r) for r in obsolete(history, {"r0", "r4"}, 1)] == ["r1", "r2"]
+
+
+def test_a_template_gets_the_same_revision_name_until_a_hash_collides() -> None:
+    unset, zero, one = (meta.name(make(stateful_set(), 1, collisions)) for collisions in (None, 0, 1))
+    assert unset == zero != one
 
 
 def test_max_unavailable_counts_broken_pods_and_replaces_the_outdated_ones() -> None:
