@@ -171,7 +171,11 @@ def stateful_set(random: Random) -> Script:
     # 1.34 never updates the unavailable pods of a Parallel set, which v1.37 fixes. So none may be outdated.
     if random.random() < 0.4:
         return [step for step in script if "template" not in step.get("patch", {}).get("spec", {})]
-    return [step | {"if": "ready"} if step["do"] == "patch" else step for step in script if step["do"] != "unready"]
+    return [step | {"if": "ready"} if _writes_the_set(step) else step for step in script if step["do"] != "unready"]
+
+
+def _writes_the_set(step: Step) -> bool:
+    return step["do"] == "patch" or step.get("object", {}).get("kind") == "StatefulSet"
 
 
 def _taint(random: Random, node: str, *effects: str) -> Step:
