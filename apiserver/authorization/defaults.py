@@ -17,6 +17,7 @@ _DELEGATED = (
 )
 _DEVICES = "resource.k8s.io"
 _PUBLIC = "/healthz /livez /readyz /version /version/"
+_ISSUER_URLS = "/.well-known/openid-configuration /.well-known/openid-configuration/ /openid/v1/jwks /openid/v1/jwks/"
 _SIGNERS = "kube-apiserver-client kube-apiserver-client-kubelet kubelet-serving legacy-unknown"
 
 _VIEW = (
@@ -231,7 +232,7 @@ CLUSTER_ROLES: tuple[Role, ...] = (
         )
         for signer in _SIGNERS.split()
     ),
-    Role("system:service-account-issuer-discovery", (sees("/.well-known/openid-configuration /openid/v1/jwks"),)),
+    Role("system:service-account-issuer-discovery", (sees(_ISSUER_URLS),)),
     Role("system:kube-scheduler", _SCHEDULER),
     Role("system:cluster-trust-bundle-discovery", (may(READ, "clustertrustbundles", "certificates.k8s.io"),)),
     Role(

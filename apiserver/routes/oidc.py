@@ -20,12 +20,14 @@ def router(context: Context) -> fastapi.APIRouter:
     """Return the router for service account issuer discovery; it is empty if the server has no token keys."""
     routes = fastapi.APIRouter()
     if context.tokens.enabled:
-        routes.routes.extend(PlainRoute(path, DocumentEndpoint(context, _document)) for path in (DISCOVERY, KEYS))
+        # Clients that were generated from upstream's OpenAPI document add a trailing slash.
+        paths = (DISCOVERY, f"{DISCOVERY}/", KEYS, f"{KEYS}/")
+        routes.routes.extend(PlainRoute(path, DocumentEndpoint(context, _document)) for path in paths)
     return routes
 
 
 def _document(request: Request, context: Context) -> Response:
-    return answer(request.scope["path"], context) or page_not_found()
+    return answer(request.scope["path"].removesuffix("/"), context) or page_not_found()
 
 
 @functools.lru_cache(maxsize=1)

@@ -7,7 +7,6 @@ No pod, node or Endpoints here has an address, so neither server has anything to
 """
 
 import asyncio
-import re
 from random import Random
 from typing import Any
 
@@ -235,7 +234,6 @@ def _connection(random: Random) -> Step:
 def _comparable_rules(rules: list[Object]) -> list[str]:
     """Sort rules, because upstream visits bindings in the order of a Go map. Drop those of listed differences."""
     texts = sorted(orjson.dumps(rule, option=orjson.OPT_SORT_KEYS).decode().replace('"', "'") for rule in rules)
-    texts = [re.sub(r",'[^']*/(openid-configuration|jwks)/'", "", text) for text in texts]
     return [text for text in texts if "/dashboard/" not in text and "clustertrustbundles" not in text]
 
 

@@ -60,6 +60,17 @@ async def test_tokens_can_be_verified_with_oidc_discovery_and_the_published_keys
     assert "d" not in keys.json()["keys"][0], "the private half stays here"
 
 
+@pytest.mark.parametrize("path", [DISCOVERY, KEYS])
+async def test_a_service_account_reads_the_issuers_documents_with_a_trailing_slash(
+    api: Api, server: ApiServer, accounts: str, path: str
+) -> None:
+    token = (await token_of(api, accounts))["status"]["token"]
+    async with http_client(server, headers={"authorization": f"Bearer {token}"}) as client:
+        response = await client.get(f"{path}/")
+    assert response.status_code == 200
+    assert response.json() == (await api.http.get(path)).json()
+
+
 async def test_a_token_review_returns_the_user_and_audiences(api: Api, accounts: str) -> None:
     path = "/apis/authentication.k8s.io/v1/tokenreviews"
 
