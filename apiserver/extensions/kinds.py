@@ -234,6 +234,7 @@ class CustomKinds:
                 continue
             strategy = CustomStrategy(row, version, terminating=kind.terminating, has_versions=len(kind.versions) > 1)
             strategy._set_versions(kind.rows, kind.versions)
+            strategy._is_redefined = kind.generation > 1
             strategies.append(strategy)
             endpoints[row] = self._endpoint(row, version, strategy, served)
             served.rows.append(row)

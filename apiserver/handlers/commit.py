@@ -105,7 +105,7 @@ async def update(
         if rejection is not None:
             raise rejection
         is_noop = is_unchanged and not should_delete_during_update(endpoint, new, current)
-        if is_noop and not await _is_outdated(endpoint, key):
+        if is_noop and not await _is_outdated(endpoint, key, new):
             return new
         try:
             return await _write(endpoint, key, new, current, revision, dry_run=dry_run, lease=lease, shed=shed)
@@ -164,16 +164,16 @@ def should_delete_during_update(endpoint: Endpoint, new: Object, old: Object) ->
     return not old["metadata"].get("deletionGracePeriodSeconds")
 
 
-async def _is_outdated(endpoint: Endpoint, key: str) -> bool:
-    """Return whether the stored value has an old version or encryption key, so that even an unchanged object must be
-    rewritten.
+async def _is_outdated(endpoint: Endpoint, key: str, obj: Object) -> bool:
+    """Return whether an unchanged object must be rewritten, because its stored value has an old version or encryption
+    key, or was pruned and defaulted by another schema.
     """
     storage_key = endpoint.storage_key(key)
     if endpoint.store.is_stale(storage_key):
         return True
-    if not endpoint.strategy.has_versions:
+    if not (endpoint.strategy.has_versions or endpoint.strategy._is_redefined):
         return False
-    return await endpoint.store.version(storage_key) != endpoint.resource.storage_version
+    return not await endpoint.store._holds(storage_key, endpoint.encode(copy_of(obj)))  # encoding may prune
 
 
 async def _read_existing(endpoint: Endpoint, key: str, name: str) -> tuple[Object, int]:

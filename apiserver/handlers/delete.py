@@ -197,7 +197,7 @@ async def delete_object(
             if found is not None and found[1] == revision:
                 raise
             continue
-        if dry_run or (not gone and new == current):
+        if dry_run or (not gone and await _is_noop(endpoint, key, new, current)):
             if not fresh:  # no swap will show whether the cache was stale
                 found = await endpoint.read_from_store(key)
                 fresh = True
@@ -223,6 +223,13 @@ async def delete_object(
         new["metadata"]["resourceVersion"] = str(revision)
         return new, gone
     raise errors.conflict(endpoint.resource, name)
+
+
+async def _is_noop(endpoint: Endpoint, key: str, new: Object, current: Object) -> bool:
+    """Return whether a deletion that leaves an object in place has nothing to store."""
+    if new is current:  # it waits for a grace period, or is a namespace that is being emptied
+        return True
+    return new == current and not await commit._is_outdated(endpoint, key, new)
 
 
 def _grace_period(obj: Object) -> int | None:

@@ -62,6 +62,8 @@ class Strategy:
     """Whether ``metadata.generation`` counts the changes of ``spec``."""
     has_versions = False
     """Whether objects may be stored in an older version than the current storage version."""
+    _is_redefined = False
+    """For a custom kind, whether its CRD has changed, so that objects may be stored by an earlier schema."""
     scaling = Scaling()
     _defined_versions: tuple[Resource, ...] = ()
     """For a custom kind, every version in its CRD, served or not."""
@@ -159,7 +161,7 @@ class Strategy:
         """
         self._carry_over(new, old)
         self.prepare_for_update(new, old)
-        field_errors = self.validate_update(new, old) + self._prefix_errors(new["metadata"], old["metadata"])
+        field_errors = self._prefix_errors(new["metadata"], old["metadata"]) + self.validate_update(new, old)
         self._raise_if_invalid(new, address_rules.without_existing_errors(field_errors, lambda: self.rules(old)))
 
     def _prefix_errors(self, new: Object, old: Object) -> list[FieldError]:

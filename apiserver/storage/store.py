@@ -227,6 +227,11 @@ class Store:
         stored = await self.get(key)
         return "" if stored is None else str(orjson.loads(stored.value).get("apiVersion", ""))
 
+    async def _holds(self, key: str, value: bytes) -> bool:
+        """Return whether writing ``value`` would leave the stored object as it is."""
+        stored = await self.get(key)
+        return stored is not None and orjson.loads(stored.value) == orjson.loads(value)
+
     def watch(self, start_revision: int) -> Watcher:
         """Watch all changes below the prefix from ``start_revision`` on, with progress notifications."""
         return self.client.watch(

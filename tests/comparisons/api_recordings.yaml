@@ -6,6 +6,10 @@ generateName is checked in an update, and named in a conflict:
     - {verb: create, name: g10, generate: '-'}
     - {verb: create, name: g10, edit: {metadata/generateName: other-}}
     - {verb: merge, name: g10, edit: {metadata/generateName: Not/valid}}
+errors in a pod's generateName come before those in its spec:
+  kind: pods
+  keep: '^merge( \d|/message)'
+  steps: [{verb: create, name: a}, {verb: merge, name: a, edit: {metadata/generateName: Not/valid, spec/hostname: h}}]
 a write to the status keeps its generateName:
   kind: resourceclaims
   keep: '^merge( \d|/metadata/generateName)'
@@ -55,11 +59,33 @@ bindings and streams are refused without a kubelet:
     - &log {verb: call, method: GET, path: /api/v1/namespaces/RUN/pods/a/log}
     - {<<: *log, query: {container: c}}
     - {<<: *log, query: {sinceSeconds: 5, sinceTime: '2020-01-01T00:00:00Z'}}
+    - {<<: *log, query: {sinceSeconds: 0, sinceTime: '2020-01-01T00:00:00Z'}}
     - {<<: *log, path: /api/v1/namespaces/RUN/pods/a/portforward, query: {ports: '80,65536'}}
     - {<<: *post, path: /api/v1/namespaces/RUN/pods/a/binding, body: {metadata: {name: a, resourceVersion: '1'}, target: {name: RUN}}}
     - {<<: *post, path: /api/v1/namespaces/RUN/bindings, body: {target: {name: RUN}}}
     - {<<: *post, path: /api/v1/namespaces/RUN/bindings, body: {metadata: {name: a, uid: '1'}, target: {name: RUN}}}
     - {<<: *log, path: /api/v1/namespaces/RUN/pods/a/exec, query: {container: c}}
+a Service that is no longer a LoadBalancer loses that status:
+  kind: services
+  keep: '^merge( \d|/status)'
+  steps:
+    - {verb: create, name: a, edit: {spec/type: LoadBalancer}}
+    - {verb: merge, name: a, subresource: status, edit: {status/loadBalancer: {ingress: [{hostname: a.example}]}}}
+    - {verb: merge, name: a, edit: {metadata/labels/tier: web}}
+    - {verb: merge, name: a, edit: {spec/type: NodePort}}
+the first write that changes nothing stores a CRD's new default:
+  kind: lamps
+  keep: '^(merge|delete|get)( \d|/metadata/resourceVersion|/spec/extra)'
+  steps:
+    - {verb: create, name: a}
+    - {verb: create, name: b, edit: {metadata/finalizers: [a.io/x]}}
+    - {verb: delete, name: b}
+    - {verb: redefine, version: both, edit: {schema/openAPIV3Schema/properties/spec/properties/extra: {type: string, default: new}}}
+    - {verb: get, name: a}
+    - {verb: merge, name: a}
+    - {verb: merge, name: a}
+    - {verb: delete, name: b}
+    - {verb: delete, name: b}
 the items of a custom list name their kind:
   kind: lamps
   keep: 'items/0/(kind|apiVersion)'

@@ -262,6 +262,9 @@ class ConvertingStore(Store):
     async def version(self, key: str) -> str:
         return await self._store.version(key)
 
+    async def _holds(self, key: str, value: bytes) -> bool:
+        return await self._store._holds(key, await self._to_store(value))
+
     async def in_own_version(self, obj: Object) -> Object:
         (converted,) = await self._convert([obj], self._codec.api_version)
         return self._read(converted)

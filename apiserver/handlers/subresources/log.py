@@ -46,7 +46,8 @@ def _kubelet_query(request: Request, query: PodLogOptions) -> dict[str, str]:
     ):
         if number is None:
             continue
-        if number < least:
+        is_refused_below = name == "sinceSeconds" and query.since_time
+        if number < least and not is_refused_below:
             found.append(
                 errors.invalid_value(name, number, f"must be greater than {'or equal to ' if not least else ''}0")
             )

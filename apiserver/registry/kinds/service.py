@@ -86,6 +86,8 @@ class ServiceStrategy(Strategy):
     def prepare_for_update(self, new: Object, old: Object) -> None:
         new["status"] = old.get("status") or {"loadBalancer": {}}
         spec, before = new["spec"], old["spec"]
+        if spec["type"] != "LoadBalancer":
+            new["status"] = {**new["status"], "loadBalancer": {}}
         _normalize_cluster_ips(spec, before)
         _drop_type_dependent(spec, before)
         _keep_allocated(spec, before)
