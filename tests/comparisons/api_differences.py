@@ -52,3 +52,13 @@ def has_lost_its_precondition(difference: Difference) -> bool:
     """Return whether only upstream refused a deletion, for a resourceVersion precondition that it emptied itself."""
     is_accepted = re.search(r"(?m)^delete 200 ", difference.ours)
     return bool(is_accepted) and "Precondition failed: ResourceVersion in precondition: ," in difference.real
+
+
+def names_fewer_undeclared_fields(difference: Difference) -> bool:
+    """Return whether both refused an apply for undeclared fields, and upstream named only some of those that ours did.
+
+    Upstream varies: it visits fields in the order of a Go map, and leaves an object at its first undeclared field.
+    """
+    error = re.compile(r" (?:errors: )?(\S+): field not declared in schema")
+    real, ours = (set(error.findall(text)) for text in (difference.real, difference.ours))
+    return bool(real) and real < ours and error.sub("", difference.real) == error.sub("", difference.ours)

@@ -109,7 +109,7 @@ def _masked(message: str) -> str:
 def _without_template_generation(obj: dict[str, Any]) -> dict[str, Any]:
     """Return a DaemonSet's metadata without the listed differences of an annotation that is a field inside upstream."""
     metadata = copy.deepcopy(obj["metadata"])
-    if obj.get("kind") == "PartialObjectMetadata" or "name" not in metadata:  # the latter is a bookmark's
+    if "spec" not in obj or "name" not in metadata:  # only metadata, or a bookmark
         _remove(metadata, "annotations", _GENERATION)
     for entry in metadata.get("managedFields", ()):
         for key in (f"f:{_GENERATION}", "."):

@@ -6,7 +6,7 @@ from functools import cache
 from minik8s.apimachinery.meta import Object
 from tests.apiserver.upstream.questions import kinds
 from tests.comparisons.api_kinds import CUSTOM, Edit, Kind, script_kinds
-from tests.comparisons.comparison import Difference
+from tests.comparisons.comparison import Difference, Step
 
 CLUSTER_CUSTOM = f"cluster-{CUSTOM}"
 #: Its versions are converted by a webhook that calls :func:`convert`.
@@ -23,9 +23,10 @@ _TEMPLATE_EDITS: list[Edit] = [
 ]
 _POOL = {"name": "p", "generation": 1, "resourceSliceCount": 1}
 _SLICE = {"apiVersion": _DEVICES, "kind": "ResourceSlice", "spec": {"driver": "a.io", "pool": _POOL, "nodeName": "n"}}
+_RESPELLED_DEVICES = [{"name": "b", "attributes": {"size": {"int": 1}}, "capacity": {"memory": {"value": "1024Mi"}}}]
 _SLICE_EDITS: list[Edit] = [
     {"spec/devices": [{"name": "a"}]},
-    {"spec/devices": [{"name": "b", "attributes": {"size": {"int": 1}}, "capacity": {"memory": {"value": "1024Mi"}}}]},
+    {"spec/devices": _RESPELLED_DEVICES},
     {"spec/pool/generation": 2},
     {"spec/pool/name": "q"},
 ]
@@ -70,6 +71,23 @@ def has_pruned_its_metadata(difference: Difference) -> bool:
     """Return whether only upstream failed an apply, because it sent the webhook an object without metadata."""
     message = r'(?m)^apply/message="failed to prune fields: .*missing metadata in converted object"$'
     return bool(re.search(message, difference.real)) and not re.search(r"(?m)^apply 5", difference.ours)
+
+
+def has_taken_the_devices(step: Step, difference: Difference) -> bool:
+    """Return whether two responses differ only in who owns a ResourceSlice's devices, after one of two listed writes:
+    an update that omits them, or a write that spells a quantity in them otherwise than it is stored.
+    """
+    if step["kind"] != "resourceslices" or step["verb"] == "apply":
+        return False
+    devices = step.get("edit", {}).get("spec/devices")
+    is_omitted = step["verb"] == "update" and step.get("base") != "current" and devices is None
+    if not (is_omitted or devices == _RESPELLED_DEVICES):
+        return False
+    writer = step.get("query", {}).get("fieldManager", "player")
+    owned = re.compile(rf"(?m)^\w+/metadata/managedFields/{writer},Update,[^/]*/fieldsV1/f:spec/f:devices=")
+    ignored = re.compile(r"(?m)^\w+/metadata/(resourceVersion|managedFields/.*/(fieldsType|time|f:devices))=.*\n")
+    is_taken = owned.search(difference.real) and not owned.search(difference.ours)
+    return bool(is_taken) and ignored.sub("", difference.real) == ignored.sub("", difference.ours)
 
 
 def convert(request: Object) -> Object:

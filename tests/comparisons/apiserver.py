@@ -27,10 +27,11 @@ from tests.comparisons.api_differences import (
     has_more_times_upstream,
     is_empty_dry_run,
     is_newer_upstream,
+    names_fewer_undeclared_fields,
 )
 from tests.comparisons.api_kinds import CUSTOM
 from tests.comparisons.api_player import WATCH_ENDED, Player
-from tests.comparisons.api_variants import convert, has_pruned_its_metadata, plural_of
+from tests.comparisons.api_variants import convert, has_pruned_its_metadata, has_taken_the_devices, plural_of
 from tests.comparisons.clusters import leave_the_network
 from tests.comparisons.comparison import Comparison, Difference, Script, Step, Targets
 
@@ -114,7 +115,8 @@ class ApiComparison(Comparison):
                     restarts += 1
                     continue
                 is_refused = has_lost_its_precondition(difference) or has_pruned_its_metadata(difference)
-                if not (is_refused or await self._is_idle_write(players, step, difference)):
+                has_other_owner = has_taken_the_devices(step, difference)
+                if not (is_refused or has_other_owner or await self._is_idle_write(players, step, difference)):
                     return difference
                 del steps[difference.steps]
             finally:
@@ -124,7 +126,7 @@ class ApiComparison(Comparison):
         for count, step in steps.items():
             await asyncio.gather(*(player.play(step) for player in players))
             difference = self._difference(count, players)
-            if difference and not is_empty_dry_run(step, difference):
+            if difference and not (is_empty_dry_run(step, difference) or names_fewer_undeclared_fields(difference)):
                 return difference
         await asyncio.gather(*(player.finish() for player in players))
         return self._difference(last, players)

@@ -5,9 +5,15 @@ from random import Random
 
 from tests.apiserver.harness import ApiServer, Pki, Store
 from tests.apiserver.upstream.answers import FLAGS
-from tests.comparisons.api_differences import has_more_times_upstream, is_empty_dry_run, is_newer_upstream
+from tests.comparisons.api_differences import (
+    has_more_times_upstream,
+    is_empty_dry_run,
+    is_newer_upstream,
+    names_fewer_undeclared_fields,
+)
 from tests.comparisons.api_recordings import RECORDED, play_all
 from tests.comparisons.api_transcript import Transcript
+from tests.comparisons.api_variants import has_taken_the_devices
 from tests.comparisons.apiserver import COMPARISON, session
 from tests.comparisons.comparison import Difference
 
@@ -53,6 +59,27 @@ def test_only_an_empty_answer_to_an_accepted_dry_run_is_excused():
     assert not is_empty_dry_run({"verb": "delete"}, Difference(1, empty, status))
     assert not is_empty_dry_run(step, Difference(1, empty, status.replace("200", "409")))
     assert not is_empty_dry_run(step, Difference(1, empty + 'delete/metadata/name="a"\n', status))
+
+
+def test_upstream_may_name_only_some_undeclared_fields():
+    def refusal(*paths):
+        errors = "".join(f" {path}: field not declared in schema" for path in paths)
+        return f'apply/message="failed:{" errors:" * (len(paths) > 1)}{errors}"\n'
+
+    assert names_fewer_undeclared_fields(Difference(1, refusal(".b"), refusal(".a.x", ".b")))
+    assert not names_fewer_undeclared_fields(Difference(1, refusal(".a.x", ".b"), refusal(".b")))
+    assert not names_fewer_undeclared_fields(Difference(1, refusal(".c"), refusal(".a.x", ".b")))
+    assert not names_fewer_undeclared_fields(Difference(1, refusal(), refusal(".b")))
+
+
+def test_only_upstream_may_give_omitted_devices_to_their_writer():
+    step = {"kind": "resourceslices", "verb": "update", "base": "sample"}
+    plain = "update 200\n"
+    owned = plain + "update/metadata/managedFields/player,Update,v1,/fieldsV1/f:spec/f:devices={}\n"
+    assert has_taken_the_devices(step, Difference(1, owned, plain))
+    assert not has_taken_the_devices(step, Difference(1, plain, owned))
+    assert not has_taken_the_devices(step | {"base": "current"}, Difference(1, owned, plain))
+    assert not has_taken_the_devices(step, Difference(1, owned + "update/spec/driver=1\n", plain))
 
 
 async def test_scripts_that_once_differed_show_what_upstream_showed(tmp_path):
