@@ -7,6 +7,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.failures import Failure
 from minik8s.kubelet.container.observed import ObservedPod
+from minik8s.kubelet.cri.api import ContainerState
 from minik8s.kubelet.probes.results import ResultsManager
 from minik8s.kubelet.resize.resizer import Resizer
 from minik8s.kubelet.status import conditions, podstatus
@@ -77,6 +78,8 @@ class StatusReporter:
         )
         if send and not (await_sandbox and only_sandbox):
             phase = self._phase_to_send(seen, reported["phase"], observed)
+            if phase == "Pending" and not rejected and _only_sidecars_run(pod, observed):
+                phase = "Running"  # the containers ended before a status could show them
             withheld = () if phase == reported["phase"] else ("reason", "message")  # they explain the terminal phase
             self._status_manager.set(pod, {k: v for k, v in reported.items() if k not in withheld} | {"phase": phase})
         return reported
@@ -109,6 +112,12 @@ class StatusReporter:
     def forget(self, uid: str) -> None:
         self._status_manager.forget(uid)
         self._resizer.forget(uid)
+
+
+def _only_sidecars_run(pod: Object, observed: ObservedPod) -> bool:
+    """Return whether all regular containers have exited while another container still runs."""
+    latest = (observed.container(container["name"]) for container in spec.containers(pod))
+    return bool(observed.running) and all(each and each.state is ContainerState.EXITED for each in latest)
 
 
 def _with_foreign(last: Object, server: Object) -> Object:

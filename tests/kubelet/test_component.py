@@ -256,6 +256,19 @@ async def test_a_failed_post_start_hook_kills_the_container(node: Node) -> None:
     assert "exited with a failure: no" in events[0]["message"]
 
 
+async def test_a_pod_whose_container_was_never_seen_running_is_running_while_its_sidecar_stops(node: Node) -> None:
+    async def answer(container_id: str, command: list[str]) -> tuple[bytes, bytes, int]:
+        return b"", b"no", 1
+
+    node.runtime.exec_answer = answer
+    node.runtime.stubborn.add("side")
+    await node.start()
+    hooked = {"lifecycle": {"postStart": {"exec": {"command": ["x"]}}}}
+    await node.create("p", hooked, initContainers=[sidecar()], restartPolicy="Never", terminationGracePeriodSeconds=600)
+    pod = await node.pod("p", "the exit", lambda p: "terminated" in state(p))
+    assert pod["status"]["phase"] == "Running"
+
+
 async def test_a_failed_liveness_probe_restarts_the_container(node: Node) -> None:
     async def answer(container_id: str, command: list[str]) -> tuple[bytes, bytes, int]:
         return b"", b"sick", int(len(node.runtime.asked("start_container")) < 2)
