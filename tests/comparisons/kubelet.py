@@ -282,7 +282,8 @@ class Kubelet(Comparison):
                 quiet = min(stretched(50), 120)  # longer than the longest back-off
                 if difference := await settle(self, players, count, hold=5, quiet=quiet, passing=_PASSING):
                     return difference
-                if pairs := status_order.inversions(*(player.statuses for player in players)):
+                past_deadline = script[count - 1]["do"] == "deadline"
+                if pairs := status_order.inversions(*(each.statuses for each in players), past_deadline=past_deadline):
                     real = "\n".join(f"{first} before {second}" for first, second in pairs)
                     ours = "\n".join(f"{second} before {first}" for first, second in pairs)
                     return Difference(count, real, ours)

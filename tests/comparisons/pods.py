@@ -24,7 +24,8 @@ note start; rm -f /ctl/$0.doomed
   env -0 | tr '\n\0' '~\n' | sort
   grep -E '^(Cap|NoNewPrivs|Seccomp:)' /proc/self/status
   cut -d' ' -f5,6 /proc/self/mountinfo | cut -d, -f1 | grep -vE '^/(usr|sys/fs/cgroup/)' | sort
-  grep -v '^#' /etc/hosts; grep -v options /etc/resolv.conf; grep options /etc/resolv.conf | tr ' ' '\n' | sort
+  until grep -v '^#' /etc/hosts; do sleep 0.1; done  # upstream rewrites it in place for each container
+  grep -v options /etc/resolv.conf; grep options /etc/resolv.conf | tr ' ' '\n' | sort
   cat /proc/sys/net/ipv4/ip_local_port_range
   cat /proc/self/oom_score_adj; grep 'open files' /proc/self/limits
   cd /sys/fs/cgroup; grep -s . memory/memory.limit_in_bytes cpu/cpu.shares cpu/cpu.cfs_quota_us memory.max cpu.max cpu.weight

@@ -47,12 +47,20 @@ def _are_concurrent(one: Change, other: Change) -> bool:
     return "ready" in (one.field, other.field) or (one.subject.startswith("app") and other.subject.startswith("app"))
 
 
-def inversions(real, ours) -> list[tuple[Change, Change]]:
-    """Return the pairs of changes that come in this order in the statuses ``real``, and in the other in ``ours``."""
+def _fails_early(first: Change, second: Change) -> bool:
+    return first == Change("pod", "phase", "Failed") and second.subject != "pod"
+
+
+def inversions(real, ours, *, past_deadline: bool = False) -> list[tuple[Change, Change]]:
+    """Return the pairs of changes that come in this order in the statuses ``real``, and in the other in ``ours``.
+
+    A pod that is ``past_deadline`` may be Failed upstream before its containers have stopped: a listed difference.
+    """
     theirs = changes(real)
     mine = changes(ours)
     return [
         (first, second)
         for first, second in itertools.permutations(sorted(theirs.keys() & mine.keys()), 2)
         if theirs[first] < theirs[second] and mine[first] > mine[second] and not _are_concurrent(first, second)
+        if not (past_deadline and _fails_early(first, second))
     ]

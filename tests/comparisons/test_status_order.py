@@ -18,6 +18,16 @@ def test_changes_in_opposite_orders_are_found_and_merged_ones_are_not():
     ]
 
 
+def test_only_upstream_may_fail_a_pod_before_its_containers_stop_and_only_past_its_deadline():
+    first = status("Running", app1="running")
+    last = status("Failed", app1="terminated")
+    early = [first, status("Failed", app1="running"), last]
+    late = [first, status("Running", app1="terminated"), last]
+    assert not inversions(early, late, past_deadline=True)
+    assert inversions(early, late)
+    assert inversions(late, early, past_deadline=True)
+
+
 def test_regular_containers_end_in_any_order_but_not_after_a_sidecar():
     def ending(one, other):
         states = [("running", "running"), ("terminated", "running"), ("terminated", "terminated")]
