@@ -14,9 +14,14 @@ def tmpfs_size(pod: Object, source: Object, allocatable: dict[str, str]) -> int:
 
 
 def pod_memory_limit(pod: Object) -> int:
-    """Return the most bytes that a pod may use, overhead included, or 0 if one of its containers has no limit."""
+    """Return the most bytes that a pod may use, overhead included, or 0 if one of its containers has no limit.
+
+    As upstream, an init container after the first sidecar needs no limit of its own: the sidecar's counts for it.
+    """
+    init = spec.init_containers(pod)
+    count = next((number for number, each in enumerate(init, 1) if spec.is_sidecar(each)), len(init))
     limit = quantity.value(limits(pod["spec"]).get("memory", "0"))
-    if not limit and all("memory" in limits(each) for each in (*spec.init_containers(pod), *spec.containers(pod))):
+    if not limit and all("memory" in limits(each) for each in (*init[:count], *spec.containers(pod))):
         total = podresources.aggregate_resources(pod["spec"], lambda each: podresources.whole_amounts(limits(each)))
         limit = total.get("memory", 0)
     return limit and limit + quantity.value((pod["spec"].get("overhead") or {}).get("memory", "0"))

@@ -78,3 +78,11 @@ def test_a_pods_memory_is_limited_only_if_that_of_every_container_is() -> None:
     assert pod_memory_limit(pod(*limited, overhead={"memory": "5"})) == 205
     assert pod_memory_limit(pod(*limited, init=[container()], overhead={"memory": "5"})) == 0
     assert pod_memory_limit(pod(resources={"limits": {"memory": "300"}})) == 300
+
+
+def test_a_sidecars_memory_limit_counts_for_later_init_containers() -> None:
+    app = asking("a", {"memory": "100"})
+    sidecar = asking("side", {"memory": "20"}) | {"restartPolicy": "Always"}
+    assert pod_memory_limit(pod(app, init=[sidecar, container()])) == 120
+    assert pod_memory_limit(pod(app, init=[container(), sidecar])) == 0
+    assert pod_memory_limit(pod(app, init=[container(restartPolicy="Always"), sidecar])) == 0
