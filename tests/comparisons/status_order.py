@@ -31,12 +31,12 @@ def facts(status) -> dict[tuple[str, str], str]:
     return found
 
 
-def changes(statuses) -> dict[Change, int]:
-    """Return each change after the first status, with the number of the status that first has it."""
+def changes(statuses) -> dict[Change, list[int]]:
+    """Return each change after the first status, with the numbers of the statuses that make it."""
     found = {}
     for number, (before, after) in enumerate(itertools.pairwise(map(facts, statuses))):
         for key, value in after.items() - before.items():
-            found.setdefault(Change(*key, value), number)
+            found.setdefault(Change(*key, value), []).append(number)
     return found
 
 
@@ -54,6 +54,7 @@ def _fails_early(first: Change, second: Change) -> bool:
 def inversions(real, ours, *, past_deadline: bool = False) -> list[tuple[Change, Change]]:
     """Return the pairs of changes that come in this order in the statuses ``real``, and in the other in ``ours``.
 
+    Upstream may make a change twice, such as Ready again for a container that is being killed, and then either counts.
     A pod that is ``past_deadline`` may be Failed upstream before its containers have stopped: a listed difference.
     """
     theirs = changes(real)
@@ -61,6 +62,6 @@ def inversions(real, ours, *, past_deadline: bool = False) -> list[tuple[Change,
     return [
         (first, second)
         for first, second in itertools.permutations(sorted(theirs.keys() & mine.keys()), 2)
-        if theirs[first] < theirs[second] and mine[first] > mine[second] and not _are_concurrent(first, second)
-        if not (past_deadline and _fails_early(first, second))
+        if theirs[first][-1] < theirs[second][0] and mine[first][0] > mine[second][0]
+        if not _are_concurrent(first, second) and not (past_deadline and _fails_early(first, second))
     ]

@@ -28,6 +28,17 @@ def test_only_upstream_may_fail_a_pod_before_its_containers_stop_and_only_past_i
     assert inversions(late, early, past_deadline=True)
 
 
+def test_a_change_that_comes_too_early_and_again_in_its_place_is_excused_only_upstream():
+    def restart(*steps):
+        return [status("Running", app1=s) | {"conditions": [{"type": "Ready", "status": r}]} for s, r in steps]
+
+    end = [("waiting", "False"), ("running", "False"), ("running", "True")]
+    steady = restart(*end)
+    flapping = restart(("waiting", "False"), ("waiting", "True"), *end)
+    assert not inversions(flapping, steady)
+    assert inversions(steady, flapping)
+
+
 def test_regular_containers_end_in_any_order_but_not_after_a_sidecar():
     def ending(one, other):
         states = [("running", "running"), ("terminated", "running"), ("terminated", "terminated")]
