@@ -169,6 +169,7 @@ class Player:
         step = self._steps.get(container["name"], {})
         started = "startup" not in step or self._file(container, "startup").exists()
         ready = step.get("readiness") in (None, "tcpSocket") or self._file(container, "readiness").exists()
+        ready = ready and not container["name"].startswith("init")  # it is ready once it has succeeded
         return (
             not self._has_noted(container, "start")
             or not self._file(container, "alive").exists()
