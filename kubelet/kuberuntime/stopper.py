@@ -52,14 +52,18 @@ class ContainerStopper:
         """Stop every running container within one shared grace period. ``pod`` is None for an orphan.
 
         As in upstream's ``terminationOrdering``, all preStop hooks start at once. Only a sidecar's stop signal waits: for
-        the regular containers and for the sidecars declared after it.
+        the regular containers and for the sidecars declared after it, but not for init or ephemeral containers.
         """
         sidecars = [c["name"] for c in spec.init_containers(pod) if spec.is_sidecar(c)] if pod else []
         ordered = [c for name in reversed(sidecars) for c in observed.running if labels.container_name(c) == name]
         others = [c for c in observed.running if labels.container_name(c) not in sidecars]
+        regular = {c["name"] for c in spec.containers(pod)} if pod else set()
         stopping = [asyncio.create_task(self._stop(pod, c, grace)) for c in others]
+        earlier = [task for c, task in zip(others, stopping, strict=True) if labels.container_name(c) in regular]
         for container in ordered:
-            stopping.append(asyncio.create_task(self._stop(pod, container, grace, after=tuple(stopping))))
+            task = asyncio.create_task(self._stop(pod, container, grace, after=tuple(earlier)))
+            earlier.append(task)
+            stopping.append(task)
         for result in await asyncio.gather(*stopping, return_exceptions=True):
             if isinstance(result, BaseException):
                 raise result

@@ -167,6 +167,17 @@ async def test_init_containers_and_sidecars_start_first_and_sidecars_stop_last(n
     assert [call[0] for call in node.runtime.asked("stop_container")] == ["c", "side"]
 
 
+async def test_a_sidecar_stops_without_waiting_for_an_init_container(node: Node) -> None:
+    await node.start()
+    node.runtime.stubborn.add("i")
+    init = [sidecar(), {"name": "i", "image": "busybox:1"}]
+    await node.create("p", {}, initContainers=init, terminationGracePeriodSeconds=600)
+    await node.until("the init container", lambda: len(node.runtime.asked("start_container")) == 2)
+    await node.delete("p")
+    await node.until("both stop signals", lambda: len(node.runtime.asked("stop_container")) == 2)
+    assert {call[0] for call in node.runtime.asked("stop_container")} == {"i", "side"}
+
+
 async def test_a_restarted_sidecar_does_not_touch_the_others(node: Node) -> None:
     await node.start()
     await node.create("p", {}, initContainers=[sidecar()])
