@@ -296,7 +296,8 @@ class PodWorker:
         If the grace period is shortened meanwhile, as by a second delete, stopping starts over with the shorter one.
         """
         self._prober.stop_for_termination(self.uid)
-        self._start_failures.clear()
+        if spec.is_deleting(self.pod):
+            self._start_failures.clear()
         while True:
             self._report()
             if not self._cache.pod(self.uid).running:

@@ -155,7 +155,11 @@ def _container_status(
     if mounts := mount_statuses(container, recursive_supported=inputs.recursive_read_only_supported):
         status["volumeMounts"] = mounts
     failure = inputs.failures.get(name)
-    if failure and not inputs.terminating and should_restart(container, pod, observed):
+    if inputs.terminating:  # only one that never ran keeps its reason
+        is_due = not instances and "waiting" in status["state"]
+    else:
+        is_due = should_restart(container, pod, observed)
+    if failure and is_due:
         if "terminated" in status["state"]:
             status["lastState"] = {"terminated": status["state"]["terminated"]}
         waiting = {"reason": failure.reason, "message": failure.message}

@@ -271,6 +271,17 @@ def test_a_pod_that_ends_before_it_starts_reports_what_it_waited_for_as_terminat
         assert (found["phase"], codes) == ("Failed", dict.fromkeys(ended, 137))
 
 
+def test_a_container_that_still_waits_when_its_pod_has_failed_keeps_its_reason() -> None:
+    of = pod("a", init=[container("i", restartPolicy="Always"), container("j")])
+    of["status"] = status(of, observed(of))
+    failures = dict.fromkeys("ij", Failure("CreateContainerConfigError", "no such key", 0.0))
+    for _ in range(2):  # the second time from its own report
+        of["status"] = status(of, observed(of), failures=failures, rejected=("DeadlineExceeded", ""), terminating=True)
+        first, second = of["status"]["initContainerStatuses"]
+        assert (first["state"]["terminated"]["reason"], first["lastState"]) == ("ContainerStatusUnknown", {})
+        assert second["state"] == {"waiting": {"reason": "CreateContainerConfigError", "message": "no such key"}}
+
+
 def test_statuses_are_sorted_by_name_except_those_of_init_containers() -> None:
     of = pod("web", "log", init=[container("z"), container("y")], ephemeralContainers=[container("e"), container("d")])
     found = status(of, observed(of))
