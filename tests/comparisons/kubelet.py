@@ -156,13 +156,14 @@ class Player:
     def _running(self):
         return [each for each in self._containers() if "running" in each["state"]]
 
-    def _has_noted(self, container, word):
-        """Return whether the container's trace has ``word`` once for each run that its status knows of."""
+    def _count(self, container, word):
+        """Return how often the container's trace has ``word``."""
         trace = self._file(container, "trace")
-        return trace.exists() and trace.read_text().splitlines().count(word) > container["restartCount"]
+        return trace.read_text().splitlines().count(word) if trace.exists() else 0
 
     def _awaits_hook(self, container):
-        return "postStart" in self._steps.get(container["name"], ()) and not self._has_noted(container, "postStart")
+        has_hook = "postStart" in self._steps.get(container["name"], ())
+        return has_hook and self._count(container, "postStart") <= container["restartCount"]
 
     def _is_behind(self, container):
         """Return whether the status of a running container has yet to follow its files, or they have to follow it."""
@@ -171,7 +172,7 @@ class Player:
         ready = step.get("readiness") in (None, "tcpSocket") or self._file(container, "readiness").exists()
         ready = ready and not container["name"].startswith("init")  # it is ready once it has succeeded
         return (
-            not self._has_noted(container, "start")
+            self._count(container, "start") != container["restartCount"] + 1
             or not self._file(container, "alive").exists()
             or self._file(container, "doomed").exists()
             or ("liveness" in step and started and self._file(container, "liveness").exists())
