@@ -99,7 +99,7 @@ class Player:
             self._lines = list(_status_lines(self._status))
         self._too_early.update(each["name"] for each in self._running() if self._awaits_hook(each))
         self.changed = time.monotonic()
-        if [pod["status"]["phase"]] != self._phases[-1:]:
+        if [pod["status"]["phase"]] != self._phases[-1:] and not status_order.may_be_skipped(self._status):
             self._phases.append(pod["status"]["phase"])
 
     async def start(self, script):

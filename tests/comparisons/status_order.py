@@ -31,6 +31,14 @@ def facts(status) -> dict[tuple[str, str], str]:
     return found
 
 
+def may_be_skipped(status) -> bool:
+    """Return whether a pod is Running although its regular containers have ended.
+
+    After a failed postStart hook that may be its only Running status, which upstream sends in some runs only.
+    """
+    return status["phase"] == "Running" and all("terminated" in each["state"] for each in status["containerStatuses"])
+
+
 def changes(statuses) -> dict[Change, list[int]]:
     """Return each change after the first status, with the numbers of the statuses that make it."""
     found = {}
@@ -55,10 +63,11 @@ def inversions(real, ours, *, past_deadline: bool = False) -> list[tuple[Change,
     """Return the pairs of changes that come in this order in the statuses ``real``, and in the other in ``ours``.
 
     Upstream may make a change twice, such as Ready again for a container that is being killed, and then either counts.
+    Upstream may skip a False that precedes the first True, so only our last False counts.
     A pod that is ``past_deadline`` may be Failed upstream before its containers have stopped: a listed difference.
     """
     theirs = changes(real)
-    mine = changes(ours)
+    mine = {change: at[-1:] if change.value.startswith("False") else at for change, at in changes(ours).items()}
     return [
         (first, second)
         for first, second in itertools.permutations(sorted(theirs.keys() & mine.keys()), 2)

@@ -1,6 +1,6 @@
 """Two kubelets may skip statuses, but not report them in opposite orders."""
 
-from tests.comparisons.status_order import Change, inversions
+from tests.comparisons.status_order import Change, inversions, may_be_skipped
 
 
 def status(phase, **states):
@@ -37,6 +37,21 @@ def test_a_change_that_comes_too_early_and_again_in_its_place_is_excused_only_up
     flapping = restart(("waiting", "False"), ("waiting", "True"), *end)
     assert not inversions(flapping, steady)
     assert inversions(steady, flapping)
+
+
+def test_a_first_false_that_upstream_skips_is_not_taken_for_its_last():
+    def life(*steps):
+        return [status("Pending"), *(status(p) | {"conditions": [{"type": "Ready", "status": r}]} for p, r in steps)]
+
+    real = life(("Running", "True"), ("Failed", "False"))
+    assert not inversions(real, life(("Pending", "False"), ("Running", "True"), ("Failed", "False")))
+    assert inversions(real, life(("Pending", "False"), ("Running", "True"), ("Failed", "True")))
+
+
+def test_only_a_running_pod_whose_containers_have_all_ended_may_be_skipped():
+    assert may_be_skipped(status("Running", app1="terminated"))
+    assert not may_be_skipped(status("Running", app1="terminated", app2="running"))
+    assert not may_be_skipped(status("Failed", app1="terminated"))
 
 
 def test_regular_containers_end_in_any_order_but_not_after_a_sidecar():
