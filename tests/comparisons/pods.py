@@ -16,7 +16,7 @@ DATA = {"plain": "value", "with-dash": "two\nlines", "REF": "$(HOSTNAME)", "1st"
 _PROGRAM = r"""
 exec 3<>/ctl/$0.fifo
 note() { echo "$*" >> /ctl/$0.trace; }
-alive() { case $0 in sidecar*) cd /ctl; echo "while" *.alive;; esac; }
+alive() { case $0 in sidecar*) cd /ctl; echo "while" [as]*.alive;; esac; }  # an init container gets TERM with them
 trap 'note TERM `alive`; rm /ctl/$0.alive; [ $ON_TERM = ignore ] && exec sleep 1000; exit $ON_TERM' TERM
 note start; rm -f /ctl/$0.doomed
 {
