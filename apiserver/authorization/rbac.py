@@ -56,12 +56,12 @@ def binding_of(obj: Object) -> Binding:
         kind = subject.get("kind", "")
         name = subject.get("name", "")
         if kind in ("User", "Group"):
-            subjects[kind, name] = f"{kind} {quote(name)}"
+            subjects.setdefault((kind, name), f"{kind} {quote(name)}")
         elif kind == "ServiceAccount":
             account_namespace = subject.get("namespace") or namespace
             if account_namespace:
                 user_name = f"system:serviceaccount:{account_namespace}:{name}"
-                subjects["User", user_name] = f"{kind} {quote(f'{name}/{account_namespace}')}"
+                subjects.setdefault(("User", user_name), f"{kind} {quote(f'{name}/{account_namespace}')}")
     kind = role_ref.get("kind", "")
     role = (namespace if kind == "Role" else "", role_ref.get("name", ""))
     return Binding((namespace, metadata["name"]), kind, role, subjects)
@@ -147,16 +147,17 @@ class Rbac:
         return self._roles.get(key)
 
     def bindings_for(self, user: User, namespace: str) -> Iterator[tuple[Binding, Subject]]:
-        """Yield the bindings that apply to a user, each with the matching subject: cluster-wide ones first, sorted by
-        name.
+        """Yield the bindings that apply to a user, each with its first matching subject: cluster-wide ones first,
+        sorted by name.
         """
-        subjects = _subjects(user)
+        subjects = set(_subjects(user))
         for scope in ("", namespace) if namespace else ("",):
-            matches: dict[Key, tuple[Binding, Subject]] = {}
+            matches: dict[Key, Binding] = {}
             for subject in subjects:
-                for key, binding in self._by_subject.get(subject, {}).get(scope, {}).items():
-                    matches.setdefault(key, (binding, subject))
-            yield from (matches[key] for key in sorted(matches))
+                matches |= self._by_subject.get(subject, {}).get(scope, {})
+            for key in sorted(matches):
+                binding = matches[key]
+                yield binding, next(subject for subject in binding.subjects if subject in subjects)
 
     def rules_for(self, user: User, namespace: str) -> tuple[Rule, ...]:
         """Return all of a user's rules in a namespace, or the cluster-wide ones if ``namespace`` is empty."""

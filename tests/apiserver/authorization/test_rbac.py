@@ -108,3 +108,14 @@ def test_the_decision_reason_names_the_binding() -> None:
         True,
         'RBAC: allowed by RoleBinding "c/x" of ClusterRole "reader" to ServiceAccount "robot/a"',
     )
+
+
+def test_the_decision_reason_names_the_first_subject_that_matches() -> None:
+    rbac = Rbac()
+    rbac.put_role(role("reader", READ_PODS))
+    group = {"kind": "Group", "name": "dev"}
+    user = {"kind": "User", "name": "jane"}
+    rbac.put_binding(binding("b", "ClusterRole/reader", group, user))
+    assert rbac.decide(JANE, get())[1].endswith('to Group "dev"')
+    rbac.put_binding(binding("b", "ClusterRole/reader", user, group))
+    assert rbac.decide(JANE, get())[1].endswith('to User "jane"')
