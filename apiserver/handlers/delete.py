@@ -318,10 +318,11 @@ def _mismatch(endpoint: Endpoint, name: str, why: str) -> StatusError:
     upstream.
     """
     resource = endpoint.resource
-    what = f"{resource.kind}.{resource.group}" if resource.group else resource.kind
+    group = "" if resource.storage_prefix == "events" else resource.group  # upstream names the stored kind
+    what = f"{resource.kind}.{group}" if group else resource.kind
     details: Object = {"name": name, "kind": resource.kind}
-    if resource.group:
-        details["group"] = resource.group
+    if group:
+        details["group"] = group
     text = f"Operation cannot be fulfilled on {what} {errors.quote(name)}: {why}"
     return StatusError(409, "Conflict", text, details)
 

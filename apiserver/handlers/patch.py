@@ -91,20 +91,19 @@ class Patch:
             raise _refused(error) from None
         if not isinstance(document, dict):
             raise self._invalid_patch_error(
-                document, "json: cannot unmarshal into Go value: the patched document is not an object"
+                current, document, "json: cannot unmarshal into Go value: the patched document is not an object"
             )
         try:
             decoded = decode_typed(document, resource, kind=kind)
         except DecodeError as error:
             strategic = self._media == patch.STRATEGIC_MERGE_PATCH
-            raise self._invalid_patch_error(document, error.converting if strategic else str(error)) from None
+            raise self._invalid_patch_error(current, document, error.converting if strategic else str(error)) from None
         except StatusError as error:
-            raise self._invalid_patch_error(
-                document, error.message.partition(" cannot be handled as a ")[2].partition(": ")[2] or error.message
-            ) from None
+            why = error.message.partition(" cannot be handled as a ")[2].partition(": ")[2] or error.message
+            raise self._invalid_patch_error(current, document, why) from None
         strict = self._strict + decoded.strict
         if strict and self._validation == "Strict":
-            raise self._invalid_patch_error(document, "strict decoding error: " + ", ".join(strict))
+            raise self._invalid_patch_error(current, document, "strict decoding error: " + ", ".join(strict))
         if self._validation == "Warn":
             request.warnings += strict
         decoded.obj.setdefault("metadata", {})
@@ -125,14 +124,14 @@ class Patch:
                 patched[field] = current[field]
         return patched
 
-    def _invalid_patch_error(self, document: Any, why: str) -> StatusError:
-        """Build the 422 for an undecodable result. As upstream, it quotes the patched document, or the patch if that is
-        strategic.
+    def _invalid_patch_error(self, current: Object, document: Any, why: str) -> StatusError:
+        """Build the 422 for an undecodable result. As upstream, it quotes the patched document, or what the merge has
+        left of a strategic patch.
         """
         if self._media == patch.STRATEGIC_MERGE_PATCH:
-            from minik8s.apimachinery.patch.strategic import go_map
+            from minik8s.apimachinery.patch.strategic import _remainder, go_map
 
-            shown = go_map(self._document)
+            shown = go_map(_remainder(current, self._document, self._schema))
         else:
             shown = orjson.dumps(document).decode()
         found = errors.invalid_value("patch", shown, why)

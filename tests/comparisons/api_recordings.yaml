@@ -10,6 +10,24 @@ errors in a pod's generateName come before those in its spec:
   kind: pods
   keep: '^merge( \d|/message)'
   steps: [{verb: create, name: a}, {verb: merge, name: a, edit: {metadata/generateName: Not/valid, spec/hostname: h}}]
+an error quotes a strategic patch without the nulls that had nothing to remove:
+  kind: configmaps
+  keep: '^strategic/message'
+  steps:
+    - {verb: create, name: a}
+    - verb: strategic
+      name: a
+      query: {fieldValidation: Strict}
+      patch: {metadata: {annotations: {a: null}, labels: {a: null}}, unknown: 1}
+    - verb: strategic
+      name: a
+      patch: {metadata: {$setElementOrder/finalizers: [a.io/x], finalizers: [a.io/x], annotations: {a: null}}, data: 1}
+a failed precondition names an Event by its core group:
+  kind: events
+  keep: '^delete/(message|details)'
+  steps:
+    - {verb: create, name: a}
+    - {verb: delete, name: a, version: v2, options: {preconditions: {uid: other}}}
 a write to the status keeps its generateName:
   kind: resourceclaims
   keep: '^merge( \d|/metadata/generateName)'

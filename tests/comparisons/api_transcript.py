@@ -23,6 +23,7 @@ _MASKS = [
         (r"(?m)(odePort=|\d:)3\d{4}\b", r"\1<port>"),
         (r'(?m)(continue|token)=".+"$', r"\1=<token>"),
         (r'(?m)(cells/\d+=)"(\d+[smhdy])+"$', r"\1<age>"),
+        (r"(?<=[\[ ]resourceVersion:)\d+\b", "<version>"),  # in a quoted patch
         (r"((?:precondition|record) \(|ResourceVersion in \w+(?: meta)?: )\d+\b(?!-)", r"\1<version>"),
     )
 ]

@@ -38,6 +38,13 @@ def apply(original: dict[str, Json], patch: Json, schema: Schema) -> dict[str, J
     return _merge_map(_copy(original), _copy(patch), schema)
 
 
+def _remainder(original: dict[str, Json], patch: dict[str, Json], schema: Schema) -> dict[str, Json]:
+    """Return what a merge leaves of a valid patch. Upstream merges in place, and quotes this in its errors."""
+    left = _copy(patch)
+    _merge_map(_copy(original), left, schema)
+    return left
+
+
 def _copy(value: dict[str, Json]) -> dict[str, Json]:
     """Deep-copy an object by a JSON round trip, which is several times faster than ``deepcopy``."""
     copied: dict[str, Json] = orjson.loads(orjson.dumps(value))
@@ -117,12 +124,15 @@ def _set_clean(original: dict[str, Json], name: str, value: Json) -> None:
 
 
 def _without_directives(value: Json) -> tuple[Json, bool]:
+    """Strip nulls and directives from a patch's value, in place for maps. Return it, and whether to keep it."""
     if isinstance(value, dict):
         if _DIRECTIVE in value:
             return None, False
-        fields = ((k, v) for k, v in value.items() if v is not None and not k.startswith(_DIRECTIVES))
-        pairs = ((k, _without_directives(v)) for k, v in fields)
-        return {k: v for k, (v, keep) in pairs if keep}, True
+        for key, inner in list(value.items()):
+            value[key], keep = _without_directives(inner)
+            if not keep or inner is None or key.startswith(_DIRECTIVES):
+                del value[key]
+        return value, True
     if isinstance(value, list):
         return [v for v, keep in map(_without_directives, value) if keep], True
     return value, True
