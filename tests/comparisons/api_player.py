@@ -315,11 +315,12 @@ class Player:
         """Watch one write, record the periodic bookmark that follows it, and leave a watch that resumes from there."""
         start = await self._catch_up(step)
         await self._create_marker()
-        await self._catch_up(step)
         query = self._selecting(step) | {"watch": True, "allowWatchBookmarks": True, "resourceVersion": start}
         params = query_values(query | {"timeoutSeconds": _BOOKMARK_TIMEOUT_SECONDS})
         async with asyncio.timeout(DEADLINE_SECONDS):
             while True:  # on a busy machine, a watch may end without its bookmark
+                await self._write_elsewhere()
+                await self._catch_up(step)
                 sent = self._session.get(self._path(step), params=params, headers={"Accept": self._accept(step)})
                 async with sent as response:
                     assert response.status == 200, await response.text()
@@ -334,6 +335,14 @@ class Player:
         revisions = [_revision(event) for event in events]
         self.transcript.note(f"the bookmark is not older than any event: {revisions[-1] == max(start, *revisions)}")
         await self._watch(step | {"query": step.get("query", {}) | {"resourceVersion": revisions[-1]}})
+
+    async def _write_elsewhere(self) -> None:
+        """Advance the store by a write to another kind. A listed difference: upstream sends no bookmark with the
+        resourceVersion of the kind's last event.
+        """
+        plural = "secrets" if self._plural == "configmaps" else "configmaps"
+        body = {"metadata": {"generateName": "elsewhere-"}}
+        await self._client.must("POST", f"/api/v1/namespaces/default/{plural}", body)
 
     async def _create_marker(self) -> str:
         """Create an object that every watch selects, and return its name."""
