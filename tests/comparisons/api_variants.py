@@ -90,6 +90,19 @@ def has_taken_the_devices(step: Step, difference: Difference) -> bool:
     return bool(is_taken) and ignored.sub("", difference.real) == ignored.sub("", difference.ours)
 
 
+def has_owned_discarded_metadata(step: Step, difference: Difference) -> bool:
+    """Return whether the responses to an apply to a custom resource's status differ only in that upstream's
+    ``before-first-apply`` owns metadata, which such a write discards.
+    """
+    if (plural_of(step["kind"]), step["verb"], step.get("subresource")) != (CUSTOM, "apply", "status"):
+        return False
+    entry = "managedFields/before-first-apply,Update,[^/]*,status"
+    owned = re.compile(rf"(?m)^apply/metadata/{entry}/fieldsV1/f:metadata/.*\n")
+    ignored = re.compile(rf"(?m)^apply/metadata/(resourceVersion|{entry}/(fieldsType|time))=.*\n")
+    real, count = owned.subn("", difference.real)
+    return count > 0 and ignored.sub("", real) == ignored.sub("", difference.ours)
+
+
 def convert(request: Object) -> Object:
     """Answer a ConversionReview's request. The two versions spell ``spec.word`` in opposite cases."""
     for obj in request["objects"]:

@@ -31,7 +31,13 @@ from tests.comparisons.api_differences import (
 )
 from tests.comparisons.api_kinds import CUSTOM
 from tests.comparisons.api_player import WATCH_ENDED, Player
-from tests.comparisons.api_variants import convert, has_pruned_its_metadata, has_taken_the_devices, plural_of
+from tests.comparisons.api_variants import (
+    convert,
+    has_owned_discarded_metadata,
+    has_pruned_its_metadata,
+    has_taken_the_devices,
+    plural_of,
+)
 from tests.comparisons.clusters import leave_the_network
 from tests.comparisons.comparison import Comparison, Difference, Script, Step, Targets
 
@@ -115,7 +121,9 @@ class ApiComparison(Comparison):
                     restarts += 1
                     continue
                 is_refused = has_lost_its_precondition(difference) or has_pruned_its_metadata(difference)
-                has_other_owner = has_taken_the_devices(step, difference)
+                has_other_owner = has_taken_the_devices(step, difference) or has_owned_discarded_metadata(
+                    step, difference
+                )
                 if not (is_refused or has_other_owner or await self._is_idle_write(players, step, difference)):
                     return difference
                 del steps[difference.steps]

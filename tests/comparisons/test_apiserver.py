@@ -13,7 +13,7 @@ from tests.comparisons.api_differences import (
 )
 from tests.comparisons.api_recordings import RECORDED, play_all
 from tests.comparisons.api_transcript import Transcript
-from tests.comparisons.api_variants import has_taken_the_devices
+from tests.comparisons.api_variants import has_owned_discarded_metadata, has_taken_the_devices
 from tests.comparisons.apiserver import COMPARISON, session
 from tests.comparisons.comparison import Difference
 
@@ -80,6 +80,16 @@ def test_only_upstream_may_give_omitted_devices_to_their_writer():
     assert not has_taken_the_devices(step, Difference(1, plain, owned))
     assert not has_taken_the_devices(step | {"base": "current"}, Difference(1, owned, plain))
     assert not has_taken_the_devices(step, Difference(1, owned + "update/spec/driver=1\n", plain))
+
+
+def test_only_upstream_may_give_metadata_an_owner_in_a_first_apply_to_the_status():
+    step = {"kind": "lamps", "verb": "apply", "subresource": "status"}
+    plain = "apply 200\n"
+    owned = plain + "apply/metadata/managedFields/before-first-apply,Update,v1,status/fieldsV1/f:metadata/f:labels={}\n"
+    assert has_owned_discarded_metadata(step, Difference(1, owned, plain))
+    assert not has_owned_discarded_metadata(step, Difference(1, plain, owned))
+    assert not has_owned_discarded_metadata(step, Difference(1, owned.replace("f:metadata", "f:status"), plain))
+    assert not has_owned_discarded_metadata(step | {"kind": "pods"}, Difference(1, owned, plain))
 
 
 async def test_scripts_that_once_differed_show_what_upstream_showed(tmp_path):
