@@ -12,10 +12,23 @@ from typing import Annotated, ClassVar, Self
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field
 from pydantic.alias_generators import to_camel
 
+from minik8s.apimachinery import errors, meta
 from minik8s.apiserver.request import Request, parse_bool, parse_int
 
 GoBool = Annotated[bool, BeforeValidator(parse_bool)]
 GoInt = Annotated[int | None, BeforeValidator(parse_int)]
+
+
+def _checked_time(text: str) -> str:
+    """Return an RFC 3339 time or an empty value as it is. Raise 400 for anything else."""
+    try:
+        if text:
+            meta.parse_time(text)
+    except ValueError:
+        given = errors.quote(text)
+        form = errors.quote("2006-01-02T15:04:05Z07:00")
+        raise errors.bad_request(f'parsing time {given} as {form}: cannot parse {given} as "2006"') from None
+    return text
 
 
 class QueryOptions(BaseModel):
@@ -101,16 +114,16 @@ class DeleteOptions(QueryOptions):
 
 
 class PodLogOptions(QueryOptions):
-    """The options of ``pods/log``."""
+    """The options of ``pods/log``. They are in upstream's order, because only the first bad value is reported."""
 
     container: str = ""
     follow: GoBool = False
     previous: GoBool = False
+    since_seconds: GoInt = None
+    since_time: Annotated[str, BeforeValidator(_checked_time)] = ""
     timestamps: GoBool = False
     tail_lines: GoInt = None
     limit_bytes: GoInt = None
-    since_seconds: GoInt = None
-    since_time: str = ""
     stream: str = ""
 
 

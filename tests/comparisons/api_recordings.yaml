@@ -76,6 +76,8 @@ bindings and streams are refused without a kubelet:
       body: {metadata: {name: a}, spec: {initContainers: [{name: i, image: i}], containers: [{name: c, image: i}, {name: d, image: i}]}}
     - &log {verb: call, method: GET, path: /api/v1/namespaces/RUN/pods/a/log}
     - {<<: *log, query: {container: c}}
+    - {<<: *log, query: {tailLines: a, sinceTime: b}}
+    - {<<: *log, query: {limitBytes: a, sinceSeconds: b, sinceTime: c}}
     - {<<: *log, query: {sinceSeconds: 5, sinceTime: '2020-01-01T00:00:00Z'}}
     - {<<: *log, query: {sinceSeconds: 0, sinceTime: '2020-01-01T00:00:00Z'}}
     - {<<: *log, path: /api/v1/namespaces/RUN/pods/a/portforward, query: {ports: '80,65536'}}

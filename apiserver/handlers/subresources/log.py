@@ -2,7 +2,7 @@
 
 from urllib.parse import quote, urlencode
 
-from minik8s.apimachinery import errors, meta
+from minik8s.apimachinery import errors
 from minik8s.apimachinery.resources import Resource
 from minik8s.apiserver import sockets
 from minik8s.apiserver.context import Context
@@ -56,7 +56,7 @@ def _kubelet_query(request: Request, query: PodLogOptions) -> dict[str, str]:
         if "sinceSeconds" in options:
             text = "at most one of `sinceTime` or `sinceSeconds` may be specified"
             found.append(errors.forbidden_field("[]", text))  # how upstream prints an empty path
-        options["sinceTime"] = _time(query.since_time)
+        options["sinceTime"] = query.since_time
     stream = query.stream
     if stream:
         if stream not in ("All", "Stdout", "Stderr"):
@@ -65,12 +65,3 @@ def _kubelet_query(request: Request, query: PodLogOptions) -> dict[str, str]:
     if found:
         raise errors.invalid(_OPTIONS, request.info.name, found)
     return options
-
-
-def _time(text: str) -> str:
-    try:
-        meta.parse_time(text)
-    except ValueError:
-        given, form = errors.quote(text), errors.quote("2006-01-02T15:04:05Z07:00")
-        raise errors.bad_request(f'parsing time {given} as {form}: cannot parse {given} as "2006"') from None
-    return text
