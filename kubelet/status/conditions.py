@@ -7,7 +7,6 @@ from minik8s.kubelet.status._termination import NEVER_STARTED
 
 #: The reason that marks a ``DisruptionTarget`` condition as the kubelet's; other components set that condition too.
 BY_KUBELET = "TerminationByKubelet"
-#: The message of a container that is reported as terminated because its pod ended before it started.
 #: The condition types that the kubelet owns, in display order.
 OWN = ("PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady")
 
