@@ -42,7 +42,9 @@ class Engine:
     async def judge(self, seed: int, script: Script) -> Outcome:
         try:
             return await self._judge(seed, script)
-        except Exception:
+        except Exception as error:
+            if asyncio.current_task().cancelling():  # the clean-up of an interrupted script has failed
+                raise asyncio.CancelledError from error
             return Outcome(seed, "error", script, traceback.format_exc(limit=-4))
 
     async def _judge(self, seed: int, script: Script) -> Outcome:
@@ -71,7 +73,9 @@ class Engine:
                 outcomes.append(outcome)
                 report(outcome)
 
-        await asyncio.gather(*(work() for _ in range(parallel)))
+        async with asyncio.TaskGroup() as workers:
+            for _ in range(parallel):
+                workers.create_task(work())
         return sorted(outcomes, key=lambda outcome: outcome.seed)
 
 

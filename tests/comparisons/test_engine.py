@@ -5,6 +5,8 @@ from contextlib import nullcontext
 from dataclasses import replace
 from random import Random
 
+import pytest
+
 from tests.comparisons.comparison import Comparison, Difference, Listed, Targets
 from tests.comparisons.engine import Engine, summary
 from tests.comparisons.shrinker import shrink
@@ -91,3 +93,26 @@ def test_a_script_that_cannot_be_played_is_an_error():
     [outcome] = outcomes_of(lambda numbers: 1 / 0, [1])
     assert outcome.verdict == "error"
     assert "ZeroDivisionError" in outcome.detail
+
+
+async def test_an_interrupted_run_reports_no_more_seeds():
+    started = asyncio.Event()
+
+    class FailsToCleanUp(Sums):
+        async def compare(self, targets, script, name):
+            if started.is_set():
+                raise RuntimeError("Session is closed")
+            started.set()
+            try:
+                await asyncio.Event().wait()
+            finally:
+                raise RuntimeError("Session is closed")
+
+    reported = []
+    engine = Engine(FailsToCleanUp(), Targets(sum, sum), attempts=0)
+    run = asyncio.create_task(engine.run(range(5), 1, reported.append))
+    await started.wait()
+    run.cancel()
+    with pytest.raises(asyncio.CancelledError):
+        await run
+    assert reported == []
