@@ -22,6 +22,8 @@ _NOT_WRITTEN: dict[tuple[str, str], FieldSet] = {
     ("Namespace", "finalize"): fields("status"),
     ("Pod", "status"): fields("spec", "metadata.deletionTimestamp", "metadata.ownerReferences"),
     ("PriorityLevelConfiguration", "status"): fields("spec", "metadata"),
+    ("ServiceCIDR", "status"): fields("spec", "metadata"),
+    ("ValidatingAdmissionPolicy", "status"): fields("spec", "metadata"),
     ("VolumeAttachment", "status"): fields("spec", "metadata"),
 }
 _RESIZED = {"*": fields("resources", "resizePolicy")}

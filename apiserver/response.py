@@ -63,7 +63,7 @@ class Response:
             del headers[1]
         if request.warnings:
             headers += map(_warning, _limited(request.warnings))
-        if len(body) >= GZIP_FROM and "gzip" in request.header(b"accept-encoding"):
+        if len(body) >= GZIP_FROM and "gzip" in map(str.strip, request.header(b"accept-encoding").split(",")):
             body = await _gzip(body)
             headers += [(b"content-encoding", b"gzip"), (b"vary", b"Accept-Encoding")]
         headers.append((b"content-length", b"%d" % len(body)))

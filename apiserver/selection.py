@@ -63,7 +63,13 @@ def select(request: Request, strategy: Strategy) -> Selection:
         fields = parse_fields(fields_text)
     except SelectorError as error:
         raise errors.bad_request(str(error)) from None
-    scope, fields = _narrow(scope, fields.transform(strategy.check_field_label), strategy)
+    fields = fields.transform(strategy.check_field_label)
+    if info.name and info.verb == "watch" and not fields.empty:
+        selected = (term.value for term in fields.terms if term.equal and term.field == "metadata.name")
+        if next(selected, None) != info.name:
+            raise errors.bad_request("fieldSelector metadata.name doesn't match requested name")
+        fields = parse_fields("")  # upstream ignores the other terms
+    scope, fields = _narrow(scope, fields, strategy)
     if fields.empty and labels.empty:
         return Selection(scope, None)
     terms = _terms(labels, fields)

@@ -88,7 +88,7 @@ class ServiceAccountTokens:
         if bound is not None:
             private[bound["kind"].lower()] = {"name": bound["metadata"]["name"], "uid": bound["metadata"]["uid"]}
         if node is not None:
-            private["node"] = {"name": node["metadata"]["name"], "uid": node["metadata"]["uid"]}
+            private["node"] = {key: node["metadata"][key] for key in ("name", "uid") if key in node["metadata"]}
         life = seconds
         if self._extends(audiences, seconds, bound):
             private["warnafter"], life = now + seconds, EXTENDED_SECONDS
@@ -175,7 +175,8 @@ class ServiceAccountTokens:
             if not pod:  # in a pod's token, the node is only informational
                 await self._require("nodes", node.get("name", ""), node.get("uid", ""))
             extra["authentication.kubernetes.io/node-name"] = [node["name"]]
-            extra["authentication.kubernetes.io/node-uid"] = [node["uid"]]
+            if node.get("uid"):
+                extra["authentication.kubernetes.io/node-uid"] = [node["uid"]]
         return User(claims["sub"], _groups(namespace), uid, extra)
 
     async def _legacy_user(self, claims: Object, token: str) -> User:

@@ -1,6 +1,6 @@
 """The ``serviceaccounts/token`` subresource: answers a TokenRequest with a signed, bound token."""
 
-from minik8s.apimachinery import errors, meta
+from minik8s.apimachinery import errors, meta, names
 from minik8s.apimachinery.errors import FieldError, StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
@@ -8,6 +8,7 @@ from minik8s.apiserver.admission.noderestriction import check_token
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.handlers import decode
+from minik8s.apiserver.handlers.create import set_namespace
 from minik8s.apiserver.handlers.subresources.admission import admit_created
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, json_response
@@ -22,10 +23,16 @@ async def create(request: Request, endpoint: Endpoint, context: Context) -> Resp
     info = request.info
     options = decode.options(request)
     asked = await decode.read(request, endpoint.resource, options.validation, kind=_KIND)
+    set_namespace(asked, endpoint, info.namespace)
     await admit_created(request, endpoint, context, "token", info.name, asked, options)
+    given = asked.get("metadata") or {}
+    if given.get("name") and given["name"] != info.name:
+        why = "must match the service account name if specified"
+        raise errors.invalid(_RESOURCE, info.name, [errors.invalid_value("metadata.name", given["name"], why)])
     account = await _object(endpoint, endpoint.key(info.namespace, info.name))
     if account is None:
         raise endpoint.not_found(info.name)
+    _check_uid(given.get("uid"), account)
     spec = asked.setdefault("spec", {})
     audiences = spec.get("audiences") or list(context.tokens.audiences)
     seconds = spec["expirationSeconds"] if spec.get("expirationSeconds") is not None else _DEFAULT_SECONDS
@@ -41,7 +48,8 @@ async def create(request: Request, endpoint: Endpoint, context: Context) -> Resp
         raise errors.not_found(endpoint.resource, info.name)
     token, expires = context.tokens.sign(account, audiences=audiences, seconds=seconds, bound=bound, node=node)
     spec["audiences"], spec["expirationSeconds"] = audiences, seconds
-    metadata = {"name": info.name, "namespace": info.namespace, "creationTimestamp": meta.now_rfc3339()}
+    metadata = {field: value for field, value in given.items() if field not in ("uid", "managedFields")}
+    metadata |= {"name": info.name, "namespace": info.namespace, "creationTimestamp": meta.now_rfc3339()}
     answer = {
         "kind": "TokenRequest",
         "apiVersion": "authentication.k8s.io/v1",
@@ -50,6 +58,18 @@ async def create(request: Request, endpoint: Endpoint, context: Context) -> Resp
         "status": {"token": token, "expirationTimestamp": meta.format_time(expires)},
     }
     return json_response(answer, request, 201)
+
+
+def _check_uid(wanted: str | None, account: Object) -> None:
+    """Raise 409 if the request is meant for another service account of the same name."""
+    name = account["metadata"]["name"]
+    uid = account["metadata"]["uid"]
+    if wanted and wanted != uid:
+        text = (
+            f"Operation cannot be fulfilled on TokenRequest.{_RESOURCE.group} {errors.quote(name)}: "
+            f"the UID in the token request ({wanted}) does not match the UID of the service account ({uid})"
+        )
+        raise StatusError(409, "Conflict", text, {"name": name, "group": _RESOURCE.group, "kind": _RESOURCE.kind})
 
 
 def _check(seconds: int) -> None:
@@ -65,24 +85,35 @@ def _check(seconds: int) -> None:
 
 async def _bound(context: Context, account: Object, reference: Object | None) -> tuple[Object | None, Object | None]:
     """Resolve a TokenRequest's ``boundObjectRef``. Return ``(object, node)``, where ``node`` is the Node of a bound pod
-    and otherwise None. Both are None if there is no reference.
+    and otherwise None. It has only a name if that Node does not exist. Both are None if there is no reference.
 
     Raise 400, 404 or 409 for a bad reference.
     """
-    if not reference:
+    if reference is None:
         return None, None
     kind, name = reference.get("kind", ""), reference.get("name", "")
     plural = _BOUND.get(kind)
-    if plural is None or reference.get("apiVersion") not in ("v1", "", None):
-        raise errors.bad_request(
-            f"cannot bind token to object of type /{reference.get('apiVersion') or ''}, Kind={kind}"
-        )
+    api_version = reference.get("apiVersion") or ""
+    # Upstream ignores the version, and takes a malformed apiVersion for an empty one.
+    group, _, version = (api_version if api_version.count("/") <= 1 else "").rpartition("/")
+    if plural is None or group:
+        raise errors.bad_request(f"cannot bind token to object of type {group}/{version}, Kind={kind}")
+    if not name:
+        raise errors.bad_request("Name parameter required.")
+    if problems := names.path_segment_name(name):
+        raise errors.bad_request(f"Name parameter invalid: {errors.quote(name)}: {';'.join(problems)}")
     endpoint = context.endpoint("", plural)
     namespace = account["metadata"]["namespace"]
     key = endpoint.key(namespace if endpoint.resource.namespaced else "", name)
     found = await _object(endpoint, key)
     if found is None:
         raise errors.not_found(endpoint.resource, name)
+    if kind == "Pod" and found["spec"].get("serviceAccountName", "") != account["metadata"]["name"]:
+        text = (
+            f"cannot bind token for serviceaccount {errors.quote(account['metadata']['name'])} to pod running with "
+            "different serviceaccount name."
+        )
+        raise errors.bad_request(text)
     uid = found["metadata"]["uid"]
     if reference.get("uid") and reference["uid"] != uid:
         text = (
@@ -91,18 +122,11 @@ async def _bound(context: Context, account: Object, reference: Object | None) ->
         )
         raise StatusError(409, "Conflict", text, {"name": name, "kind": kind})
     found["kind"] = kind
-    if kind != "Pod":
+    node_name = found["spec"].get("nodeName") if kind == "Pod" else None
+    if not node_name:
         return found, None
-    owner = found["spec"].get("serviceAccountName", "")
-    if owner != account["metadata"]["name"]:
-        text = (
-            f"cannot bind token for serviceaccount {errors.quote(account['metadata']['name'])} to pod running with "
-            "different serviceaccount name."
-        )
-        raise errors.bad_request(text)
-    node_name = found["spec"].get("nodeName")
-    node = await _object(context.endpoint("", "nodes"), node_name) if node_name else None
-    return found, node
+    node = await _object(context.endpoint("", "nodes"), node_name)
+    return found, node or {"metadata": {"name": node_name}}
 
 
 async def _object(endpoint: Endpoint, key: str) -> Object | None:

@@ -2,10 +2,11 @@
 
 from collections.abc import Sequence
 
-from minik8s.apimachinery.errors import FieldError
+from minik8s.apimachinery.errors import FieldError, required
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column, at
 from minik8s.apiserver.registry.kinds.admission_rules import validate_policy, validate_policy_binding, validate_webhooks
+from minik8s.apiserver.registry.kinds.conditions import validate_conditions
 from minik8s.apiserver.registry.kinds.mutation_rules import validate_mutating_binding, validate_mutating_policy
 from minik8s.apiserver.registry.objectmeta import keep_for_status
 from minik8s.apiserver.registry.objectmeta import validate_update as validate_metadata_update
@@ -142,6 +143,17 @@ class AdmissionPolicyStrategy(_PolicyStrategy):
 
         return compile_errors_of_policy(obj["spec"], "spec")
 
+    def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+        status = new.get("status") or {}
+        found = []
+        for i, warning in enumerate((status.get("typeChecking") or {}).get("expressionWarnings") or ()):
+            path = f"status.typeChecking.expressionWarnings[{i}]"
+            if not warning.get("warning"):
+                found.append(required(f"{path}.warning"))
+            if not warning.get("fieldRef", "").strip():
+                found.append(required(f"{path}.fieldRef"))
+        return found + validate_conditions(status.get("conditions") or [], "status.conditions")
+
     def before_create(self, obj: Object, now: str | None = None) -> None:
         super().before_create(obj, now)
         _check_types(obj)
@@ -158,6 +170,7 @@ def _check_types(policy: Object) -> None:
 
     warnings = expression_warnings(policy["spec"])
     policy["status"] = {
+        **policy.get("status", {}),
         "observedGeneration": policy["metadata"]["generation"],
         "typeChecking": {"expressionWarnings": warnings} if warnings else {},
     }

@@ -28,8 +28,8 @@ _CONDITION = Table(
     Field("type", form=names.qualified_name, unset=""),
     Field("status", choices=("False", "True", "Unknown"), unset=""),
     Field("observedGeneration", within=(0, inf), why="must be greater than or equal to zero"),
-    Field("lastTransitionTime", need="must be set"),
-    Field("reason", need="must be set", rule=_reason),
+    Field("lastTransitionTime", need=True),
+    Field("reason", need=True, rule=_reason),
     Field("message", rule=lambda text, path: [too_long(path, _MAX_MESSAGE)] if len(text) > _MAX_MESSAGE else []),
 )
 

@@ -234,5 +234,5 @@ def validate_flow_status(obj: Object) -> list[FieldError]:
         if again:
             found.append(duplicate(where, kind))
         if not kind:
-            found.append(required(where, "must not be empty"))
+            found.append(required(where))
     return found

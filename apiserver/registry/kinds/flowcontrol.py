@@ -51,13 +51,13 @@ class FlowSchemaStrategy(Strategy):
 _QUEUES = {"queues": 64, "handSize": 8, "queueLengthLimit": 50}
 
 
-def _shares(obj: Object, now: float) -> str:
+def _shares(obj: Object, now: float) -> int | str:
     levels = ((obj.get("spec") or {}).get(kind) or {} for kind in ("limited", "exempt"))
-    return str(next((v["nominalConcurrencyShares"] for v in levels if "nominalConcurrencyShares" in v), "<none>"))
+    return next((v["nominalConcurrencyShares"] for v in levels if "nominalConcurrencyShares" in v), "<none>")
 
 
 def _queuing(field: str) -> Cell:
-    return at("spec.limited.limitResponse.queuing", {}, lambda queuing: str(queuing.get(field, "<none>")))
+    return at("spec.limited.limitResponse.queuing", {}, lambda queuing: queuing.get(field, "<none>"))
 
 
 class PriorityLevelStrategy(Strategy):

@@ -136,6 +136,10 @@ class ServiceCIDRStrategy(Strategy):
         AGE,
     )  # fmt: skip
 
+    def prepare_for_status_update(self, new: Object, old: Object) -> None:
+        super().prepare_for_status_update(new, old)
+        objectmeta.keep_for_status(new["metadata"], old["metadata"])
+
     def rules(self, obj: Object) -> list[FieldError]:
         return _cidrs((obj.get("spec") or {}).get("cidrs") or [])
 
@@ -147,7 +151,7 @@ class ServiceCIDRStrategy(Strategy):
         found = objectmeta.validate_update(new["metadata"], old["metadata"])
         wanted, had = ((o.get("spec") or {}).get("cidrs") or [] for o in (new, old))
         if len(wanted) != len(had) and (len(had), len(wanted)) != (1, 2):
-            return [*found, invalid_value("spec.cidrs", wanted, IMMUTABLE)]
+            return [*found, invalid_value("spec.cidrs", wanted or None, IMMUTABLE)]
         for i, cidr in enumerate(had):
             if wanted[i] != cidr:
                 found.append(invalid_value(f"spec.cidrs[{i}]", wanted[i], IMMUTABLE))

@@ -106,8 +106,12 @@ class PersistentVolumeClaimStrategy(Strategy):
 
     def prepare_for_update(self, new: Object, old: Object) -> None:
         super().prepare_for_update(new, old)
-        if new["spec"] != old["spec"]:
-            normalize_data_sources(new["spec"])
+        spec = new["spec"]
+        if spec != old["spec"]:
+            if "dataSource" in spec and old["spec"].keys() & {"dataSource", "dataSourceRef"}:
+                # A client that does not know dataSourceRef keeps the source, of whatever kind.
+                spec.setdefault("dataSourceRef", dict(spec["dataSource"]))
+            normalize_data_sources(spec)
 
     def rules(self, obj: Object) -> list[FieldError]:
         return validate_claim_spec(obj["spec"], "spec")

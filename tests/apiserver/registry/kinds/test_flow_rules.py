@@ -74,5 +74,5 @@ def test_flow_control_condition_types_must_be_unique() -> None:
     conditions = [{"type": "Dangling"}, {"type": "Dangling"}, {}]
     assert status_refusals(create(schema()), status__conditions=conditions) == [
         'status.conditions[1].type: Duplicate value: "Dangling"',
-        "status.conditions[2].type: Required value: must not be empty",
+        "status.conditions[2].type: Required value",
     ]

@@ -513,6 +513,6 @@ def test_invalid_pdb_status_is_rejected_with_field_errors() -> None:
     conditions = [{"type": "A", "status": "Yes", "lastTransitionTime": "2024-01-01T00:00:00Z"}]
     assert status_refusals(made, status__conditions=conditions, status__expectedPods=-1) == [
         'status.conditions[0].status: Unsupported value: "Yes": supported values: "False", "True", "Unknown"',
-        "status.conditions[0].reason: Required value: must be set",
+        "status.conditions[0].reason: Required value",
         "status.expectedPods: Invalid value: -1: must be greater than or equal to 0",
     ]
