@@ -2,11 +2,13 @@
 
 A step has the verb ``call``, a ``method`` and a ``path``, and may have a ``body``, a ``query``, ``headers``, ``send``
 and ``accept``. In all of them ``RUN`` stands for the name of the run, and ``TOKEN`` for a service account's token.
+In a TokenRequest, the UID ``CURRENT`` stands for that of the object which it belongs to.
 
 No pod, node or Endpoints here has an address, so neither server has anything to dial.
 """
 
 import asyncio
+import base64
 from random import Random
 from typing import Any
 
@@ -27,7 +29,8 @@ LISTED = [
     ),
 ]
 _STEPS = 12
-_CORE = "/api/v1/namespaces/RUN"
+CORE = "/api/v1/namespaces/RUN"
+AUDIENCE = "https://kubernetes.default.svc.cluster.local"
 _RBAC = "rbac.authorization.k8s.io"
 _AUTHORIZATION = "authorization.k8s.io/v1"
 _AUTHENTICATION = "authentication.k8s.io/v1"
@@ -85,7 +88,7 @@ _SUBJECT: Choices = {
 }
 _TOKEN: Choices = {
     "token": ["TOKEN", "plain-token", "unknown", None],
-    "audiences": [None, ["a"], ["b"], ["b", "a"], ["https://kubernetes.default.svc.cluster.local"]],
+    "audiences": [None, ["a"], ["b"], ["b", "a"], [AUDIENCE]],
 }
 _REVIEW: Choices = {
     "metadata": [None, {}, {"name": "a"}, {"namespace": "RUN"}, {"labels": {"a": "b"}}],
@@ -139,13 +142,7 @@ _CONNECT_OPTIONS: dict[str, Choices] = {
     "nodes/proxy": {"path": [None, "x"]},
 }
 _PROXIED = ["{}", "{}", "{}:80", "{}:81", "{}:web", "https:{}:80", "http:{}:", "ftp:{}:80", "{}:1:2:3"]
-_WEBSOCKET = {
-    "Connection": "Upgrade",
-    "Upgrade": "websocket",
-    "Sec-WebSocket-Version": "13",
-    "Sec-WebSocket-Key": "AAAAAAAAAAAAAAAAAAAAAA==",
-}
-_UPGRADES = [{}, {}, {"Connection": "Upgrade", "Upgrade": "SPDY/3.1"}, _WEBSOCKET]
+_UPGRADES = [{}, {}, {"Connection": "Upgrade", "Upgrade": "SPDY/3.1"}, api_wire.WEBSOCKET]
 
 
 def reviews(random: Random) -> Script:
@@ -155,64 +152,64 @@ def reviews(random: Random) -> Script:
 def connections(random: Random) -> Script:
     ports = [{"name": "web", "port": 80}]
     objects = [
-        (f"{_CORE}/pods", "a", {"spec": _drawn(random, _POD_SPECS, 0.6)}),
-        (f"{_CORE}/services", "a", {"spec": {"clusterIP": "None", "ports": ports}}),
-        (f"{_CORE}/endpoints", "a", {}),
+        (f"{CORE}/pods", "a", {"spec": drawn(random, _POD_SPECS, 0.6)}),
+        (f"{CORE}/services", "a", {"spec": {"clusterIP": "None", "ports": ports}}),
+        (f"{CORE}/endpoints", "a", {}),
         ("/api/v1/nodes", "RUN-a", {}),
     ]
-    script = [_call("POST", path, body=body | {"metadata": {"name": name}}) for path, name, body in objects]
+    script = [call("POST", path, body=body | {"metadata": {"name": name}}) for path, name, body in objects]
     script = [step for step in script if random.random() < 0.85]
     script += [_binding(random) if random.random() < 0.15 else _connection(random) for _ in range(_STEPS)]
-    return [*script, _call("GET", f"{_CORE}/pods")]
+    return [*script, call("GET", f"{CORE}/pods")]
 
 
-def _call(method: str, path: str, **more: Any) -> Step:
+def call(method: str, path: str, **more: Any) -> Step:
     given = {key: value for key, value in more.items() if value and value != "json"}
     return {"kind": "pods", "verb": "call", "method": method, "path": path, **given}
 
 
-def _drawn(random: Random, choices: Choices, unusual: float) -> Object:
-    drawn = {key: random.choice(values) if random.random() < unusual else values[0] for key, values in choices.items()}
-    return {key: value for key, value in drawn.items() if value is not None}
+def drawn(random: Random, choices: Choices, unusual: float) -> Object:
+    chosen = {key: random.choice(values) if random.random() < unusual else values[0] for key, values in choices.items()}
+    return {key: value for key, value in chosen.items() if value is not None}
 
 
-def _posted(random: Random, path: str, body: Object, **more: Any) -> Step:
+def posted(random: Random, path: str, body: Object, **more: Any) -> Step:
     send, accept = random.choices(("json", "json", "yaml", "protobuf"), k=2)
-    query = _drawn(random, _CREATE_OPTIONS, 0.15)
-    return _call("POST", path, body=body, query=query, send=send, accept=accept, **more)
+    query = drawn(random, _CREATE_OPTIONS, 0.15)
+    return call("POST", path, body=body, query=query, send=send, accept=accept, **more)
 
 
 def _attributes(random: Random) -> Object:
     both = {
-        "resourceAttributes": _drawn(random, _RESOURCE_ATTRIBUTES, 0.25),
-        "nonResourceAttributes": _drawn(random, _PATH_ATTRIBUTES, 0.5),
+        "resourceAttributes": drawn(random, _RESOURCE_ATTRIBUTES, 0.25),
+        "nonResourceAttributes": drawn(random, _PATH_ATTRIBUTES, 0.5),
     }
     keys = random.choices((list(both)[:1], list(both)[1:], list(both), []), (12, 4, 1, 1))[0]
     return {key: both[key] for key in keys}
 
 
 def _review(random: Random) -> Step:
-    access = _attributes(random) | _drawn(random, _SUBJECT, 0.4)
+    access = _attributes(random) | drawn(random, _SUBJECT, 0.4)
     version, kind, spec = random.choice([
-        (_AUTHENTICATION, "TokenReview", _drawn(random, _TOKEN, 0.6)),
+        (_AUTHENTICATION, "TokenReview", drawn(random, _TOKEN, 0.6)),
         (_AUTHENTICATION, "SelfSubjectReview", None),
         (_AUTHORIZATION, "SubjectAccessReview", access),
         (_AUTHORIZATION, "LocalSubjectAccessReview", access),
         (_AUTHORIZATION, "SelfSubjectAccessReview", _attributes(random)),
-        (_AUTHORIZATION, "SelfSubjectRulesReview", _drawn(random, {"namespace": ["RUN", "default", None]}, 0.4)),
+        (_AUTHORIZATION, "SelfSubjectRulesReview", drawn(random, {"namespace": ["RUN", "default", None]}, 0.4)),
     ])  # fmt: skip
     path = f"/apis/{version}{'/namespaces/RUN' * kind.startswith('Local')}/{kind.lower()}s"
     if random.random() < 0.04:
-        return _call(random.choice(("GET", "DELETE")), path)
+        return call(random.choice(("GET", "DELETE")), path)
     body = {"apiVersion": version, "kind": kind} | ({} if spec is None else {"spec": spec})
     caller = random.choice(_CALLERS) if kind.startswith("Self") or random.random() < 0.1 else {}
-    return _posted(random, path, body | _drawn(random, _REVIEW, 0.15), headers=caller)
+    return posted(random, path, body | drawn(random, _REVIEW, 0.15), headers=caller)
 
 
 def _binding(random: Random) -> Step:
-    body = {"apiVersion": "v1", "kind": "Binding", "metadata": _drawn(random, _BINDING_METADATA, 0.25)}
-    path = random.choice((f"{_CORE}/bindings", f"{_CORE}/pods/a/binding"))
-    return _posted(random, path, body | _drawn(random, _BINDING, 0.3))
+    body = {"apiVersion": "v1", "kind": "Binding", "metadata": drawn(random, _BINDING_METADATA, 0.25)}
+    path = random.choice((f"{CORE}/bindings", f"{CORE}/pods/a/binding"))
+    return posted(random, path, body | drawn(random, _BINDING, 0.3))
 
 
 def _connection(random: Random) -> Step:
@@ -224,11 +221,11 @@ def _connection(random: Random) -> Step:
         name = random.choice(_PROXIED).format(f"RUN-{name}" if plural == "nodes" else name)
         subresource += random.choice(("", "/", "/x/y"))
         methods += ["PATCH", "DELETE", "HEAD", "OPTIONS"]
-    path = f"{'/api/v1' if plural == 'nodes' else _CORE}/{plural}/{name}/{subresource}"
-    query = _drawn(random, _CONNECT_OPTIONS[resource], 0.25)
+    path = f"{'/api/v1' if plural == 'nodes' else CORE}/{plural}/{name}/{subresource}"
+    query = drawn(random, _CONNECT_OPTIONS[resource], 0.25)
     # The log of an unscheduled pod is empty, which a WebSocket would show only after its upgrade.
     headers = {} if subresource == "log" else random.choice(_UPGRADES)
-    return _call(random.choice(methods), path, query=query, headers=headers)
+    return call(random.choice(methods), path, query=query, headers=headers)
 
 
 def _comparable_rules(rules: list[Object]) -> list[str]:
@@ -250,6 +247,9 @@ class CallPlayer:
         if step["path"].endswith("reviews") and not self._token:
             await self._create_subjects()
         step = self._filled(step)
+        is_token_request = step["path"].endswith("/token")
+        if is_token_request:
+            await self._fill_uids(step)
         response = await self._client.send(
             step["method"],
             step["path"],
@@ -262,7 +262,32 @@ class CallPlayer:
         if response.body.get("kind") == "SelfSubjectRulesReview":
             for field in ("resourceRules", "nonResourceRules"):
                 response.body["status"][field] = _comparable_rules(response.body["status"].get(field) or [])
-        response.record("call", self._transcript)
+        response.record("post" if is_token_request else "call", self._transcript)
+        if is_token_request and response.status == 201:
+            await self._record_token(response.body)
+
+    async def _fill_uids(self, step: Step) -> None:
+        reference = step["body"]["spec"].get("boundObjectRef", {})
+        kind = reference.get("kind", "Pod").lower()
+        bound = f"/api/v1/nodes/{self._run}-a" if kind == "node" else self._filled(f"{CORE}/{kind}s/a")
+        for holder, path in (
+            (step["body"].get("metadata", {}), step["path"].removesuffix("/token")),
+            (reference, bound),
+        ):
+            if holder.get("uid") == "CURRENT":
+                holder["uid"] = (await self._client.send("GET", path)).body["metadata"].get("uid", "1")
+
+    async def _record_token(self, issued: Object) -> None:
+        """Record a token's claims, with times as seconds since its issue, and whom a TokenReview takes it for."""
+        token = issued["status"]["token"]
+        claims = orjson.loads(base64.urlsafe_b64decode(token.split(".")[1] + "=="))
+        for holder, key in ((claims, "exp"), (claims, "nbf"), (claims["kubernetes.io"], "warnafter"), (claims, "iat")):
+            if key in holder:
+                holder[key] -= claims["iat"]
+        self._transcript.add("claims", claims)
+        spec = {"token": token, "audiences": issued["spec"]["audiences"]}
+        review = await self._client.must("POST", f"/apis/{_AUTHENTICATION}/tokenreviews", {"spec": spec})
+        self._transcript.add("review", review["status"])
 
     def _filled(self, value: Any) -> Any:
         return orjson.loads(orjson.dumps(value).decode().replace("RUN", self._run).replace("TOKEN", self._token))
@@ -274,12 +299,12 @@ class CallPlayer:
         """Create a service account with a token, and a role for the subjects. Wait until the authorizer knows it."""
         named = {"metadata": {"name": "robot"}}
         rbac = f"/apis/{_RBAC}/v1/namespaces/RUN"
-        await self._post(f"{_CORE}/serviceaccounts", named)
+        await self._post(f"{CORE}/serviceaccounts", named)
         await self._post(f"{rbac}/roles", named | {"rules": _RULES})
         role = {"apiGroup": _RBAC, "kind": "Role", "name": "robot"}
         await self._post(f"{rbac}/rolebindings", named | {"roleRef": role, "subjects": _SUBJECTS})
-        audiences = ["a", "https://kubernetes.default.svc.cluster.local"]
-        issued = await self._post(f"{_CORE}/serviceaccounts/robot/token", {"spec": {"audiences": audiences}})
+        audiences = ["a", AUDIENCE]
+        issued = await self._post(f"{CORE}/serviceaccounts/robot/token", {"spec": {"audiences": audiences}})
         self._token = issued["status"]["token"]
         spec = {"user": "RUN-user", "resourceAttributes": {"namespace": "RUN", "verb": "get", "resource": "pods"}}
         path = f"/apis/{_AUTHORIZATION}/subjectaccessreviews"

@@ -18,9 +18,12 @@ class Response(NamedTuple):
     warnings: list[str]
     body: Any
     is_indented: bool = False
+    compression: str = ""
 
     def record(self, label: str, transcript: Transcript) -> None:
         transcript.note(f"{label} {self.status} {self.media_type}" + " indented" * self.is_indented)
+        if self.compression:
+            transcript.note(f"{label} is compressed: {self.compression}")
         for warning in sorted(self.warnings):
             transcript.note(f"{label} warning {warning}")
         transcript.add(label, self.body)
@@ -67,4 +70,5 @@ class Client:
         decoded = api_wire.decoded(raw, response.content_type)
         warnings = response.headers.getall("Warning", [])
         is_indented = "pretty" in sent["params"] and raw.startswith(b'{\n  "')
-        return Response(response.status, response.content_type, warnings, decoded, is_indented)
+        compression = response.headers.get("Content-Encoding", "")
+        return Response(response.status, response.content_type, warnings, decoded, is_indented, compression)

@@ -67,6 +67,17 @@ _REPLICAS: list[Edit] = [{"status/replicas": 2}, {"status/observedGeneration": 1
 _ADDRESS: Edit = {"status/loadBalancer": {"ingress": [{"hostname": "a.example"}]}}
 
 
+UNTYPED_CONDITION: Edit = {"status/conditions": [_READY | {"type": ""}]}
+#: For the kinds whose status has only conditions. The last three are invalid for some of them.
+CONDITION_EDITS: list[Edit] = [
+    *_CONDITIONS,
+    {"status/conditions": None},
+    UNTYPED_CONDITION,
+    {"status/conditions": [_READY, _READY]},
+    {"status/conditions": [{"type": "Ready", "status": "Maybe"}]},
+]
+
+
 def _job_conditions(*types: str) -> Edit:
     return {"status/conditions": [_READY | {"type": type_} for type_ in types]}
 

@@ -3,7 +3,7 @@
 import asyncio
 import itertools
 from collections.abc import AsyncIterator
-from typing import Any, NamedTuple
+from typing import Any
 
 import aiohttp
 
@@ -16,6 +16,7 @@ from tests.comparisons.api_edits import edited, json_patch, merge_patch
 from tests.comparisons.api_kinds import CUSTOM
 from tests.comparisons.api_transcript import Transcript
 from tests.comparisons.api_variants import CONVERTED_CUSTOM, plural_of, variants
+from tests.comparisons.api_watches import Watch, open_watch
 from tests.comparisons.comparison import Step
 
 WATCH_ENDED = "the watch has ended"
@@ -24,16 +25,15 @@ _DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 _BOOKMARK_TIMEOUT_SECONDS = 5
 
 
-class _Watch(NamedTuple):
-    response: aiohttp.ClientResponse
-    step: Step
-
-
 def _is_removed(obj: Object) -> bool:
     """Return whether an update with this result has completed a deletion."""
     metadata = obj["metadata"]
     kept = metadata.get("finalizers") or metadata.get("deletionGracePeriodSeconds")
     return "deletionTimestamp" in metadata and not kept and not obj.get("spec", {}).get("finalizers")
+
+
+def _manager_times(obj: Object) -> list[str]:
+    return sorted(entry.get("time", "") for entry in obj["metadata"].get("managedFields", ()))
 
 
 def _is_selection(query: dict[str, Any]) -> bool:
@@ -82,7 +82,7 @@ class Player:
         self._revisions: list[int] = []
         self._defined_at = 0
         self._collection_deletions: list[range] = []
-        self._watches: list[_Watch] = []
+        self._watches: list[Watch] = []
         self._markers = 0
 
     async def set_up(self) -> None:
@@ -127,15 +127,23 @@ class Player:
         await self._drain_watches()
         await self._list({})
 
+    async def has_moved_a_time(self, step: Step) -> bool:
+        """Return whether the last write to a step's object changed a time in its ``managedFields``."""
+        current = await self._client.must("GET", self._path({"name": step["name"]}))
+        before = int(current["metadata"]["resourceVersion"]) - 1
+        query = {"fieldSelector": f"metadata.name={self._name(step)}", "resourceVersionMatch": "Exact"}
+        listed = await self._client.must("GET", self._path({}), query=query | {"resourceVersion": before})
+        return any(_manager_times(earlier) != _manager_times(current) for earlier in listed["items"])
+
     async def tear_down(self) -> None:
         for watch in self._watches:
-            watch.response.close()
+            await watch.close()
         if self._plural == CUSTOM:
             await self._remove_finalizers()
             await self._send("DELETE", self._definition_path)
         elif self._plural == "services":  # node ports are few
             await self._send("DELETE", self._path({}))
-        elif self._plural.endswith("webhookconfigurations"):  # every later write would be matched against them
+        elif self._plural.endswith(("configurations", "admissionpolicies")):  # they would slow down later requests
             await self._send("DELETE", self._path({}), query=self._selecting({}))
 
     async def _remove_finalizers(self) -> None:
@@ -176,6 +184,8 @@ class Player:
             return api_kinds.POSTED[subresource] | {"metadata": metadata}
         if subresource and self._plural == CUSTOM:
             return self._kind.sample | {"apiVersion": self._api_version(step), "metadata": metadata}
+        if subresource and self._plural == "servicecidrs":
+            return edited(self._kind.sample, {"spec": None}) | {"metadata": metadata}
         labelled = metadata | {"labels": {"run": self._run}}
         sample = self._kind.sample | {"apiVersion": self._api_version(step), "metadata": labelled}
         return changed(sample, {"involvedObject/namespace": self._run}) if "involvedObject" in sample else sample
@@ -218,18 +228,20 @@ class Player:
     async def _request(self, step: Step) -> Response:
         verb = step["verb"]
         path = self._path(step)
-        edit = step.get("edit", {})
+        edit = {key: api_wire.LARGE_TEXT if v == api_wire.LARGE else v for key, v in step.get("edit", {}).items()}
         sent: dict[str, Any] = {"query": step.get("query", {}), "accept": self._accept(step)}
+        sent["headers"] = step.get("headers")
         if verb == "get":
             query = self._versioned(step)
             if "resourceVersion" in query:
                 await self._catch_up(step)
-            return await self._send("GET", path, query=query, accept=self._accept(step))
+            return await self._send("GET", path, **sent | {"query": query})
         if verb in ("delete", "deletecollection"):
             return await self._delete(step)
-        if self._plural == "services" and "subresource" in step:
+        is_policy_apply = (self._plural, verb) == ("validatingadmissionpolicies", "apply")
+        if (self._plural == "services" or is_policy_apply) and "subresource" in step:
             existing = await self._send("GET", path)
-            if existing.status == 404:  # a listed difference: upstream would create the Service
+            if existing.status == 404:  # a listed difference: upstream would create the object
                 return existing
         if step.get("subresource") == "eviction":
             options = await self._delete_options(step)
@@ -284,7 +296,8 @@ class Player:
         if "resourceVersion" in query:  # which allows a stale answer, unless it is exact
             await self._catch_up(step)
         while True:
-            page = await self._send("GET", self._path(step), query=query, accept=self._accept(step, is_list=True))
+            accept = self._accept(step, is_list=True)
+            page = await self._send("GET", self._path(step), query=query, accept=accept, headers=step.get("headers"))
             token = page.body.get("metadata", {}).get("continue")
             if page.status != 200 or not _is_selection(query):
                 self._record("list", page)
@@ -304,12 +317,8 @@ class Player:
     async def _watch(self, step: Step) -> None:
         await self._catch_up(step)
         query = query_values(self._selecting(step) | ({} if "legacy_path" in step else {"watch": True}))
-        response = await self._session.get(self._path(step), params=query, headers={"Accept": self._accept(step)})
-        self.transcript.note(f"watch {response.status} {response.headers.get('Content-Type')}")
-        if response.status == 200:
-            self._watches.append(_Watch(response, step))
-        else:
-            self.transcript.add("watch", api_wire.decoded(await response.read(), response.content_type))
+        if watch := await open_watch(self._session, step, self._path(step), query, self._accept(step), self.transcript):
+            self._watches.append(watch)
 
     async def _bookmark(self, step: Step) -> None:
         """Watch one write, record the periodic bookmark that follows it, and leave a watch that resumes from there."""
@@ -351,16 +360,28 @@ class Player:
         await self._client.must("POST", self._path({}), marker)
         return marker["metadata"]["name"]
 
+    async def _mark(self, name: str, marker: str) -> None:
+        """Give an object the marker as a label, for the watches that select only its name. Create it if need be."""
+        labels = {"run": self._run, "tier": "web", "marker": marker}
+        patch = {"metadata": {"labels": labels}}
+        marked = await self._send("PATCH", self._path({"name": name}), patch, media_type=PATCHES["merge"])
+        assert marked.status in (200, 404), marked
+        if marked.status == 404 or _is_removed(marked.body):
+            sample = edited(self._sample({"name": name}), {"metadata/labels": labels})
+            await self._client.must("POST", self._path({}), sample)
+
     async def _drain_watches(self) -> None:
         """Create a marker, and record every watch's events before it."""
         if not self._watches:
             return
         marker = await self._create_marker()
+        for name in sorted({watch.only for watch in self._watches if watch.only}):
+            await self._mark(name, marker)
         for watch in self._watches:
             async with asyncio.timeout(DEADLINE_SECONDS):
                 await self._record_events(watch, marker)
 
-    async def _record_events(self, watch: _Watch, marker: str) -> None:
+    async def _record_events(self, watch: Watch, marker: str) -> None:
         events = [event async for event in self._events_before(watch, marker)]
         # A listed difference: here the objects of a collection are deleted concurrently.
         for deletion, group in itertools.groupby(events, self._collection_deletion_of):
@@ -372,7 +393,7 @@ class Player:
         found = (revisions for revisions in self._collection_deletions if revision in revisions)
         return next(found, None) if event["type"] in ("MODIFIED", "DELETED") else None
 
-    async def _events_before(self, watch: _Watch, marker: str) -> AsyncIterator[Object]:
+    async def _events_before(self, watch: Watch, marker: str) -> AsyncIterator[Object]:
         """Yield events up to the marker's. Periodic bookmarks depend on time, so only their place is checked."""
         has_bookmarks = watch.step.get("query", {}).get("allowWatchBookmarks")
         # A listed difference: upstream marks the end of the initial events even if the client did not ask for them.
@@ -380,11 +401,11 @@ class Player:
         bookmark = 0
         newest = 0
         may_have_columns = not has_bookmarks  # they come with the first event, which may be a bookmark
-        async for event in api_wire.events(watch.response):
+        async for event in watch.events():
             obj = event["object"]
             metadata = _metadata(event)
             revision = _revision(event)
-            if metadata.get("name") == marker:
+            if marker in (metadata.get("name"), metadata.get("labels", {}).get("marker")):
                 return
             if not may_have_columns:
                 obj.pop("columnDefinitions", None)  # a listed difference: upstream may repeat them
@@ -426,7 +447,7 @@ class Player:
         await self._client.must("DELETE", self._definition_path)
         async with asyncio.timeout(DEADLINE_SECONDS):
             for watch in self._watches:
-                events = [event async for event in api_wire.events(watch.response) if event["type"] != "BOOKMARK"]
+                events = [event async for event in watch.events() if event["type"] != "BOOKMARK"]
                 for event in sorted(events, key=lambda event: _metadata(event).get("name", "")):
                     event["object"].pop("columnDefinitions", None)
                     self.transcript.add(event["type"], event["object"])
@@ -437,7 +458,7 @@ class Player:
 
     async def _watch_anew(self) -> None:
         for watch in self._watches:
-            watch.response.close()
+            await watch.close()
         self._watches = []
         self._revisions = []
         await self._watch({})

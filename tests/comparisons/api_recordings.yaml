@@ -434,3 +434,82 @@ an update that changes nothing completes the deletion of a namespace without fin
     - {verb: get, name: a}
     - {verb: update, name: a, base: current}
     - {verb: get, name: a}
+a TokenRequest must agree with its service account and its bound object:
+  kind: pods
+  keep: '^post( |/message|/metadata/labels)|^claims/kubernetes.io/node|^review/user/extra/.*/node-'
+  steps:
+    - {verb: call, method: POST, path: /api/v1/namespaces/RUN/serviceaccounts, body: {metadata: {name: a}}}
+    - verb: call
+      method: POST
+      path: /api/v1/namespaces/RUN/pods
+      body: {metadata: {name: a}, spec: {containers: [{name: c, image: i}], serviceAccountName: a, nodeName: missing}}
+    - &token {verb: call, method: POST, path: /api/v1/namespaces/RUN/serviceaccounts/a/token, body: {spec: {}}}
+    - {<<: *token, body: {spec: {}, metadata: {name: b}}}
+    - {<<: *token, body: {spec: {}, metadata: {namespace: default}}}
+    - {<<: *token, body: {spec: {}, metadata: {uid: "1"}}}
+    - {<<: *token, body: {spec: {}, metadata: {uid: CURRENT, labels: {a: b}}}}
+    - {<<: *token, body: {spec: {boundObjectRef: {}}}}
+    - {<<: *token, body: {spec: {boundObjectRef: {kind: Pod}}}}
+    - {<<: *token, body: {spec: {boundObjectRef: {kind: Pod, name: a/b}}}}
+    - {<<: *token, body: {spec: {boundObjectRef: {apiVersion: apps/v1, kind: Pod, name: a}}}}
+    - {<<: *token, body: {spec: {boundObjectRef: {apiVersion: v2, kind: Pod, name: a}}}}
+only gzip without parameters asks for compression:
+  kind: configmaps
+  keep: '^get '
+  steps:
+    - {verb: create, name: a, edit: {metadata/annotations/large: <large>}}
+    - {verb: get, name: a, headers: {Accept-Encoding: "br , gzip"}}
+    - {verb: get, name: a, headers: {Accept-Encoding: "gzip;q=0"}}
+a watch of one name refuses a field selector for others:
+  kind: configmaps
+  keep: '^watch( |/message)|^ADDED/metadata/name'
+  steps:
+    - {verb: watch, name: a, legacy_path: true, query: {exclude: a}}
+    - {verb: watch, name: a, legacy_path: true, query: {only: a}, websocket: []}
+    - {verb: create, name: b}
+    - {verb: create, name: a}
+    - {verb: drain}
+the status of a ValidatingAdmissionPolicy is validated, and its conditions outlast a change of the spec:
+  kind: validatingadmissionpolicies
+  keep: '^merge( |/message|/status/conditions/0/type)|^apply( |/.*,status/fieldsV1/f:metadata)'
+  steps:
+    - {verb: create, name: a}
+    - {verb: merge, name: a, subresource: status, edit: {status/conditions: [{type: A, status: "True"}]}}
+    - {verb: merge, name: a, subresource: status, edit: {status/typeChecking: {expressionWarnings: [{fieldRef: " "}]}}}
+    - verb: apply
+      name: a
+      subresource: status
+      query: {fieldManager: ann}
+      edit: {status/conditions: [{type: A, status: "True", reason: R, lastTransitionTime: "2020-01-01T00:00:00Z"}]}
+    - {verb: merge, name: a, edit: {spec/failurePolicy: Ignore}}
+    - {verb: merge, name: a, edit: {metadata/generateName: A}}
+the cells and refusals of a PriorityLevelConfiguration:
+  kind: prioritylevelconfigurations
+  keep: '^get/rows/0/cells/[2-5]|^(merge|call)/message'
+  steps:
+    - {verb: create, name: a}
+    - {verb: get, name: a, accept: table}
+    - {verb: merge, name: a, subresource: status, edit: {status/conditions: [{status: "True"}]}}
+    - {verb: merge, name: a, edit: {metadata/generateName: A}}
+    - verb: call
+      method: POST
+      path: /apis/flowcontrol.apiserver.k8s.io/v1/flowschemas
+      body: {metadata: {name: RUN}, spec: {priorityLevelConfiguration: {name: catch-all}}}
+    - verb: call
+      method: PATCH
+      path: /apis/flowcontrol.apiserver.k8s.io/v1/flowschemas/RUN
+      headers: {Content-Type: application/merge-patch+json}
+      body: {metadata: {generateName: A}}
+a write to the status of a ServiceCIDR keeps its metadata:
+  kind: servicecidrs
+  keep: '^merge( |/message|/metadata/labels)'
+  steps:
+    - {verb: create, name: a}
+    - {verb: merge, name: a, subresource: status, edit: {metadata/labels/tier: web}}
+    - {verb: merge, name: a, edit: {spec/cidrs: null}}
+a claim keeps a custom data source if an update omits dataSourceRef:
+  kind: persistentvolumeclaims
+  keep: '^merge( |/spec/dataSource)'
+  steps:
+    - {verb: create, name: a, edit: {spec/dataSourceRef: {apiGroup: a.example, kind: K, name: a}}}
+    - {verb: merge, name: a, edit: {spec/dataSourceRef: null}}

@@ -4,22 +4,23 @@ A step has a ``kind`` and a ``verb``, and may have:
 
 - ``name``, ``subresource``, ``query``, and for a kind that has two a ``version`` (``both`` in a change to the CRD);
 - ``all_namespaces``, for a list or a watch, and ``legacy_path`` for a watch below ``/watch/``;
+- ``websocket``: the subprotocols that a watch offers, if it is opened as a WebSocket;
 - ``generate``: what follows ``name`` in a create's ``generateName``. Later steps find the object by ``name``;
 - ``patch``: the body of a patch, instead of an edit;
 - ``edit``: what to change, and for an update ``base``: the ``current`` object, the ``first`` one seen, or the ``sample``;
-- ``send`` and ``accept``: the encodings, JSON by default;
+- ``send`` and ``accept``: the encodings, JSON by default, and ``headers`` with another ``Accept-Encoding``;
 - ``since``: a resourceVersion, as the number of writes to go back;
 - ``options``: those of a deletion or an eviction;
 - ``precondition``: the field of ``base`` that a deletion, an eviction or a patch requires.
 
-Some scripts come from :mod:`.api_calls` instead.
+Some scripts come from :mod:`.api_calls` or :mod:`.api_tokens` instead.
 """
 
 import itertools
 from random import Random
 from typing import Any
 
-from tests.comparisons import api_calls, api_kinds
+from tests.comparisons import api_calls, api_kinds, api_tokens, api_wire
 from tests.comparisons.api_kinds import CUSTOM, Edit
 from tests.comparisons.api_variants import CLUSTER_CUSTOM, CONVERTED_CUSTOM, plural_of, variants
 from tests.comparisons.comparison import Script, Step
@@ -46,11 +47,12 @@ _DELETE_OPTIONS: list[dict[str, Any]] = [
 #: The long one is cut to make room for the suffix. Some kinds refuse the last two.
 _PREFIX_ENDS = ["-", "-", "-", "", "-" + "a" * 60, ".", "_"]
 _PREFIX_EDITS: list[Edit] = [{"metadata/generateName": prefix} for prefix in ("other-", "other-", None, "Not/valid")]
+_COMPRESSIONS = ["gzip", "identity", "deflate", "br , gzip", "gzip;q=0", "gzip;q=0.5", "x-gzip", "*"]
 
 
 def generate(random: Random) -> Script:
-    if random.random() < 0.12:
-        return random.choice((api_calls.reviews, api_calls.connections))(random)
+    if random.random() < 0.15:
+        return random.choice((api_calls.reviews, api_calls.connections, api_tokens.generate))(random)
     generator = _Generator(random, random.choice([*variants(), *_FAVOURITES]))
     verbs = random.choices(list(generator.verbs), list(generator.verbs.values()), k=_STEPS - 2)
     return [generator.step(verb) for verb in ("watch", "create", *verbs)]
@@ -64,6 +66,9 @@ class _Generator:
         self._plural = plural
         self._kind = variants()[variant]
         self._names = list("aaaaabbc")
+        self._has_large_objects = self._chance(0.08)
+        # A listed difference: upstream 1.34 stores the status in a write to the ServiceCIDR itself. So none changes it.
+        self._writes_status_anywhere = plural == "servicecidrs"
         self._counts = itertools.count(10)
         self._posted = [each for each in self._kind.subresources if each in api_kinds.POSTED]
         self._edited = [each for each in self._kind.subresources if each not in api_kinds.POSTED]
@@ -90,7 +95,7 @@ class _Generator:
         if verb in ("list", "watch"):
             step |= self._collection_read(verb)
         elif verb == "bookmark":
-            step["query"] = self._selector("watch")
+            step["query"] = self._selector(verb)
             verb = "watch"
         elif verb == "generate":
             verb = "create"
@@ -117,11 +122,15 @@ class _Generator:
         has_no_spec = verb in ("get", "list", "watch", "delete", "deletecollection") or "patch" in step
         if self._plural in api_kinds.OTHER_VERSIONS and has_no_spec and self._chance(0.4):
             step["version"] = "v2"
+        if self._has_large_objects and verb not in ("watch", "delete", "deletecollection") and self._chance(0.4):
+            step["headers"] = {"Accept-Encoding": self._random.choice(_COMPRESSIONS)}
         forms = ["json"] * 4 + ["protobuf"] * 2 + ["yaml"] * (verb != "watch")
         forms += ["table", "metadata", "protobuf-metadata"] * (
             verb in ("get", "list", "watch") and "subresource" not in step
         )
         forms += ["metadata"] * (verb in ("create", "update", "merge", "apply") and "subresource" not in step)
+        if "websocket" in step:
+            forms = [form for form in forms if "protobuf" not in form]  # a listed difference: here they are JSON
         step["accept"] = self._random.choice(forms)
         if step["accept"] == "table" and self._chance(0.5):
             # The events of a watch are told apart by their metadata.
@@ -145,7 +154,7 @@ class _Generator:
 
     def _selector(self, verb: str) -> dict[str, Any]:
         own = [{"fieldSelector": selector} for selector in api_kinds.FIELD_SELECTORS.get(self._plural, ())]
-        by_name = [{"only": "a"}] * (verb != "watch")  # a watch must select the marker that ends it
+        by_name = [{"only": "a"}] * (verb != "bookmark")  # which follows the event of a new object
         return dict(self._random.choice([*_SELECTORS, *own, *by_name]))
 
     def _resource_version(self) -> Step:
@@ -159,8 +168,12 @@ class _Generator:
         query |= self._selector(verb)
         if self._kind.namespaced and self._chance(0.15):
             step["all_namespaces"] = True
-        if verb == "watch" and self._chance(0.1):
+        if verb == "watch" and self._chance(0.15):
             step["legacy_path"] = True
+            if "all_namespaces" not in step and self._chance(0.5):
+                step["name"] = "a"
+        if verb == "watch" and self._chance(0.2):
+            step["websocket"] = self._random.choice(([], [], ["a.example"]))
         if self._chance(0.1):
             query["timeoutSeconds"] = 900
         if verb == "list":
@@ -204,8 +217,8 @@ class _Generator:
             step["subresource"] = self._random.choice(self._edited)
         if verb == "get":
             return step | self._resource_version()
-        if self._plural == CUSTOM and step.get("subresource") == "status":
-            # A listed difference: upstream 1.34 lets the writer own the metadata that it discards. So none is sent.
+        if self._plural in (CUSTOM, "servicecidrs") and step.get("subresource") == "status":
+            # Listed differences: upstream 1.34 lets the writer own fields that it discards. So none are sent.
             step |= {"edit": self._random.choice(self._kind.status_edits), "query": self._write_options(verb)}
             return step | {"base": "current"} if verb == "update" else step
         if step.get("subresource") in _NARROW:
@@ -214,6 +227,8 @@ class _Generator:
         step |= {"edit": self._edit(step.get("subresource", "")), "query": self._write_options(verb)}
         if verb == "update":
             step["base"] = self._random.choice(("current", "current", "current", "first", "sample"))
+            if self._writes_status_anywhere:
+                step["base"] = "current"
         return step | (self._encoding() if verb in ("create", "update") else self._precondition(0.1))
 
     def _write_options(self, verb: str) -> dict[str, Any]:
@@ -236,9 +251,14 @@ class _Generator:
         edit: Edit = {}
         if subresource:
             edit |= self._random.choice(api_kinds.SUBRESOURCE_EDITS.get(subresource) or kind.status_edits or [{}])
-        pools = [pool for pool in (api_kinds.METADATA_EDITS, kind.edits) * 3 + (kind.status_edits,) if pool]
+        status_edits = [] if self._writes_status_anywhere else kind.status_edits
+        if self._plural == "prioritylevelconfigurations":  # a listed difference: upstream would drop all managedFields
+            status_edits = [each for each in status_edits if each != api_kinds.UNTYPED_CONDITION]
+        pools = [pool for pool in (api_kinds.METADATA_EDITS, kind.edits) * 3 + (status_edits,) if pool]
         for _ in range(self._random.choice((0, 1) if subresource else (0, 1, 1, 2, 2))):
             edit |= self._random.choice(self._random.choice(pools))
+        if self._has_large_objects and self._chance(0.6):
+            edit["metadata/annotations/large"] = api_wire.LARGE
         if self._chance(0.04):
             edit |= self._random.choice(_PREFIX_EDITS[:-1] if self._plural == "services" else _PREFIX_EDITS)
         return edit

@@ -9,6 +9,7 @@ from typing import Any
 import orjson
 
 from tests.apiserver.upstream.facts import mask
+from tests.comparisons.api_wire import LARGE, LARGE_TEXT
 
 _UID = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}")
 _GENERATION = "deprecated.daemonset.template.generation"
@@ -37,6 +38,7 @@ class Transcript:
     def __init__(self, run: str, plural: str = "") -> None:
         self._run = run
         self._is_daemon_set = plural == "daemonsets"
+        self._is_policy = plural == "validatingadmissionpolicies"
         self._had_external_name = False
         self._uids: dict[str, int] = {}
         self._versions: dict[str, int] = {}
@@ -50,7 +52,7 @@ class Transcript:
 
     def take(self) -> str:
         """Return what was added since the last call."""
-        lines = [line.replace(self._run, "RUN") for line in self._lines]
+        lines = [line.replace(LARGE_TEXT, LARGE).replace(self._run, "RUN") for line in self._lines]
         self._lines = []
         numbered = (_UID.sub(self._numbered, line) if line.count("-") >= 4 else line for line in lines)
         return "\n".join(map(_masked_line, numbered)) + "\n"
@@ -91,6 +93,12 @@ class Transcript:
             value.pop("f:internalTrafficPolicy", None)
         if self._is_daemon_set and isinstance(value.get("metadata"), dict):
             value["metadata"] = _without_template_generation(value)
+        if self._is_policy and isinstance(value.get("status"), dict):
+            # A listed difference: upstream leaves these to its controller manager.
+            checked = ("observedGeneration", "typeChecking")
+            value["status"] = {key: each for key, each in value["status"].items() if key not in checked}
+            if not value["status"]:
+                del value["status"]  # as in protobuf
         if value.get("columnDefinitions"):
             value["columnDefinitions"] = [column["name"] for column in value["columnDefinitions"]]
         return value

@@ -5,8 +5,8 @@ from functools import cache
 
 from minik8s.apimachinery.meta import Object
 from tests.apiserver.upstream.questions import kinds
-from tests.comparisons.api_kinds import CUSTOM, Edit, Kind, script_kinds
-from tests.comparisons.comparison import Difference, Step
+from tests.comparisons.api_kinds import CONDITION_EDITS, CUSTOM, Edit, Kind, script_kinds
+from tests.comparisons.comparison import Difference, Script, Step
 
 CLUSTER_CUSTOM = f"cluster-{CUSTOM}"
 #: Its versions are converted by a webhook that calls :func:`convert`.
@@ -44,6 +44,31 @@ _BINDING_EDITS: list[Edit] = [
     {"spec/matchResources": {}},
     {"spec/policyName": "other"},
 ]
+#: No binding names a script's policy.
+_POLICY_EDITS: list[Edit] = [
+    {"spec/failurePolicy": "Ignore"},
+    {"spec/validations/0/message": "m"},
+    {"spec/validations/0/reason": "X"},
+    {"spec/variables": [{"name": "a", "expression": "1"}]},
+    {"spec/matchConditions": [{"name": "never", "expression": "false"}]},
+    {"spec/auditAnnotations": [{"key": "a", "valueExpression": "'b'"}]},
+]
+#: No FlowSchema names a script's level, and the players are exempt from all levels.
+_LEVEL_EDITS: list[Edit] = [
+    {"spec/limited/nominalConcurrencyShares": 0},
+    {"spec/limited/lendablePercent": 50},
+    {"spec/limited/lendablePercent": 101},
+    {"spec/limited/borrowingLimitPercent": 10},
+    {"spec/limited/limitResponse": {"type": "Reject"}},
+    {"spec/limited/limitResponse/queuing": {"queues": 16, "handSize": 2}},
+    {"spec/type": "Exempt"},
+]
+#: Only IPv6, from which no Service of these single-stack servers gets an address.
+_CIDR = {"apiVersion": "networking.k8s.io/v1", "kind": "ServiceCIDR", "spec": {"cidrs": ["fd00:1::/112"]}}
+_CIDR_EDITS: list[Edit] = [
+    {"spec/cidrs": cidrs}
+    for cidrs in (["fd00:2::/112"], ["fd00:1::/112", "fd00:2::/112"], ["fd00:1::1/112"], ["FD00:1::/112"], ["x"], None)
+]
 
 
 def plural_of(variant: str) -> str:
@@ -64,6 +89,12 @@ def variants() -> dict[str, Kind]:
         ("validatingadmissionpolicybindings", _BINDING_EDITS),
     ):
         found[plural] = Kind(kinds()[plural].sample, False, (), edits, [])
+    for plural, sample, edits in (
+        ("validatingadmissionpolicies", kinds()["validatingadmissionpolicies"].sample, _POLICY_EDITS),
+        ("prioritylevelconfigurations", kinds()["prioritylevelconfigurations"].sample, _LEVEL_EDITS),
+        ("servicecidrs", _CIDR, _CIDR_EDITS),
+    ):
+        found[plural] = Kind(sample, False, ("status",), edits, CONDITION_EDITS)
     return found
 
 
@@ -91,16 +122,32 @@ def has_taken_the_devices(step: Step, difference: Difference) -> bool:
 
 
 def has_owned_discarded_metadata(step: Step, difference: Difference) -> bool:
-    """Return whether the responses to an apply to a custom resource's status differ only in that upstream's
-    ``before-first-apply`` owns metadata, which such a write discards.
+    """Return whether the responses to an apply to the status of a custom resource or a ServiceCIDR differ only in that
+    upstream's ``before-first-apply`` owns metadata, or the ServiceCIDR's spec, which such a write discards.
     """
-    if (plural_of(step["kind"]), step["verb"], step.get("subresource")) != (CUSTOM, "apply", "status"):
+    discarded = {CUSTOM: "metadata", "servicecidrs": "(metadata|spec)"}.get(plural_of(step["kind"]))
+    if not discarded or (step["verb"], step.get("subresource")) != ("apply", "status"):
         return False
     entry = "managedFields/before-first-apply,Update,[^/]*,status"
-    owned = re.compile(rf"(?m)^apply/metadata/{entry}/fieldsV1/f:metadata/.*\n")
+    owned = re.compile(rf"(?m)^apply/metadata/{entry}/fieldsV1/f:{discarded}/.*\n")
     ignored = re.compile(rf"(?m)^apply/metadata/(resourceVersion|{entry}/(fieldsType|time))=.*\n")
     real, count = owned.subn("", difference.real)
     return count > 0 and ignored.sub("", real) == ignored.sub("", difference.ours)
+
+
+def may_store_again(script: Script) -> bool:
+    """Return whether upstream may store the last step's object in another form, although no field of it changes.
+
+    It does so for a PersistentVolumeClaim, and for a custom resource whose empty annotations or finalizers it has stored
+    for an apply.
+    """
+    *earlier, last = script
+    if plural_of(last["kind"]) != CUSTOM:
+        return last["kind"] == "persistentvolumeclaims"
+    applied = (step.get("edit", {}) for step in earlier if step["verb"] == "apply" and step["name"] == last["name"])
+    return any(
+        edit.get("metadata/annotations/note", "") is None or edit.get("metadata/finalizers") == [] for edit in applied
+    )
 
 
 def convert(request: Object) -> Object:

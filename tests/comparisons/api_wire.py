@@ -14,6 +14,15 @@ from minik8s.apiserver.protobuf.encode import encode_body
 
 JSON = "application/json"
 MEDIA_TYPES = {"json": JSON, "yaml": "application/yaml", "protobuf": MEDIA_TYPE}
+WEBSOCKET = {
+    "Connection": "Upgrade",
+    "Upgrade": "websocket",
+    "Sec-WebSocket-Version": "13",
+    "Sec-WebSocket-Key": "AAAAAAAAAAAAAAAAAAAAAA==",
+}
+#: Scripts and transcripts have the first in place of the second, which is long enough for a response to be compressed.
+LARGE = "<large>"
+LARGE_TEXT = "0123456789" * 14_000
 
 
 class _Loader(yaml.CSafeLoader):

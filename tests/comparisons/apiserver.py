@@ -36,6 +36,7 @@ from tests.comparisons.api_variants import (
     has_owned_discarded_metadata,
     has_pruned_its_metadata,
     has_taken_the_devices,
+    may_store_again,
     plural_of,
 )
 from tests.comparisons.clusters import leave_the_network
@@ -52,7 +53,7 @@ _STORE_AS_NEWER = (
 _MAX_RESTARTS = 4
 _OPTIONAL = (
     "accept", "send", "version", "since", "all_namespaces", "legacy_path", "precondition", "edit", "query", "options",
-    "headers",
+    "headers", "websocket",
 )  # fmt: skip
 
 
@@ -70,7 +71,9 @@ class NewerStore(Store):
 def session(url: str, ca: Path) -> aiohttp.ClientSession:
     connector = aiohttp.TCPConnector(ssl=ssl.create_default_context(cafile=ca), limit=0)
     headers = {"Authorization": f"Bearer {TOKEN}", "User-Agent": "player"}
-    return aiohttp.ClientSession(url, connector=connector, headers=headers, timeout=aiohttp.ClientTimeout())
+    return aiohttp.ClientSession(
+        url, connector=connector, headers=headers, timeout=aiohttp.ClientTimeout(), read_bufsize=1 << 20
+    )
 
 
 class ApiComparison(Comparison):
@@ -124,7 +127,7 @@ class ApiComparison(Comparison):
                 has_other_owner = has_taken_the_devices(step, difference) or has_owned_discarded_metadata(
                     step, difference
                 )
-                if not (is_refused or has_other_owner or await self._is_idle_write(players, step, difference)):
+                if not (is_refused or has_other_owner or await self._is_idle_write(players, script, difference)):
                     return difference
                 del steps[difference.steps]
             finally:
@@ -139,13 +142,16 @@ class ApiComparison(Comparison):
         await asyncio.gather(*(player.finish() for player in players))
         return self._difference(last, players)
 
-    async def _is_idle_write(self, players: list[Player], step: Step, difference: Difference) -> bool:
-        """Return whether only upstream stored a write, and both servers still hold the same object."""
+    async def _is_idle_write(self, players: list[Player], script: Script, difference: Difference) -> bool:
+        """Return whether only upstream stored a write, for a listed reason, and both still hold the same object."""
+        step = script[difference.steps - 1]
         if step["verb"] not in ("update", *PATCHES):
             return False
         if "dryRun" in step.get("query", {}):
             return has_more_times_upstream(difference) and await self._is_stored(players[1], step, difference.ours)
         if not is_newer_upstream(step["verb"], difference):
+            return False
+        if not (may_store_again(script[: difference.steps]) or await players[0].has_moved_a_time(step)):
             return False
         await asyncio.gather(*(player.play({"verb": "get", "name": step["name"]}) for player in players))
         stored = self._difference(difference.steps, players)

@@ -13,7 +13,7 @@ from tests.comparisons.api_differences import (
 )
 from tests.comparisons.api_recordings import RECORDED, play_all
 from tests.comparisons.api_transcript import Transcript
-from tests.comparisons.api_variants import has_owned_discarded_metadata, has_taken_the_devices
+from tests.comparisons.api_variants import has_owned_discarded_metadata, has_taken_the_devices, may_store_again
 from tests.comparisons.apiserver import COMPARISON, session
 from tests.comparisons.comparison import Difference
 
@@ -41,6 +41,16 @@ def test_only_upstream_may_store_a_write_that_changes_nothing():
     assert is_newer_upstream("merge", Difference(1, response(2), response(1)))
     assert not is_newer_upstream("merge", Difference(1, response(1), response(2)))
     assert not is_newer_upstream("merge", Difference(1, response(2, size=5), response(1)))
+
+
+def test_a_custom_resource_may_be_stored_again_only_after_an_apply_with_empty_metadata():
+    write = {"kind": "lamps", "verb": "merge", "name": "a"}
+    emptying = write | {"verb": "apply", "edit": {"metadata/finalizers": []}}
+    assert may_store_again([emptying, write])
+    assert not may_store_again([emptying])
+    assert not may_store_again([emptying | {"name": "b"}, write])
+    assert not may_store_again([emptying | {"verb": "create"}, write])
+    assert not may_store_again([emptying, write | {"kind": "pods"}])
 
 
 def test_only_upstream_may_add_a_managers_time():
