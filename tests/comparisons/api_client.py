@@ -71,4 +71,6 @@ class Client:
         warnings = response.headers.getall("Warning", [])
         is_indented = "pretty" in sent["params"] and raw.startswith(b'{\n  "')
         compression = response.headers.get("Content-Encoding", "")
+        if response.status >= 400 and ";as=" in accept:
+            compression = ""  # a listed difference: upstream does not compress an error that it cannot negotiate
         return Response(response.status, response.content_type, warnings, decoded, is_indented, compression)
