@@ -68,7 +68,6 @@ def select(request: Request, strategy: Strategy) -> Selection:
         selected = (term.value for term in fields.terms if term.equal and term.field == "metadata.name")
         if next(selected, None) != info.name:
             raise errors.bad_request("fieldSelector metadata.name doesn't match requested name")
-        fields = parse_fields("")  # upstream ignores the other terms
     scope, fields = _narrow(scope, fields, strategy)
     if fields.empty and labels.empty:
         return Selection(scope, None)

@@ -281,3 +281,14 @@ async def test_legacy_watch_paths_are_served(api: Api, namespace: str, path: str
         assert await watch.take(2) == [("ADDED", "a"), ("ADDED", "b")]
     async with watching(api, f"{old}/b", resourceVersion=begin) as watch:
         assert await watch.take(1) == [("ADDED", "b")]
+
+
+async def test_a_watch_of_one_name_keeps_the_other_terms_of_its_field_selector(api: Api, namespace: str) -> None:
+    secrets = f"/api/v1/namespaces/{namespace}/secrets"
+    begin = await version(api, secrets)
+    for kind in ("example.com/other", "Opaque"):
+        await api.create(secrets, {"metadata": {"name": "a"}, "type": kind})
+        await api.call("DELETE", f"{secrets}/a")
+    old = f"/api/v1/watch/namespaces/{namespace}/secrets/a"
+    async with watching(api, old, resourceVersion=begin, fieldSelector="metadata.name=a,type=Opaque") as watch:
+        assert (await watch.next())["object"]["type"] == "Opaque"
