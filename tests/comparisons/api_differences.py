@@ -54,6 +54,14 @@ def has_lost_its_precondition(difference: Difference) -> bool:
     return bool(is_accepted) and "Precondition failed: ResourceVersion in precondition: ," in difference.real
 
 
+def has_nulled_an_emptied_map(difference: Difference) -> bool:
+    """Return whether only upstream refused an apply, for the null that it made of a map whose last key was removed."""
+    causes = re.findall(r'(?m)^apply/details/causes/\d+="(.*)"$', difference.real)
+    nulled = re.compile(r'FieldValueTypeInvalid (\S+): Invalid value: \\"null\\": \1 in body must be of type object')
+    errors = [cause for cause in causes if "some validation rules were not checked" not in cause]
+    return bool(errors) and all(map(nulled.match, errors)) and bool(re.search(r"(?m)^apply 200 ", difference.ours))
+
+
 def names_fewer_undeclared_fields(difference: Difference) -> bool:
     """Return whether both refused an apply for undeclared fields, and upstream named only some of those that ours did.
 
