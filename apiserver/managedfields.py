@@ -43,7 +43,7 @@ def field_manager(resource: Resource, strategy: Strategy, subresource: str = "")
         usual = {"status": status, "": fields("status") if strategy.has_status else {}}
         not_written = usual.get(subresource, {})
     versions = _managed_versions(strategy)
-    return FieldManager(
+    manager = FieldManager(
         schema_for(resource),
         resource.group,
         resource.version,
@@ -53,6 +53,8 @@ def field_manager(resource: Resource, strategy: Strategy, subresource: str = "")
         only=_WRITTEN.get(what),
         convert=_converter(versions) if len(versions) > 1 else None,
     )
+    manager._is_redefined = strategy._is_redefined
+    return manager
 
 
 def served_versions(resource: Resource) -> dict[str, Resource]:

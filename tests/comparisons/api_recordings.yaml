@@ -513,3 +513,10 @@ a claim keeps a custom data source if an update omits dataSourceRef:
   steps:
     - {verb: create, name: a, edit: {spec/dataSourceRef: {apiGroup: a.example, kind: K, name: a}}}
     - {verb: merge, name: a, edit: {spec/dataSourceRef: null}}
+a map that becomes atomic in a manager's version is owned whole after the next update:
+  kind: cluster-lamps
+  keep: '^merge( |/.*/f:map)'
+  steps:
+    - {verb: create, version: v2, name: a, edit: {spec/map: {a: "1"}}, query: {fieldManager: bob}}
+    - {verb: redefine, version: v2, edit: {schema/openAPIV3Schema/properties/spec/properties/map/x-kubernetes-map-type: atomic}}
+    - {verb: merge, name: a}

@@ -48,6 +48,9 @@ class FieldManager:
     mutated, and results share structure with them.
     """
 
+    _is_redefined = False
+    """Whether stored managedFields may follow an earlier schema, so that updates too must adapt them."""
+
     def __init__(
         self,
         schema: Schema | None,
@@ -91,6 +94,8 @@ class FieldManager:
             owners = self._owners_before(live, new)
             if not owners and (live or {}).get("metadata", {}).get("uid"):
                 return _with_entries(new, [])  # ownership is not tracked again until the next apply
+            if self._is_redefined and live is not None:
+                owners = self._reconciled(owners, live)
             owners = self._updated(live or self.zero, new, owners, manager, now)
         except (ElementError, ManagedFieldsError):
             # An object with malformed lists is still written, with its owners unchanged.
@@ -224,7 +229,7 @@ class FieldManager:
     def _apply_once(
         self, live: Object, config: Object, owners: Managed, manager: str, force: bool, now: str | None
     ) -> tuple[Object, Managed]:
-        owners = {m: self._reconciled(owned) for m, owned in owners.items()}
+        owners = self._reconciled(owners, live)
         identity = managed.manager_of(manager, APPLY, self.api_version, self.subresource)
         last = owners.get(identity)
         mine = self.written(fields_of(_ownable(config), self.shape), self.api_version)
@@ -253,10 +258,15 @@ class FieldManager:
         """Report whether the new configuration has every field of the previous one, so that nothing needs pruning."""
         return not last.fields or (last.api_version == self.api_version and not fieldset.difference(last.fields, mine))
 
-    def _reconciled(self, owned: Owned) -> Owned:
-        if owned.api_version != self.api_version:
-            return owned
-        return managed.with_fields(owned, reconciled(owned.fields, self.shape))
+    def _reconciled(self, owners: Managed, live: Object) -> Managed:
+        """Adapt each manager's fields to the current schema of its API version."""
+        adapted = dict(owners)
+        for manager, owned in owners.items():
+            if owned.api_version != self.api_version and not self._is_redefined:
+                continue
+            if found := self._at(live, owned.api_version):
+                adapted[manager] = managed.with_fields(owned, reconciled(owned.fields, found[1]))
+        return adapted
 
     def _conflicts(self, owners: Managed, changes: "_Changes", spared: Manager) -> None:
         """Raise Conflicts if the change touches fields that other managers own."""
