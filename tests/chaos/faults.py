@@ -8,9 +8,9 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 
 from minik8s.componentbase import clock
-from tests.chaos.guarantees import commands
 from tests.chaos.machines import NAMES, ChaosHost
 from tests.cluster.machines.lan import Lan
+from tests.host import commands
 from tests.security.wires import run
 
 #: Yields a description of the fault.

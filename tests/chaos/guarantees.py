@@ -6,19 +6,9 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.kubelet.cri.native.places import cgroup_key
+from tests import host
 from tests.chaos import load
 from tests.chaos.machines import ChaosHost
-
-
-def commands() -> dict[int, str]:
-    """Return the command line of every process on this machine, by pid."""
-    found = {}
-    for file in Path("/proc").glob("[0-9]*/cmdline"):
-        try:
-            found[int(file.parent.name)] = file.read_bytes().replace(b"\0", b" ").decode(errors="replace").strip()
-        except OSError:
-            continue  # ended meanwhile
-    return found
 
 
 def _ready(thing: dict[str, Any]) -> bool:
@@ -45,7 +35,7 @@ def _machines(machines: list[ChaosHost]) -> Iterator[str]:
 def _pods(machine: ChaosHost) -> Iterator[str]:
     pods = [pod for pod in machine.get("pods")["items"] if pod["metadata"]["labels"]["app"] in ("web", "data")]
     alive = [pod for pod in pods if pod["status"].get("phase") not in ("Failed", "Succeeded")]
-    running = Counter(c.rpartition(load.MARK)[2] for c in commands().values() if load.MARK in c)
+    running = Counter(c.rpartition(load.MARK)[2] for c in host.commands().values() if load.MARK in c)
     for app, wanted in (("web", load.WEB), ("data", load.DATA)):
         mine = [pod for pod in alive if pod["metadata"]["labels"]["app"] == app]
         if len(mine) != wanted:
@@ -84,13 +74,12 @@ def traces(machines: list[ChaosHost]) -> dict[str, set[str]]:
     """Collect the host resources that clusters may leave behind, by kind."""
     folder = str(machines[0].parent.parent)
     keys = [cgroup_key(str(machine.home.node(node))) for machine in machines for node in ("node-1", machine.name)]
-    cgroups = {str(found) for key in keys for found in Path("/sys/fs/cgroup").glob(f"**/mk8s/{key}")}
     mounts = Path("/proc/self/mountinfo").read_text().splitlines()
     return {
-        "process": {f"{pid} {c}" for pid, c in commands().items() if load.MARK in c or folder in c},
+        "process": {f"{pid} {c}" for pid, c in host.commands().items() if load.MARK in c or folder in c},
         "mount": {line.split()[4] for line in mounts if folder in line},
         "network namespace": {f.name for m in machines for f in Path("/run/netns").glob(f"mk8s*-{m.name}-*")},
-        "cgroup": cgroups,
+        "cgroup": host.cgroups(*keys),
         "packet-filter rule, address or route": {
             f"{m.name}: {line}" for m in machines for line in m.traces().splitlines()
         },

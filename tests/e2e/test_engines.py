@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from tests import host
 from tests.e2e.running import ROOT, Running
 from tests.e2e.test_rootless import SOMEBODY
 from tests.podman import podman_service
@@ -88,7 +89,8 @@ def test_a_plain_user_runs_the_first_example_on_containerd():
 def pid_namespaces():
     """Map each PID namespace that has a process to the link of the first one found."""
     found = {}
-    for link in Path("/proc").glob("[0-9]*/ns/pid"):
+    for pid in host.pids():
+        link = Path(f"/proc/{pid}/ns/pid")
         try:
             found.setdefault(str(link.readlink()), link)
         except OSError:  # the process has ended

@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.kubelet.cri.native.places import cgroup_key
+from tests import host
 from tests.e2e.conftest import start_and_purge
 from tests.e2e.running import LAUNCHER, ROOT, Running, eventually
 from tests.ports import free_port
@@ -35,23 +36,19 @@ class HostResidue:
 
         slot = bridge.removeprefix("mk8s")
         prefix = f"10.{64 + int(slot)}."
-        processes = []
-        for folder in Path("/proc").iterdir():
-            if folder.name.isdigit():
-                try:
-                    command = (folder / "cmdline").read_bytes().replace(b"\0", b" ").decode(errors="replace")
-                    # Match on arguments and open files: a process title does not identify the cluster.
-                    files = [os.readlink(f.path) for f in os.scandir(folder / "fd")]
-                except OSError:
-                    continue
-                if self._home in command or any(f.startswith(self._home) for f in files):
-                    processes.append(f"{folder.name} {command}")
+        names = re.compile(rf"(mk8s|MK8S-){slot}(?!\d)")  # mk8s1, but not mk8s10
+        # Match on arguments and open files: a process title does not identify the cluster.
+        processes = [
+            f"{pid} {command}"
+            for pid, command in host.commands().items()
+            if self._home in command or any(file.startswith(self._home) for file in host.open_files(pid))
+        ]
         mounts = [line for line in Path("/proc/self/mountinfo").read_text().splitlines() if self._home in line]
         found = {
-            "links": [line for line in lines("ip", "-br", "link") if line.startswith(bridge)],
+            "links": [line for line in lines("ip", "-br", "link") if names.match(line)],
             "network namespaces": [line for line in lines("ip", "netns", "list") if line.startswith(f"{bridge}-")],
             "routes": [line for line in lines("ip", "route") if line.startswith(prefix)],
-            "iptables rules": [line for line in lines("iptables-save") if f"MK8S-{slot} " in line or bridge in line],
+            "iptables rules": [line for line in lines("iptables-save") if names.search(line)],
             "processes": processes,
             "mounts": mounts,
         }
@@ -61,13 +58,15 @@ class HostResidue:
 
     def cgroups(self) -> set[str]:
         """Return the cgroups of the cluster's nodes, in all hierarchies."""
-        return {str(path) for path in Path("/sys/fs/cgroup").glob("**/mk8s/*") if path.name in self._nodes}
+        return host.cgroups(*self._nodes)
 
 
 def _owner(bridge: str) -> str:
     """Return the directory of the cluster that owns a bridge (its alias); empty if the bridge does not exist."""
-    alias = Path("/sys/class/net", bridge, "ifalias")
-    return alias.read_text().strip() if alias.exists() else ""
+    try:
+        return Path("/sys/class/net", bridge, "ifalias").read_text().strip()
+    except OSError:  # also ENODEV and EINVAL, while its owner deletes it
+        return ""
 
 
 def bridge_of(cluster: Running) -> str:

@@ -10,6 +10,7 @@ import pytest
 from minik8s.kubelet.cri.api import Mount, SecurityContext
 from minik8s.kubelet.cri.shim import syscalls
 from minik8s.testing import Cluster
+from tests.host import commands
 from tests.kubelet.cri.conftest import Node, own_network
 from tests.kubelet.cri.conftest import native as node
 from tests.security.test_pod_rights import pod
@@ -114,7 +115,8 @@ def test_host_users_false_pod_is_root_inside_and_unprivileged_outside(cluster: C
         "volumeMounts": [{"name": "memory", "mountPath": "/memory"}],
     }
     volumes = [{"name": "memory", "emptyDir": {"medium": "Memory"}}]
-    script = "touch /memory/ready; exec sleep 7654321"
+    command = f"sleep 7654321.{os.getpid()}"  # unlike that of any other run on this machine
+    script = f"touch /memory/ready; exec {command}"
     cluster.apply(pod("mk8s.local/host", "users", script, hostUsers=False, container=container, volumes=volumes))
     cluster.wait_for("pod/users", "Ready", timeout=60)
     token = "/var/run/secrets/kubernetes.io/serviceaccount/token"
@@ -122,12 +124,5 @@ def test_host_users_false_pod_is_root_inside_and_unprivileged_outside(cluster: C
     root, token, inside, first, count = cluster.kubectl("exec", "users", "--", "sh", "-c", look).split()
     assert (root, token, inside, count) == ("0", "token", "0", "65536")
     assert int(first) >= 65536
-    (process,) = (p for p in Path("/proc").glob("[0-9]*") if _arguments(p) == b"sleep\0007654321\0")
-    assert f"Uid:\t{first}\t{first}\t" in (process / "status").read_text()
-
-
-def _arguments(process: Path) -> bytes:
-    try:
-        return (process / "cmdline").read_bytes()
-    except OSError:  # it has ended
-        return b""
+    (pid,) = (pid for pid, found in commands().items() if found == command)
+    assert f"Uid:\t{first}\t{first}\t" in Path(f"/proc/{pid}/status").read_text()

@@ -13,6 +13,7 @@ from minik8s.kubelet.cri.api import (
     RuntimeServiceError,
     SecurityContext,
 )
+from tests import host
 from tests.kubelet.cri.conftest import SECONDS, Node
 
 pytestmark = pytest.mark.root
@@ -241,8 +242,7 @@ async def test_child_processes_are_killed_when_the_main_process_exits(native: No
     marker = f"31{os.getpid()}.5"
     container = await native.run(sandbox, f"setsid sleep {marker} & exit 0")
     await native.ended(container)
-    commands = [Path("/proc", pid, "cmdline") for pid in os.listdir("/proc") if pid.isdigit()]
-    assert not [path for path in commands if path.exists() and marker.encode() in path.read_bytes()]
+    assert not [command for command in host.commands().values() if marker in command]
 
 
 async def test_long_lines_are_split_into_partial_log_entries(native: Node) -> None:
