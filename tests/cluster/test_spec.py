@@ -16,6 +16,7 @@ from minik8s.cluster.networking.gateway import full_plan
 from minik8s.cluster.parts import API, REST, STORE, Plan
 from minik8s.cluster.plan import plan
 from minik8s.cluster.spec import Spec, others
+from tests.ports import free_port
 
 
 def whole(**changes: object) -> Spec:
@@ -137,7 +138,7 @@ def test_the_plan_includes_every_certificate_that_a_process_uses() -> None:
 
 
 def test_a_port_in_use_is_detected_and_its_owner_reported() -> None:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
+    with socket.create_server(("127.0.0.1", free_port())) as listener:
         port = listener.getsockname()[1]
         assert not ports.is_free(port)
         assert "python" in ports.holder(port) or "pytest" in ports.holder(port)
@@ -149,7 +150,7 @@ def test_a_port_in_use_is_detected_and_its_owner_reported() -> None:
 def test_port_claimed_by_another_process_is_not_chosen() -> None:
     """Two users who start clusters at once share no file, and neither listens yet."""
     ask = "import sys; from minik8s.cluster.networking import ports; print(ports.choose(int(sys.argv[1]), ()))"
-    port = ports.choose(18000, ())
+    port = ports.choose(free_port(), ())
 
     def theirs() -> int:
         done = subprocess.run([sys.executable, "-c", ask, str(port)], capture_output=True, text=True, check=True)

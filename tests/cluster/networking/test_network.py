@@ -42,7 +42,9 @@ def snapshot(spec: Spec) -> list[str]:
     """List the cluster's links, namespaces, routes, rules and chains on the host."""
     links = [line.split("@")[0].split()[0] for line in ip("-br", "link").splitlines()]
     rules = subprocess.run(["iptables-save"], capture_output=True, text=True, check=True).stdout.splitlines()
-    everything = [*links, *ip("netns", "list").splitlines(), *ip("route").splitlines(), *rules]
+    # Names of namespaces are machine-wide, and tests on simulated hosts use the same subnet.
+    namespaces = [name for name in ip("netns", "list").splitlines() if name.startswith(spec.namespace(""))]
+    everything = [*links, *namespaces, *ip("route").splitlines(), *rules]
     marks = (spec.bridge, f"MK8S-{spec.slot} ", f"10.{64 + spec.slot}.")
     # Packet counters of chains and the state of a link change by themselves.
     return [line.split("[")[0].replace(" linkdown", "") for line in everything if any(mark in line for mark in marks)]
