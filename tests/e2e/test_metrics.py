@@ -63,10 +63,12 @@ def check_metrics(cluster, image):
     assert 16 * MIB <= main("memory_rss") <= main("memory_working_set_bytes") <= main("memory_usage_bytes") < 128 * MIB
     assert 12 * MIB <= main("fs_writes_bytes_total") < 64 * MIB
     layer = {"pod": "worker", "container": "main"}
-    used = cluster.wait_until(
-        lambda: scrape(cluster, node, "/metrics/cadvisor")("container_fs_usage_bytes", **layer), 120
-    )
-    assert 8 * MIB <= used < 9 * MIB
+
+    def used():
+        return scrape(cluster, node, "/metrics/cadvisor")("container_fs_usage_bytes", **layer)
+
+    # Disk usage is measured periodically, and so at first perhaps before the writes.
+    cluster.wait_until(lambda: 8 * MIB <= used() < 9 * MIB, 180, "the layer's 8 MiB are reported")
     assert cadvisor("container_memory_rss", pod="worker", container="", image="") >= 16 * MIB
     for direction in ("receive", "transmit"):
         assert 20_000 < cadvisor(f"container_network_{direction}_bytes_total", pod="worker", interface="eth0") < 40_000
@@ -77,7 +79,7 @@ def check_metrics(cluster, image):
     def volume(name):
         return scrape(cluster, node, "/metrics")(f"kubelet_volume_stats_{name}", persistentvolumeclaim="worker-data")
 
-    assert 4 * MIB <= cluster.wait_until(lambda: volume("used_bytes"), 120) < 5 * MIB
+    cluster.wait_until(lambda: 4 * MIB <= volume("used_bytes") < 5 * MIB, 180, "the volume's 4 MiB are reported")
     assert volume("inodes_used") == 2
     probes = scrape(cluster, node, "/metrics/probes")
     successes = probes("prober_probe_total", pod="worker", probe_type="Readiness", result="successful")

@@ -16,7 +16,8 @@ from tests.waiting import stretched
 
 pytestmark = [pytest.mark.cluster, pytest.mark.binary("kubectl")]
 
-LIFE = 12
+#: Renewal has the last third of it, and a check on a loaded machine takes seconds.
+LIFE = 30
 
 
 @pytest.fixture(scope="module")

@@ -53,6 +53,7 @@ def test_wait_timeout_shows_the_object_and_its_events(cluster: Cluster, namespac
     stuck["spec"]["nodeSelector"] = {"no": "where"}
     cluster.apply(stuck)
     cluster.wait_until(lambda: cluster.why("pod/stuck").findings[0].nodes)
+    cluster.wait_until(lambda: "FailedScheduling" in [event["reason"] for event in cluster.list("events")])
     with pytest.raises(NotInTime) as caught:
         cluster.wait_for("pod/stuck", "Ready", timeout=0)
     said = str(caught.value)

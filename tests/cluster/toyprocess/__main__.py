@@ -10,11 +10,11 @@ import time
 
 def main(argv: list[str] | None = None) -> int:
     arguments = sys.argv[1:] if argv is None else argv
+    if "--stubborn" in arguments:  # first: tests signal it as soon as it reports
+        signal.signal(signal.SIGTERM, signal.SIG_IGN)
     print("running", *arguments, flush=True)
     if "--exit" in arguments:
         return 3
-    if "--stubborn" in arguments:
-        signal.signal(signal.SIGTERM, signal.SIG_IGN)
     listener = None
     for argument in arguments:
         if argument.startswith("--listen="):

@@ -86,7 +86,7 @@ async def test_logs_are_neither_lost_nor_doubled_over_restarts_of_the_kubelet(no
         lines = len(Path(log).read_bytes().splitlines()) if os.path.exists(log) else 0
 
         async def more(seen: int = lines) -> bool:
-            return len(Path(log).read_bytes().splitlines()) > seen
+            return len(Path(log).read_bytes().splitlines()) > min(seen, 299)  # after a slow restart, it has ended
 
         await node.until(more, "more lines")
         await node.runtime.close()

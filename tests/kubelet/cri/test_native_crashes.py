@@ -15,7 +15,7 @@ from minik8s.kubelet.cri import connect
 from minik8s.kubelet.cri.api import ContainerState, SandboxState
 from minik8s.kubelet.cri.native.places import state_directory
 from minik8s.kubelet.cri.native.purge import marked_processes
-from minik8s.kubelet.cri.shim.processes import start_time
+from minik8s.kubelet.cri.shim.processes import kill_process, start_time
 from tests.kubelet.cri.conftest import SECONDS, Node
 
 pytestmark = pytest.mark.root
@@ -118,11 +118,12 @@ async def test_reboot_marks_containers_exited_and_frees_pod_ips(native: Node) ->
     sandbox = await native.sandbox()
     container = await native.run(sandbox, "sleep 60")
     await native.runtime.close()
-    for pid in marked_processes(state_directory(native.root_dir)):
-        os.kill(pid, signal.SIGKILL)
+    pids = marked_processes(state_directory(native.root_dir))
+    for pid in pids:
+        kill_process(pid)  # the spawner may have exited by itself
 
     async def dead() -> bool:
-        return not marked_processes(state_directory(native.root_dir))
+        return not any(map(start_time, pids))  # an exiting process loses its marker before its sockets
 
     await native.until(dead, "the node's processes to be gone")
     runtime, _images = connect("native://", node_name="node-1", root_dir=native.root_dir, pod_cidr="10.99.3.0/24")

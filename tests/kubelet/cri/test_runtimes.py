@@ -136,7 +136,7 @@ async def test_memory_beyond_the_limit_is_an_oom_kill(node: AnyNode) -> None:
     # containerd hears nothing of one that falls before it has begun to listen.
     hog = "while [ ! -e /go ]; do sleep 0.02; done; exec dd if=/dev/zero of=/dev/null bs=200M count=1"
     container = await node.run(await node.sandbox(), hog, resources=limits)
-    await node.shell(container, "touch /go")
+    await node.let_it_end(container, "touch /go")
     assert (await node.ended(container)).exit_code == 137
 
     async def told_why() -> bool:

@@ -16,9 +16,11 @@ from minik8s.kubelet.cri import connect
 from minik8s.kubelet.cri.api import PortMapping, RuntimeServiceError
 from minik8s.kubelet.cri.docker import purge as docker
 from minik8s.kubelet.cri.native.purge import purge
+from minik8s.kubelet.cri.shim.processes import start_time
 from minik8s.kubelet.network.interface import Plugins
 from tests.kubelet.cri.conftest import Node, own_network
 from tests.kubelet.cri.test_native_sandboxes import CLIENT, SERVER
+from tests.waiting import eventually
 
 __all__ = ["own_network"]
 
@@ -117,7 +119,9 @@ async def test_attachments_left_by_a_killed_kubelet_are_deleted_with_their_origi
     node.install()
     kept = await node.sandbox("kept")
     left = await node.sandbox("left")
-    os.kill(node.runtime._node.records.sandboxes[left].pid, signal.SIGKILL)  # type: ignore[attr-defined]
+    pause = node.runtime._node.records.sandboxes[left].pid  # type: ignore[attr-defined]
+    os.kill(pause, signal.SIGKILL)
+    eventually(lambda: not start_time(pause), "the pause process to exit")
     (node.folder / "net.d" / "10-test.conflist").unlink()
     await node.restart()
     assert node.addresses() == ["10.97.11.2"]
