@@ -7,7 +7,7 @@ against one cluster a kubectl version (store, API server, controller manager, tw
     $ kubectl get pods                   the prompt; what follows is the output, both streams, up to the next prompt
     [exit 1]                             last line of the output where the command failed
     1.27 1.32 $ kubectl get pods         only these versions print that; others have a block of their own
-    $ until kubectl get pods             repeated until it prints this, for controllers take their time
+    $ until kubectl get pods             repeated until it prints this: for what controllers do, or a short timeout
 
 A first line ``versions: 1.33`` names the versions that a transcript is for. What differs from run to run (ages, times, uids,
 random names, allocated addresses) is masked, ``transcript.py`` says how.
