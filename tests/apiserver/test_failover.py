@@ -173,7 +173,9 @@ async def test_an_informer_sees_each_event_exactly_once_while_servers_and_store_
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
-    listed = (await clients.call("GET", PATH)).json()
+    # A cancelled writer's request may still be committed after the last event that the follower took.
+    exact = {"resourceVersion": follower.revision, "resourceVersionMatch": "Exact"}
+    listed = (await clients.call("GET", PATH, params=exact)).json()
     for client in clients.all:
         await client.aclose()
     assert follower.streams >= 3, "it had to go on elsewhere"

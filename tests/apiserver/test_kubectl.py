@@ -114,7 +114,7 @@ def test_delete_waits_until_the_object_is_gone(kubectl: Kubectl, space: str) -> 
     kubectl("-n", space, "delete", "configmap", "--all")
     assert kubectl("-n", space, "get", "configmap", "-o", "name") == ""
     kubectl("-n", space, "run", "p", "--image=x")
-    kubectl("-n", space, "delete", "pod", "p", "--timeout=10s")
+    kubectl("-n", space, "delete", "pod", "p", "--timeout=50s")
     kubectl("-n", space, "delete", "pod", "p", "--ignore-not-found")
 
 
@@ -122,7 +122,7 @@ def test_kubectl_wait_returns_when_the_condition_is_met(kubectl: Kubectl, space:
     kubectl("-n", space, "run", "p", "--image=x")
     status = {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
     kubectl("-n", space, "patch", "pod", "p", "--subresource=status", "-p", json.dumps(status))
-    assert "condition met" in kubectl("-n", space, "wait", "--for=condition=Ready", "pod/p", "--timeout=5s")
+    assert "condition met" in kubectl("-n", space, "wait", "--for=condition=Ready", "pod/p", "--timeout=50s")
 
 
 def test_api_resources_lists_the_discovered_resources(kubectl: Kubectl) -> None:

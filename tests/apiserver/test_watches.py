@@ -204,8 +204,8 @@ async def test_send_initial_events_requires_resource_version_match(api: Api, pat
 async def test_a_watch_sends_a_final_bookmark_before_it_times_out(api: Api, path: str) -> None:
     since = await version(api, path)
     query: dict[str, Any] = {"resourceVersion": since, "timeoutSeconds": 5, "allowWatchBookmarks": "true"}
+    await api.create(f"{path.rpartition('/')[0]}/secrets", {"metadata": {"name": "s"}})
     async with watching(api, path, **query) as watch:
-        await api.create(f"{path.rpartition('/')[0]}/secrets", {"metadata": {"name": "s"}})
         events = await watch.rest()
     assert [e["type"] for e in events] == ["BOOKMARK"]
     assert int(events[0]["object"]["metadata"]["resourceVersion"]) > int(since), "bookmarks move past other kinds"

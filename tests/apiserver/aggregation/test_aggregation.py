@@ -238,9 +238,11 @@ async def test_an_installed_metrics_server_replaces_the_built_in_metrics_api(
     """As with its manifest, the APIService already exists and is updated."""
     own, path = "v1beta1.metrics.k8s.io", "/apis/metrics.k8s.io/v1beta1"
 
-    async def kinds() -> set[str]:
-        listed = await api.get(path)
-        return {entry["kind"] for entry in listed["resources"]}
+    async def kinds() -> set[str] | int:
+        response = await api.http.get(path)
+        if response.status_code != 200:
+            return response.status_code
+        return {entry["kind"] for entry in response.json()["resources"]}
 
     async def until_kinds(wanted: set[str]) -> None:
         found: object = None
@@ -248,8 +250,7 @@ async def test_an_installed_metrics_server_replaces_the_built_in_metrics_api(
             async with asyncio.timeout(SECONDS):
                 while found != wanted:
                     await asyncio.sleep(0.05)
-                    response = await api.http.get(path)
-                    found = await kinds() if response.status_code == 200 else response.status_code
+                    found = await kinds()
         assert found == wanted
 
     await until_kinds({"NodeMetrics", "PodMetrics"})

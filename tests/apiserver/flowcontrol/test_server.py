@@ -111,8 +111,18 @@ async def test_a_request_with_a_slow_body_releases_its_seat(narrow: ApiServer) -
     reader, writer = await asyncio.open_connection("127.0.0.1", narrow.port, ssl=context)
     head = f"POST {MAPS} HTTP/1.1\r\nhost: x\r\nauthorization: Bearer plain-token\r\ncontent-length: {len(body)}\r\n"
     async with client(narrow, TOKEN) as admin, client(narrow, "plain-token") as plain:
+
+        async def dispatched() -> int:
+            page = (await admin.http.get("/debug/api_priority_and_fairness/dump_priority_levels")).text
+            row = next(line for line in page.splitlines() if line.startswith("global-default,"))
+            return int(row.split(",")[6])
+
+        async def has_had_a_seat() -> bool:  # it keeps the seat for only a second
+            return await dispatched() > before
+
+        before = await dispatched()
         writer.write(f"{head}content-type: application/json\r\n\r\n".encode() + body[:1])
-        await until(admin, 'current_executing_requests{priority_level="global-default"} 1')
+        await eventually_async(has_had_a_seat, "the slow request is dispatched")
         await plain.create(MAPS, config_map("quick"))
         async with seat_taken(narrow):
             writer.write(body[1:])
