@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.etcd_raft.client import EtcdClient
-from tests.etcd_raft.processes import ClusterProcesses, real_etcd
+from tests.etcd_raft.processes import STABLE, ClusterProcesses, real_etcd
 
 _QUICK = ["--heartbeat-interval=50", "--election-timeout=500", "--log-level=warn"]
 
@@ -22,6 +22,15 @@ def one(tmp_path: Path) -> Iterator[ClusterProcesses]:
 @pytest.fixture
 def three(tmp_path: Path) -> Iterator[ClusterProcesses]:
     cluster = ClusterProcesses(tmp_path, 3, _QUICK)
+    cluster.start()
+    yield cluster
+    cluster.close()
+
+
+@pytest.fixture
+def three_stable(tmp_path: Path) -> Iterator[ClusterProcesses]:
+    """Run three members that keep their leader through a pause of the machine."""
+    cluster = ClusterProcesses(tmp_path, 3, STABLE)
     cluster.start()
     yield cluster
     cluster.close()

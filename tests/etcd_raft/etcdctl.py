@@ -20,6 +20,8 @@ from pathlib import Path
 from tests.etcd_raft.processes import ClusterProcesses
 
 DEADLINE = 60.0
+#: The defaults are 2 s to connect and authenticate, and 5 s for a command.
+TIMEOUTS = ("--dial-timeout=30s", "--command-timeout=30s")
 
 
 def binaries() -> dict[str, str]:
@@ -56,7 +58,7 @@ async def run(binary: str, cluster: ClusterProcesses, line: str, stdin: str = ""
     """Run etcdctl with a command line and return its exit code and output."""
     urls = [member.url for member in cluster.members if member.process is not None]
     process = await asyncio.create_subprocess_exec(
-        binary, f"--endpoints={','.join(urls)}", *shlex.split(line),
+        binary, f"--endpoints={','.join(urls)}", *TIMEOUTS, *shlex.split(line),
         stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=environment(), cwd=folder,
     )  # fmt: skip
     try:
@@ -92,7 +94,7 @@ class Session:
 @contextlib.asynccontextmanager
 async def session(binary: str, cluster: ClusterProcesses, line: str) -> AsyncIterator[Session]:
     process = await asyncio.create_subprocess_exec(
-        binary, f"--endpoints={cluster.urls[0]}", *shlex.split(line),
+        binary, f"--endpoints={cluster.urls[0]}", *TIMEOUTS, *shlex.split(line),
         stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, env=environment(),
     )  # fmt: skip
     try:

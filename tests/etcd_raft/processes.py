@@ -14,6 +14,8 @@ from tests.waiting import eventually_async, stretched
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 DEADLINE = 60.0
+#: The flags of a cluster whose test expects the first leader to stay.
+STABLE = ["--election-timeout=5000", "--log-level=warn"]
 
 
 class MemberProcess:

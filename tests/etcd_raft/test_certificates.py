@@ -77,11 +77,7 @@ async def test_member_with_corrupt_keys_refuses_to_start(tmp_path: Path) -> None
         async with cluster.client() as client:
             for number in range(10):
                 await client.put(b"k%d" % number, b"value")
-
-            async def same() -> bool:
-                return len({(await client.get(b"k9", serializable=True)).revision for _ in range(6)}) == 1
-
-            await eventually_async(same, "all have the keys")
+        await cluster.ready()  # a linearizable read at each member: all have the keys
         spoilt, healthy = cluster.members[0], cluster.members[1]
         assert spoilt.stop() == 0
         assert healthy.stop() == 0

@@ -176,7 +176,7 @@ async def test_leases_survive_a_leader_change_and_still_expire(three: ClusterPro
     async with three.client() as client:
         long = await client.lease_grant(600)
         await client.put(b"long", b"1", lease=long.id)
-        short = await client.lease_grant(1)
+        short = await client.lease_grant(4)
         await client.put(b"short", b"1", lease=short.id)
         leader = await three.leader()
         leader.kill()

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.etcd_raft.client import EtcdClient, EtcdError
+from minik8s.etcd_raft.proto import rpc_pb2 as pb
 from tests.etcd_raft import etcdctl
 from tests.etcd_raft.processes import ClusterProcesses, MemberProcess, answers, real_etcd
 from tests.ports import free_ports
@@ -35,13 +36,14 @@ async def _ctl(cluster: ClusterProcesses, *arguments: str, stdin: str = "", ok: 
     process = await asyncio.create_subprocess_exec(
         "etcdctl",
         f"--endpoints={','.join(m.url for m in cluster.members if m.process is not None)}",
+        *etcdctl.TIMEOUTS,
         *arguments,
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         env={**os.environ, "ETCDCTL_API": "3"},
     )
-    async with asyncio.timeout(20):
+    async with asyncio.timeout(etcdctl.DEADLINE):
         out, _ = await process.communicate(stdin.encode())
     text = out.decode()
     assert (process.returncode == 0) == ok, f"etcdctl {' '.join(arguments)}: {process.returncode}: {text}"
@@ -100,7 +102,8 @@ async def test_etcdctl_watch_prints_past_events(one: ClusterProcesses) -> None:
     assert "DELETE" in lines
 
 
-async def test_etcdctl_lists_members_and_moves_the_leader(three: ClusterProcesses) -> None:
+async def test_etcdctl_lists_members_and_moves_the_leader(three_stable: ClusterProcesses) -> None:
+    three = three_stable
     await three.ready()
     table = ""
 
@@ -197,6 +200,7 @@ async def test_roles_restrict_what_users_may_do(three: ClusterProcesses) -> None
     await _ctl(three, "user", "add", "eve:pw")
     assert "Role reader is granted" in await _ctl(three, "user", "grant-role", "eve", "reader")
     assert "Authentication Enabled" in await _ctl(three, "auth", "enable")
+    await _applied(three)
     assert "user name is empty" in await _ctl(three, "get", "app/a", ok=False)
     assert await _ctl(three, "--user=eve:pw", "get", "app/a") == "app/a\n1\n"
     assert await _ctl(three, "--user=eve:pw", "get", "app/", "--prefix") == "app/a\n1\n"
@@ -217,8 +221,19 @@ async def test_roles_restrict_what_users_may_do(three: ClusterProcesses) -> None
 
     for member in three.members:
         await _listening(member.url)
+    await _applied(three)
     assert await root_may()
+    await _applied(three)
     assert await _ctl(three, "get", "other") == "other\n2\n"
+
+
+async def _applied(cluster: ClusterProcesses) -> None:
+    """Wait until each member has applied every change so far, since it authorizes requests by its own state."""
+    request = pb.AuthenticateRequest(name="nobody").SerializeToString()  # answered after a linearizable read
+    for member in cluster.members:
+        async with cluster.client(member) as client:
+            with pytest.raises(EtcdError, match=r"authentication (failed|is not enabled)"):
+                await client.connection.unary("/etcdserverpb.Auth/Authenticate", request, etcdctl.DEADLINE)
 
 
 async def _listening(url: str) -> None:

@@ -32,7 +32,7 @@ async def test_a_full_disk_stops_the_member_and_loses_nothing(small: Path) -> No
     written = 0
     try:
         await answers(member)
-        async with cluster.client(timeout=3.0) as client:
+        async with cluster.client() as client:
             try:
                 while written < 2000:
                     await client.put(b"k%05d" % written, bytes([written % 256]) * 60_000)

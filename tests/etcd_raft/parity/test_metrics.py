@@ -8,7 +8,7 @@ import httpx
 import pytest
 
 from minik8s.etcd_raft.client import EtcdError
-from tests.etcd_raft.processes import ClusterProcesses, answers, real_etcd
+from tests.etcd_raft.processes import STABLE, ClusterProcesses, answers, real_etcd
 from tests.ports import free_ports
 from tests.waiting import eventually_async, stretched
 
@@ -52,7 +52,7 @@ def total(samples: Samples, name: str, **labels: str) -> float:
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ClusterProcesses]:
-    found = ClusterProcesses(tmp_path_factory.mktemp("three"), 3, ["--log-level=warn"])
+    found = ClusterProcesses(tmp_path_factory.mktemp("three"), 3, STABLE)
     for member, port in zip(found.members, free_ports(3), strict=True):
         member.flags = [*member.flags, f"--listen-metrics-urls=http://127.0.0.1:{port}"]
     found.start()

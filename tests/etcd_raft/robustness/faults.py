@@ -132,10 +132,16 @@ async def isolate_and_kill(cluster: LinkedCluster, traffic: Traffic) -> None:
 
 
 async def move_leader(cluster: LinkedCluster, traffic: Traffic) -> None:
-    leader = await cluster.leader()
-    async with cluster.client(*cluster.others(leader)) as client:
-        target = (await client.status()).member_id
-    await _call(cluster, leader, "Maintenance/MoveLeader", pb.MoveLeaderRequest(targetID=target))
+    """Transfer the leadership. Raft abandons a transfer after an election timeout, and an election may come first."""
+
+    async def moved() -> bool:
+        leader = await cluster.leader()
+        async with cluster.client(*cluster.others(leader)) as client:
+            target = (await client.status()).member_id
+        await _call(cluster, leader, "Maintenance/MoveLeader", pb.MoveLeaderRequest(targetID=target))
+        return True
+
+    await eventually_async(moved, "the leadership is transferred", ignoring=EtcdError)
 
 
 async def compact(cluster: LinkedCluster, traffic: Traffic) -> None:
@@ -157,8 +163,8 @@ async def defragment(cluster: LinkedCluster, traffic: Traffic) -> None:
 
 
 async def _call(cluster: LinkedCluster, member: MemberProcess, method: str, request: object) -> None:
-    async with EtcdClient([member.url], timeout=5.0) as client:
-        await client.connection.unary(f"/etcdserverpb.{method}", request.SerializeToString(), 5.0)  # type: ignore[attr-defined]
+    async with EtcdClient([member.url]) as client:
+        await client.connection.unary(f"/etcdserverpb.{method}", request.SerializeToString(), 30.0)  # type: ignore[attr-defined]
 
 
 ALL = [

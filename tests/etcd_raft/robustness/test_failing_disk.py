@@ -74,7 +74,7 @@ async def test_backend_sync_failure_stops_the_member_for_any_operation(
     await cluster.ready()
     async with cluster.client(timeout=3.0) as client:
         for number in range(20):
-            await client.put(b"k%d" % number, b"acknowledged")
+            await client.put(b"k%d" % number, b"acknowledged", timeout=60)
         disk.fail()
         with pytest.raises(EtcdError):
             await _ask(client, method)

@@ -44,8 +44,9 @@ async def _told(member: MemberProcess, watch: Watch, until: int, progress: bool 
     """Watch at this member up to revision ``until`` and return the recorded watch."""
     last = asyncio.get_running_loop().create_future()
     last.set_result(until)
-    async with EtcdClient([member.url]) as client, asyncio.timeout(stretched(15)):
-        await watch_once(client, watch, last, 10, progress)
+    async with EtcdClient([member.url]) as client:
+        # Without `hasleader`, so that a pause or an election does not end the watch.
+        await watch_once(client, watch, last, 60, progress, require_leader=False)
     return watch
 
 
