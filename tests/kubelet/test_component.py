@@ -386,7 +386,8 @@ async def test_a_sandbox_that_dies_is_replaced(node: Node) -> None:
     await node.create("p")
     before = await node.running("p")
     node.runtime.kill_sandbox(next(iter(node.runtime.sandboxes)))
-    after = await node.pod("p", "new address", lambda p: p["status"].get("podIP") != before["status"]["podIP"])
+    await node.pod("p", "new address", lambda p: p["status"].get("podIP") not in (None, before["status"]["podIP"]))
+    after = await node.running("p")
     assert after["status"]["containerStatuses"][0]["restartCount"] == 1
     (event, *_) = await node.until("the event", lambda: node.events("SandboxChanged"))
     assert event["message"].startswith("Pod sandbox changed")

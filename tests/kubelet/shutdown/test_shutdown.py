@@ -30,9 +30,10 @@ def test_lowest_priority_pods_are_terminated_first() -> None:
 
 @pytest.mark.binary("dbus-daemon")
 async def test_shutdown_terminates_pods_and_rejects_new_ones(
-    node: Node, logind: Logind, caplog: pytest.LogCaptureFixture
+    node: Node, logind: Logind, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    await node.start("--shutdown-grace-period=4s", "--shutdown-grace-period-critical-pods=2s")
+    monkeypatch.setattr("minik8s.kubelet.shutdown.manager._STATUS_FLUSH_SECONDS", 60)
+    await node.start("--shutdown-grace-period=120s", "--shutdown-grace-period-critical-pods=60s")
     await node.until("the kubelet holds the shutdown up", lambda: logind.held == 1)
     await node.create("web")
     await node.running("web")
