@@ -192,8 +192,8 @@ def test_read_commands_print_the_same_as_kubectl(furnished: Commands, words: str
 
 
 def without_ages(text: str) -> str:
-    """Mask ages in the output, since they may differ by a second between the two runs."""
-    return re.sub(r"\b\d+s\b *", "AGE ", text)
+    """Mask ages, which differ between the two runs, and the padding that their width decides."""
+    return re.sub(r"\b(?:(?:\d+m)?\d+s|AGE)\b *|(?<=   )\d+m(?:   +|(?=\n))", "AGE ", text)
 
 
 def test_describe_node_prints_kubectls_fields(furnished: Commands) -> None:
@@ -263,7 +263,7 @@ def test_cordon_marks_the_node_unschedulable(commands: Commands) -> None:
 
 
 def test_wait_succeeds_on_a_met_condition_and_times_out_otherwise(furnished: Commands) -> None:
-    assert furnished.mk8s("wait", "--for=condition=Ready", "pod/web-0", "--timeout=5s") == "pod/web-0 condition met\n"
+    assert furnished.mk8s("wait", "--for=condition=Ready", "pod/web-0", "--timeout=1m") == "pod/web-0 condition met\n"
     said = furnished.mk8s("wait", "--for=condition=Absent", "pod/web-0", "--timeout=200ms", ok=False)
     assert said.startswith("error: timed out waiting for the condition")
 

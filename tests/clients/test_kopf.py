@@ -78,6 +78,9 @@ def test_an_operator_reconciles_built_in_kinds(
 
     refusal = 'admission webhook "checked.settings.tests.mk8s" denied the request: replicas has to be a number'
     cluster.wait_until(lambda: refusal in refused(), 30, "the operator's webhooks are asked")
+    # The mutating webhook has a configuration of its own.
+    dry_run = ("create", "-f", "-", "--dry-run=server", "-o", "json")
+    cluster.wait_until(lambda: "admitted" in cluster.kubectl(*dry_run, input=json.dumps(settings("1"))), 30)
     cluster.kubectl("create", "-f", "-", input=json.dumps(settings("1")))
     assert said("admitted") == "yes"
     cluster.wait_until(lambda: said("made") == "web", 30, "the ConfigMap is handled")
