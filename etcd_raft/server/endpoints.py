@@ -12,6 +12,7 @@ from google.protobuf.message import DecodeError
 from minik8s.etcd_raft.grpc.server import PROTOCOLS, Server, Streaming, Unary
 from minik8s.etcd_raft.grpc.status import Code, RpcError
 from minik8s.etcd_raft.mvcc.errors import StoreError
+from minik8s.etcd_raft.mvcc.txn import is_read_only
 from minik8s.etcd_raft.parity import administration
 from minik8s.etcd_raft.parity.access import Auth, check_permission, identify
 from minik8s.etcd_raft.parity.callcounts import CallCount, shown_code
@@ -52,6 +53,10 @@ class Call:
 
     metadata: Mapping[str, str]
     common_name: str = ""
+
+
+def _is_read(method: str, request: Any) -> bool:
+    return method in ("Range", "LeaseTimeToLive") or (method == "Txn" and is_read_only(request))
 
 
 class Api:
@@ -179,10 +184,13 @@ class Api:
         code = "Unknown"
         try:
             method = name.partition("/")[2]
-            if self.member.state.auth.enabled and method != "Authenticate":
-                self.identify(call)
-                check_permission(self.member, method, request)
+            was_enabled = self.member.state.auth.enabled
+            if was_enabled and method != "Authenticate":
+                self._authorize(method, request, call)
             reply: bytes = await run(request)
+            # A linearizable read may have waited for the entry that enables authentication.
+            if self.member.state.auth.enabled and not was_enabled and _is_read(method, request):
+                self._authorize(method, request, call)
             code = "OK"
             count.sent += 1
         except StoreError as error:
@@ -194,6 +202,10 @@ class Api:
         finally:
             count.end(code)
         return reply
+
+    def _authorize(self, method: str, request: Any, call: Caller) -> None:
+        self.identify(call)
+        check_permission(self.member, method, request)
 
     def identify(self, call: Caller) -> None:
         """Authenticate the caller and set the current user for this task."""
@@ -211,8 +223,7 @@ class Api:
     async def _snapshot(self, duplex: Duplex, call: Caller) -> None:
         request = pb.SnapshotRequest.FromString(await duplex.receive() or b"")
         if self.member.state.auth.enabled:
-            self.identify(call)
-            check_permission(self.member, "Snapshot", request)
+            self._authorize("Snapshot", request, call)
         async for part in self.maintenance.snapshot():
             await duplex.send(part)
 

@@ -20,6 +20,10 @@ from minik8s.etcd_raft.server.member import Member
 #: The authenticated user of the current request.
 current_user: ContextVar[str] = ContextVar("current_user", default="")
 
+#: The auth revision of a request that was not authorized. If this member has yet to apply an ``AuthEnable``, the
+#: request is refused as outdated when it is applied: enabling needs a root user, and so a later revision.
+_BEFORE_ANY_USER = 1
+
 # Cached, because a batch of reads or the watchers of one change all need the same header.
 _header = lru_cache(64)(wire.header)
 
@@ -51,6 +55,8 @@ class Services:
         if auth.enabled:
             request.username = current_user.get()
             request.auth_revision = auth.revision
+        else:
+            request.auth_revision = _BEFORE_ANY_USER
         return await self.node.propose(request)
 
     def response(self, applied: Applied) -> bytes:
