@@ -41,11 +41,19 @@ class LogRotation:
         for id, path in self._paths.items():
             if not path:
                 continue
-            if (
-                not os.path.exists(path) or os.path.getsize(path) > self._limits.max_size
-            ):  # it was renamed, but the runtime never reopened it
-                put_aside(path, self._limits.max_files)
-                await self._connection.call(pb.ReopenContainerLogRequest(container_id=id))
+            # A missing log was renamed, but the runtime never reopened it.
+            if not os.path.exists(path) or os.path.getsize(path) > self._limits.max_size:
+                await self._rotate(id, path)
+
+    async def _rotate(self, id: str, path: str) -> None:
+        rotated = put_aside(path, self._limits.max_files)
+        try:
+            await self._connection.call(pb.ReopenContainerLogRequest(container_id=id))
+        except RuntimeServiceError:
+            # The container may have exited meanwhile. Its log has to stay where readers look for it.
+            if os.path.exists(rotated) and not os.path.exists(path):
+                os.rename(rotated, path)
+            raise
 
     async def _path(self, id: str) -> str:
         answer = await self._connection.call(pb.ContainerStatusRequest(container_id=id))

@@ -52,18 +52,23 @@ class RotatingFile:
         self._open()
 
 
-def put_aside(path: str, max_files: int) -> None:
-    """Rename a log with a timestamp suffix and delete the oldest rotated files. The caller opens the new log."""
+def put_aside(path: str, max_files: int) -> str:
+    """Rename a log with a timestamp suffix, delete the oldest rotated files, and return its new path.
+
+    The caller opens the new log.
+    """
     seconds, nanoseconds = divmod(time.time_ns(), 1_000_000_000)
     clock = time.strftime("%Y%m%d-%H%M%S", time.gmtime(seconds))
+    rotated = f"{path}.{clock}.{nanoseconds:09d}"
     try:
-        posix.rename(path, f"{path}.{clock}.{nanoseconds:09d}")
+        posix.rename(path, rotated)
     except FileNotFoundError:  # it was deleted; a new one is needed anyway
         pass
     directory, _, name = path.rpartition("/")
     older = sorted(entry for entry in posix.listdir(directory) if entry.startswith(name + "."))
     for entry in older[: max(0, len(older) - max_files + 1)]:
         posix.unlink(f"{directory}/{entry}")
+    return rotated
 
 
 class LogFile:

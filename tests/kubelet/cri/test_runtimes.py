@@ -354,6 +354,8 @@ async def test_log_rotation_loses_no_lines(node: AnyNode) -> None:
         "i=0; while [ $i -lt 300 ]; do i=$((i+1)); echo a line of some length with the number $i; usleep 2000; done"
     )
     status = await node.ended(await node.run(await node.sandbox(), script))
+    # The kubelet may be in the middle of a rotation.
+    await eventually_async(Path(status.log_path).exists, "the log has its name")
     files = [*rotated(Path(status.log_path)), Path(status.log_path)]
     assert len(files) > 1
     assert [text.rpartition(" ")[2] for file in files for _s, _t, text in texts(str(file))] == [
