@@ -5,6 +5,7 @@ import logging
 import os
 import signal
 from collections.abc import AsyncIterator, Awaitable, Callable
+from typing import Any
 
 from minik8s.componentbase import syscalls
 from minik8s.kubelet.cri.api import RuntimeServiceError
@@ -65,6 +66,17 @@ class DockerSession:
         self._stream.close()
 
 
+async def _started_exec(engine: Engine, id: str) -> dict[str, Any]:
+    """Inspect an exec, waiting up to ten seconds for its process: the engine answers ``start`` before it has one."""
+    state: dict[str, Any] = {}
+    for _ in range(200):
+        state = await engine.call("exec_inspect", id)
+        if state["Pid"] or state["ExitCode"] is not None:
+            break
+        await asyncio.sleep(0.05)
+    return state
+
+
 async def execute(engine: Engine, container_id: str, command: list[str], *, stdin: bool, tty: bool) -> DockerSession:
     """Start a command in a running container and return its session."""
     options = {"stdin": stdin, "tty": tty, "stdout": True, "stderr": not tty}
@@ -83,7 +95,7 @@ async def execute(engine: Engine, container_id: str, command: list[str], *, stdi
             await asyncio.sleep(0.05)  # its output has ended already, so this is rare and short
 
     async def kill() -> None:
-        state = await engine.call("exec_inspect", id)
+        state = await _started_exec(engine, id)
         if not state["Running"] or not state["Pid"]:
             return
         # The engine has no API to kill an exec, so signal it directly; that works if we share its PID namespace.
