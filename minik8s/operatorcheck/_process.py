@@ -3,6 +3,7 @@
 import os
 import socket
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Protocol
 
@@ -96,11 +97,9 @@ class Rounds:
 
 def _is_runnable(pid: int) -> bool:
     """Return whether any thread of a process is running, waiting for a CPU, or waiting for the disk."""
-    try:
+    with suppress(OSError):  # the process, or below one of its threads, has just ended
         for thread in os.listdir(f"/proc/{pid}/task"):
-            with open(f"/proc/{pid}/task/{thread}/stat", "rb", buffering=0) as file:
+            with suppress(OSError), open(f"/proc/{pid}/task/{thread}/stat", "rb", buffering=0) as file:
                 if file.read(128).rpartition(b") ")[2][:1] in (b"R", b"D"):
                     return True
-    except OSError:
-        pass  # it has just ended
     return False

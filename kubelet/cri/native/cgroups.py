@@ -225,8 +225,9 @@ class Cgroups:
             for base, _names, _files in os.walk(directory):
                 try:
                     found |= {int(line) for line in Path(base, "cgroup.procs").read_text().split()}
-                except FileNotFoundError:  # removed meanwhile
-                    continue
+                except OSError as error:
+                    if error.errno not in (errno.ENOENT, errno.ENODEV):  # removed before or after it was opened
+                        raise
         return found - {0}
 
     def kill(self, path: str = "", seconds: float = 2.0) -> None:

@@ -1,5 +1,6 @@
 """Measures a container's resource usage from its cgroup, or from its processes if it has no cgroup."""
 
+import errno
 import os
 from pathlib import Path
 from typing import NamedTuple
@@ -24,7 +25,9 @@ def of(cgroups: Cgroups, path: str, pid: int) -> Usage | None:
     """Return the usage of the container with cgroup ``path`` and main process ``pid``, or None if it has exited."""
     try:
         return _of_cgroup(cgroups, path, pid) if cgroups.available else _of_processes(pid)
-    except (FileNotFoundError, ProcessLookupError):
+    except OSError as error:
+        if error.errno not in (errno.ENOENT, errno.ESRCH, errno.ENODEV):  # ENODEV: an open cgroup was removed
+            raise
         return None
 
 

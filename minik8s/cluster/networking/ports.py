@@ -3,6 +3,7 @@
 import os
 import socket
 from collections.abc import Iterable
+from contextlib import suppress
 from pathlib import Path
 
 _LISTEN = "0A"
@@ -87,13 +88,12 @@ def _listening_inodes(port: int) -> set[str]:
 
 def _socket_inodes(process: Path) -> set[str]:
     found = set()
-    try:
-        for descriptor in os.scandir(process / "fd"):
-            target = os.readlink(descriptor.path)
-            if target.startswith("socket:["):
-                found.add(target[8:-1])
-    except OSError:
-        pass  # the process has exited, or belongs to another user
+    with suppress(OSError):  # the process has exited, or belongs to another user
+        for number in os.listdir(process / "fd"):
+            with suppress(FileNotFoundError):  # closed meanwhile
+                target = os.readlink(process / "fd" / number)
+                if target.startswith("socket:["):
+                    found.add(target[8:-1])
     return found
 
 
