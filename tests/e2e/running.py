@@ -128,6 +128,14 @@ class Running:
         return "\n".join(parts)
 
 
+#: A write that may be repeated: after a lost response, ``create`` would fail for ever.
+APPLY = ("apply", "--server-side", "--validate=false", "-f", "-")
+
+
+def config_map(name: str) -> str:
+    return json.dumps({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}})
+
+
 def deployment(name: str, replicas: int = 2, image: str = "mk8s.local/host") -> dict[str, Any]:
     """Return a Deployment whose pods serve their own name on port 8080."""
     serve = (

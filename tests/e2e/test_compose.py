@@ -20,7 +20,7 @@ from minik8s.cli.prerequisites import compose_command
 from minik8s.kubelet.network.namespaces import entered
 from tests.addons.dashboard.browser import Browser, serving
 from tests.e2e.private_engine import PrivateEngine, private_engine
-from tests.e2e.running import ROOT, deployment, eventually
+from tests.e2e.running import APPLY, ROOT, config_map, deployment, eventually
 
 pytestmark = [
     pytest.mark.cluster,
@@ -352,7 +352,7 @@ def test_a_manifest_runs_on_both_nodes_and_the_store_survives_the_loss_of_a_memb
 
     composed.compose("kill", "-s", "SIGKILL", "etcd-1")
     eventually(
-        lambda: "created" in composed.kubectl("create", "configmap", "without-a-member", check=False),
+        lambda: "serverside-applied" in composed.kubectl(*APPLY, stdin=config_map("without-a-member"), check=False),
         "a write with two of three members",
         30,
     )

@@ -92,6 +92,7 @@ def test_each_pod_has_a_device_of_its_own_and_the_last_waits_for_one(
         return sorted(cluster.logs(f"pod/{name}").strip() for name in pods(ready=True))
 
     cluster.wait_until(lambda: len(pods(ready=True)) == 2 and lamps() == ["lamp-1", "lamp-2"], 60)
+    cluster.wait_until(lambda: any(pod["status"].get("conditions") for pod in pods(ready=False).values()), 60)
     ((waiting, pod),) = pods(ready=False).items()
     (condition,) = pod["status"]["conditions"]
     assert (condition["reason"], condition["message"].split(". ")[0]) == (

@@ -17,11 +17,13 @@ echo LEFT
 for p in /proc/[0-9]*; do [ $p = /proc/1 ] || grep -q '^State:.*zombie' $p/status || cat $p/comm; done 2>/dev/null
 ip -o link | grep mk8s; ip netns
 """
-#: Kills the supervisor, and its guard if it has one, as soon as it has forked the store.
+#: Kills the supervisor as soon as it has forked the store, and its other children: a new guard has no pid file yet.
 CRASH = """(
 cd "$DISK"; until [ -e default/run/etcd-0.pid ]; do sleep 0.01; done
 pid() { sed 's/{"pid":\\([0-9]*\\).*/\\1/' default/run/$1.pid; }
-kill -STOP $(pid supervisor); kill -KILL $(pid guard) $(pid supervisor)
+supervisor=$(pid supervisor); store=$(pid etcd-0); kill -STOP $supervisor
+until grep -q '^State:.*stopped' /proc/$supervisor/status; do sleep 0.01; done
+kill -KILL $(cat /proc/$supervisor/task/*/children | tr ' ' '\\n' | grep -vx $store) $supervisor
 ) 2>/dev/null &"""
 
 

@@ -50,5 +50,5 @@ def test_a_pod_gets_as_many_huge_pages_as_it_asks_for(running: Running) -> None:
     eventually(ended, "the pod has ended", 30)
     assert "No space left on device" in running.kubectl("logs", "modest")
     assert running.kubectl("logs", "modest").splitlines()[-1] == str(2 << 20)
-    [scheduled] = running.get("pod", "greedy")["status"]["conditions"]
+    [scheduled] = eventually(lambda: running.get("pod", "greedy")["status"].get("conditions"), "an attempt", 30)
     assert "1 Insufficient hugepages-2Mi" in scheduled["message"]

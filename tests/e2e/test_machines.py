@@ -14,7 +14,7 @@ import pytest
 
 from minik8s.cluster.machines.agent import renew_certificates
 from tests.cluster.machines.lan import Lan
-from tests.e2e.running import Running, deployment, eventually, node_port_service
+from tests.e2e.running import APPLY, Running, config_map, deployment, eventually, node_port_service
 from tests.security.wires import inside
 
 pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.binary("kubectl", "nsenter")]
@@ -35,9 +35,9 @@ class OnLan(Running):
         given = {"check": True, "timeout": 60, **options}
         return subprocess.run(command, capture_output=True, text=True, input=given.pop("stdin", None), **given)
 
-    def reaches(self, address: str, port: int) -> bool:
+    def reaches(self, address: str, port: int, seconds: int = 60) -> bool:
         """Return whether an HTTP request from this host to the address succeeds."""
-        return self.run("curl", "--silent", "--max-time", "2", f"http://{address}:{port}/").returncode == 0
+        return self.run("curl", "--silent", "--max-time", str(seconds), f"http://{address}:{port}/").returncode == 0
 
     def traces(self) -> str:
         """Return this host's iptables rules, addresses and routes."""
@@ -118,7 +118,7 @@ def test_joined_hosts_pods_reach_all_others_and_the_host_can_leave(lan: Lan, fir
         address = pods[name]["status"]["podIP"]
         stranger.run("ip", "route", "replace", address, "via", machine.address)
         assert machine.reaches(address, 8080)
-        assert not stranger.reaches(address, 8080), "who sets a route does not get in"
+        assert not stranger.reaches(address, 8080, seconds=2), "who sets a route does not get in"
 
     second.mk8s("upgrade", "--name", second.name)
     assert second.healthy()
@@ -241,14 +241,14 @@ def test_three_control_planes_survive_the_loss_of_the_first(
         assert "the store has 2 members" in second.mk8s(*join, "--name", second.name, "--node-name", "second").stdout
         assert "the store has 3 members" in third.mk8s(*join, "--name", third.name, "--node-name", "third").stdout
         kill(first)
-        create = ("create", "configmap", "written-without-the-first")
-        eventually(lambda: "created" in second.kubectl(*create), "a leader among those that are left", 30)
-        assert third.get("configmap", create[-1])["metadata"]["name"] == create[-1]
+        name = "written-without-the-first"
+        eventually(lambda: second.kubectl(*APPLY, stdin=config_map(name)), "a leader among those that are left", 30)
+        assert third.get("configmap", name)["metadata"]["name"] == name
         first.up()
-        assert first.get("configmap", create[-1])
+        assert first.get("configmap", name)
         assert len(first.get("nodes")["items"]) == 3
         assert third.down().stderr == ""
         assert second.down().stderr == "", "each takes its member of the store along"
-        first.kubectl("delete", *create[1:])
+        first.kubectl("delete", "configmap", name)
     finally:
         third.down("--purge")

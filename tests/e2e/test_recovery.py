@@ -6,7 +6,7 @@ import urllib.request
 import pytest
 
 from minik8s.testing import Cluster
-from tests.e2e.running import Running, deployment, eventually, node_port_service, record
+from tests.e2e.running import APPLY, Running, config_map, deployment, eventually, node_port_service, record
 
 pytestmark = [pytest.mark.cluster, pytest.mark.root]
 
@@ -73,7 +73,7 @@ def test_writes_continue_after_the_leader_of_three_store_members_is_killed(mine:
         killed.kill(signal.SIGKILL)
         eventually(
             lambda number=number: (
-                mine.kubectl_run("create", "configmap", f"after-{number}", check=False).returncode == 0
+                mine.kubectl_run(*APPLY, stdin=config_map(f"after-{number}"), check=False).returncode == 0
             ),
             f"a write after {name} was killed",
             20,

@@ -21,7 +21,7 @@ from tests.kubelet.cri.conftest import Node, own_network
 from tests.kubelet.cri.conftest import native as runtime
 from tests.kubelet.cri.test_docker import busybox
 from tests.kubelet.cri.test_docker import node as engine
-from tests.waiting import stretched
+from tests.waiting import eventually_async, stretched
 
 __all__ = ["busybox", "engine", "own_network", "runtime"]
 
@@ -107,13 +107,13 @@ async def test_endless_line_is_logged_in_parts_with_bounded_memory(node: Node, t
     container = await node.run(await node.sandbox(), script, tty=tty)
     log = Path((await node.runtime.container_status(container)).log_path)
 
-    async def rotated() -> bool:
-        return len(list(log.parent.glob(log.name + ".*"))) == 4
+    def newest_rotated() -> bytes:
+        files = list(log.parent.glob(log.name + ".*"))
+        return max(files).read_bytes() if len(files) == 4 else b""
 
-    await node.until(rotated, "more than 4 MiB of that line in the log")
-    # The newest of them: the oldest goes with the next rotation, and the log itself is away for a moment then.
-    newest = max(log.parent.glob(log.name + ".*"))
-    longest = max(len(line) for line in newest.read_bytes().splitlines())
+    # Further rotations may delete any file before it is read.
+    text = await eventually_async(newest_rotated, "4 MiB of that line in the log", ignoring=FileNotFoundError)
+    longest = max(len(line) for line in text.splitlines())
     assert longest < 17_000
     assert peak_memory() - before < 10 * MIB
 

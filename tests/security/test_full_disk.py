@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import os
+import signal
 import subprocess
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
@@ -99,6 +100,13 @@ async def node(own_network: None, disk: Path, tmp_path: Path) -> AsyncIterator[S
 
 async def test_container_survives_a_full_disk_and_its_exit_is_recorded(node: SmallNode) -> None:
     container = await node.run(await node.sandbox(), FOREVER)
+    status_file = Path(f"/proc/{node.process(container)}/status")
+
+    async def traps() -> bool:
+        caught = int(status_file.read_text().partition("SigCgt:")[2].split()[0], 16)
+        return bool(caught & 1 << signal.SIGTERM - 1)
+
+    await node.until(traps, "the shell to trap SIGTERM")
     node.fill()
     await node.next_kubelet()
     assert (await node.runtime.container_status(container)).state is ContainerState.RUNNING
