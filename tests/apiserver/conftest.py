@@ -15,6 +15,7 @@ import pytest
 from minik8s.apimachinery.meta import Object
 from tests import kubectls
 from tests.apiserver.harness import TOKEN, ApiServer, Pki, Store, front_proxy_flags
+from tests.waiting import eventually_async
 
 _numbers = itertools.count(1)
 _REAL_ETCD = [pytest.mark.binary("etcd"), pytest.mark.matrix]
@@ -97,6 +98,15 @@ class Api:
         media = {"merge": "merge-patch", "json": "json-patch", "strategic": "strategic-merge-patch"}[kind]
         headers = {"content-type": f"application/{media}+json"}
         return await self.call("PATCH", path, body, code, headers=headers, params=params)
+
+    async def cached(self, path: str, written: Object) -> None:
+        """Wait until the watch cache has the revision of the object at ``path`` that a write returned."""
+
+        async def has_it() -> bool:
+            found = (await self.http.get(path, params={"resourceVersion": "0"})).json()
+            return found["metadata"].get("resourceVersion") == written["metadata"]["resourceVersion"]
+
+        await eventually_async(has_it, f"the watch cache has {path}")
 
 
 def http_client(server: ApiServer, **kwargs: Any) -> httpx.AsyncClient:

@@ -33,13 +33,7 @@ async def quota(api: Api, namespace: str, name: str, hard: Object, **spec: Any) 
     base = f"/api/v1/namespaces/{namespace}/resourcequotas"
     made = await api.create(base, {"metadata": {"name": name}, "spec": {"hard": hard, **spec}})
     made["status"] = {"hard": hard, "used": dict.fromkeys(hard, "0")}
-    written = await api.call("PUT", f"{base}/{name}/status", made)
-
-    async def counted() -> bool:
-        found = await api.get(f"{base}/{name}", resourceVersion="0")
-        return bool(found["metadata"]["resourceVersion"] == written["metadata"]["resourceVersion"])
-
-    await eventually_async(counted, "the quota is counted")
+    await api.cached(f"{base}/{name}", await api.call("PUT", f"{base}/{name}/status", made))
     return f"{base}/{name}"
 
 
@@ -141,13 +135,7 @@ async def test_a_quota_without_computed_usage_rejects_creates(api: Api, namespac
     path = await quota(api, namespace, "fresh", {"pods": "1"})
     made = await api.get(path)
     made["status"]["used"] = {}
-    written = await api.call("PUT", f"{path}/status", made)
-
-    async def cached() -> bool:
-        found = await api.get(path, resourceVersion="0")
-        return bool(found["metadata"]["resourceVersion"] == written["metadata"]["resourceVersion"])
-
-    await eventually_async(cached, "the empty count is seen")
+    await api.cached(path, await api.call("PUT", f"{path}/status", made))
     refused = await api.create(f"/api/v1/namespaces/{namespace}/pods", pod("a"), code=403)
     assert refused["message"] == 'pods "a" is forbidden: status unknown for quota: fresh, resources: pods'
 
@@ -281,13 +269,8 @@ async def label(api: Api, namespace: str, code: int = 200, **labels: str) -> Any
     headers = {"content-type": "application/merge-patch+json"}
     answer = await api.http.patch(f"/api/v1/namespaces/{namespace}", json=body, headers=headers)
     assert answer.status_code == code, answer.text
-
-    async def cached() -> bool:
-        found = await api.get(f"/api/v1/namespaces/{namespace}", resourceVersion="0")
-        return bool(found["metadata"]["resourceVersion"] == answer.json()["metadata"]["resourceVersion"])
-
     if code == 200:
-        await eventually_async(cached, "the labels are seen")
+        await api.cached(f"/api/v1/namespaces/{namespace}", answer.json())
     return answer
 
 

@@ -15,12 +15,15 @@ SPECS: dict[str, dict[str, Any]] = {
 
 async def test_a_kind_without_a_controller_warns_until_one_is_installed(api: Api, namespace: str) -> None:
     classes = "/apis/networking.k8s.io/v1/ingressclasses"
+    drivers = "/apis/storage.k8s.io/v1/csidrivers"
     await api.http.delete(classes)
-    await api.http.delete("/apis/storage.k8s.io/v1/csidrivers")
+    await api.http.delete(drivers)
 
     async def told(row: Row, name: str) -> str:
         resource = lookup(row.group, "v1", row.plural)
         assert resource is not None
+        for path in (classes, drivers):
+            await api.get(path)  # a consistent list waits for the watch cache, which the warning is based on
         body = {"metadata": {"name": f"{name}-{namespace}"}, **SPECS[row.plural]}
         answer = await api.http.post(resource.path(namespace), json=body)
         assert answer.status_code == 201, answer.text

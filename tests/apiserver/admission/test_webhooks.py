@@ -100,8 +100,10 @@ async def test_admission_review_carries_the_user_and_the_operation(
     await configure("validating", {"clientConfig": hooks.on("/see", {"allowed": True, "warnings": ["mind the step"]})})
 
     made = await api.http.post(_maps(namespace), json=_map(a="1"), params={"fieldManager": "me"})
-    await api.patch(f"{_maps(namespace)}/one", {"data": {"a": "2"}})
-    await api.call("DELETE", f"{_maps(namespace)}/one")
+    one = f"{_maps(namespace)}/one"
+    # A write that starts from an outdated cached object is admitted again.
+    await api.cached(one, await api.patch(one, {"data": {"a": "2"}}))
+    await api.call("DELETE", one)
 
     assert made.headers["warning"] == '299 - "mind the step"'
     created, updated, deleted = hooks.asked["/see"]

@@ -93,6 +93,7 @@ def test_a_conflict_is_a_real_change_and_spares_unconditional_writes(cluster, ap
 def test_only_reads_at_resource_version_zero_are_stale(cluster, api):
     for value in "12":
         cluster.apply(config_map("a", k=value))
+    assert api.get("configmaps").is_success  # a consistent list waits until the watch cache has both
     cluster.faults.stale_read("ConfigMap", times=10)
     assert api.get("configmaps/a").json()["data"] == {"k": "2"}
     assert api.get("configmaps/a?resourceVersion=0").json()["data"] == {"k": "1"}
