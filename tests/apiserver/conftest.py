@@ -99,6 +99,10 @@ class Api:
         headers = {"content-type": f"application/{media}+json"}
         return await self.call("PATCH", path, body, code, headers=headers, params=params)
 
+    async def synced(self, collection: str) -> None:
+        """Wait until the watch cache has every write to a collection so far, as a consistent list does."""
+        await self.get(collection, limit=1)
+
     async def cached(self, path: str, written: Object) -> None:
         """Wait until the watch cache has the revision of the object at ``path`` that a write returned."""
 

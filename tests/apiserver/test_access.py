@@ -4,7 +4,6 @@ import httpx
 
 from tests.apiserver.conftest import ANY_STORE, Api, http_client
 from tests.apiserver.harness import ApiServer
-from tests.waiting import eventually_async
 
 pytestmark = ANY_STORE
 
@@ -50,11 +49,8 @@ async def test_service_account_tokens_work_until_their_account_is_gone(
     async with http_client(server, headers={"authorization": f"Bearer {token}"}) as client:
         assert (await client.get("/api")).status_code == 200
         await api.call("DELETE", f"{path}/robot")
-
-        async def refused() -> bool:
-            return (await client.get("/api")).status_code == 401
-
-        await eventually_async(refused, "the token is refused")
+        await api.synced(path)
+        assert (await client.get("/api")).status_code == 401
 
 
 async def test_a_token_for_another_audience_is_rejected(server: ApiServer, api: Api, namespace: str) -> None:

@@ -79,6 +79,7 @@ async def path(api: Api, namespace: str, kubelet: FakeKubelet) -> str:
     status: dict[str, Any] = {"addresses": [{"type": "InternalIP", "address": "127.0.0.1"}]}
     status["daemonEndpoints"] = {"kubeletEndpoint": {"Port": kubelet.port}}
     await api.patch("/api/v1/nodes/n9/status", {"status": status})
+    await api.synced("/api/v1/nodes")
     await api.create(f"/api/v1/namespaces/{namespace}/pods", pod("p", nodeName="n9"))
     return f"/api/v1/namespaces/{namespace}/pods/p"
 

@@ -95,6 +95,7 @@ async def test_an_exact_resource_version_lists_the_historical_state(api: Api, te
     past = await api.get(ten, resourceVersion=before, resourceVersionMatch="Exact")
     assert len(past["items"]) == 10
     assert past["metadata"]["resourceVersion"] == before
+    await api.synced(ten)
     now = await api.get(ten, resourceVersion=before, resourceVersionMatch="NotOlderThan")
     assert len(now["items"]) == 9
     assert len((await api.get(ten, resourceVersion="0"))["items"]) == 9

@@ -23,7 +23,7 @@ async def test_a_kind_without_a_controller_warns_until_one_is_installed(api: Api
         resource = lookup(row.group, "v1", row.plural)
         assert resource is not None
         for path in (classes, drivers):
-            await api.get(path)  # a consistent list waits for the watch cache, which the warning is based on
+            await api.synced(path)
         body = {"metadata": {"name": f"{name}-{namespace}"}, **SPECS[row.plural]}
         answer = await api.http.post(resource.path(namespace), json=body)
         assert answer.status_code == 201, answer.text

@@ -132,7 +132,7 @@ async def test_a_watch_without_a_version_starts_with_existing_objects(api: Api, 
     await api.create(path, config_map("a"))
     origins: tuple[dict[str, Any], ...] = ({}, {"resourceVersion": "0"})
     for query in origins:
-        await api.get(path)  # a consistent list waits for the watch cache, from which "0" starts
+        await api.synced(path)
         async with watching(api, path, **query) as watch:
             assert await watch.take(1) == [("ADDED", "a")]
             name = f"b{len(query)}"

@@ -38,6 +38,7 @@ async def configure(api: Api, namespace: str) -> AsyncIterator[Configure]:
         for plural, content in (("policies", policy), ("policybindings", bound)):
             await api.create(f"{_KINDS}/validatingadmission{plural}", {"metadata": {"name": name}, "spec": content})
             made.append(f"{_KINDS}/validatingadmission{plural}/{name}")
+            await api.synced(f"{_KINDS}/validatingadmission{plural}")
         sent = {"metadata": {"name": "mark", "labels": {_MARK: name}}}
 
         async def in_force():
@@ -50,6 +51,7 @@ async def configure(api: Api, namespace: str) -> AsyncIterator[Configure]:
     yield create
     for path in made:
         await api.call("DELETE", path)
+        await api.synced(path.rpartition("/")[0])
 
 
 def _maps(namespace: str) -> str:

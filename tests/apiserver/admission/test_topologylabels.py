@@ -9,6 +9,7 @@ async def test_a_pod_gets_the_zone_of_its_node_when_it_is_bound(api: Api, namesp
     node, pods = f"node-{namespace}", f"/api/v1/namespaces/{namespace}/pods"
     labels = {"topology.kubernetes.io/zone": "a", "topology.kubernetes.io/region": "north", "rack": "7"}
     await api.create("/api/v1/nodes", {"metadata": {"name": node, "labels": labels}})
+    await api.synced("/api/v1/nodes")
     await api.create(pods, pod("bound"))
     target: Object = {"metadata": {"name": "bound"}, "target": {"name": node}}
     await api.create(f"{pods}/bound/binding", target)

@@ -52,6 +52,7 @@ async def configure(api: Api, hooks: WebhookServer, namespace: str) -> AsyncIter
         }  # fmt: skip
         await api.create(path, {"metadata": {"name": name}, "webhooks": [*full, marker]})
         made.append(f"{path}/{name}")
+        await api.synced(path)
         sent = {"metadata": {"name": "mark", "labels": {_MARK: name}}}
 
         async def in_force():
@@ -64,6 +65,7 @@ async def configure(api: Api, hooks: WebhookServer, namespace: str) -> AsyncIter
     yield create
     for path in made:
         await api.call("DELETE", path)
+        await api.synced(path.rpartition("/")[0])
 
 
 def _maps(namespace: str) -> str:

@@ -81,6 +81,7 @@ async def test_a_bootstrap_token_authenticates_a_joining_machine(server: ApiServ
     async with http_client(server, headers={"authorization": f"Bearer {TOKEN}"}) as http:
         admin = Api(http)
         await admin.create(path, {**secret, "stringData": data | group})
+        await admin.synced(path)
         found = await who(server, "abcdef.0123456789abcdef")
         assert found is not None
         assert found["username"] == "system:bootstrap:abcdef"
@@ -93,6 +94,7 @@ async def test_a_bootstrap_token_authenticates_a_joining_machine(server: ApiServ
             {"auth-extra-groups": "", "usage-bootstrap-authentication": "false"},
         ):
             await admin.patch(f"{path}/bootstrap-token-abcdef", {"stringData": change})
+            await admin.synced(path)
             assert await who(server, "abcdef.0123456789abcdef") is None, change
 
 

@@ -107,6 +107,7 @@ async def test_a_bound_token_is_invalid_once_its_object_is_deleted(
     token = (await token_of(api, accounts, boundObjectRef=reference))["status"]["token"]
     assert await works(server, token)
     await api.call("DELETE", f"{path}/{name}", {"gracePeriodSeconds": 0})
+    await api.synced(path)
     assert not await works(server, token)
 
 

@@ -316,5 +316,6 @@ async def test_a_quota_counts_custom_resources(api: Api, namespace: str, define:
     quotas = f"/api/v1/namespaces/{namespace}/resourcequotas"
     quota = await api.create(quotas, {"metadata": {"name": "q"}, "spec": {"hard": hard}})
     await api.call("PUT", f"{quotas}/q/status", {**quota, "status": {"hard": hard, "used": dict.fromkeys(hard, "0")}})
+    await api.synced(quotas)
     await api.create(here, instance(crd))
     assert "exceeded quota: q" in (await api.create(here, instance(crd, "second"), 403))["message"]
