@@ -74,6 +74,8 @@ async def _started_exec(engine: Engine, id: str) -> dict[str, Any]:
         if state["Pid"] or state["ExitCode"] is not None:
             break
         await asyncio.sleep(0.05)
+    else:
+        logger.warning("exec %s has no process after ten seconds; if it starts later, it is not killed", id[:12])
     return state
 
 
