@@ -97,7 +97,7 @@ class Rounds:
 
 def _is_runnable(pid: int) -> bool:
     """Return whether any thread of a process is running, waiting for a CPU, or waiting for the disk."""
-    with suppress(OSError):  # the process, or below one of its threads, has just ended
+    with suppress(OSError):  # the process or one of its threads may end meanwhile
         for thread in os.listdir(f"/proc/{pid}/task"):
             with suppress(OSError), open(f"/proc/{pid}/task/{thread}/stat", "rb", buffering=0) as file:
                 if file.read(128).rpartition(b") ")[2][:1] in (b"R", b"D"):
