@@ -32,9 +32,11 @@ from minik8s.etcd_raft.client import EtcdError
 log = logging.getLogger(__name__)
 NAMESPACES = ("default", "kube-system", "kube-public", "kube-node-lease")
 LEASES = "masterleases/"
-_LEASE_SECONDS, _RENEW_SECONDS = 15, 10.0
+_LEASE_SECONDS = 15
+_RENEW_SECONDS = 10.0
 _RETRY_SECONDS = 1.0
-SERVICE, DNS_SERVICE = "kubernetes", "kube-dns"
+SERVICE = "kubernetes"
+DNS_SERVICE = "kube-dns"
 AUTHENTICATION = "extension-apiserver-authentication"
 _CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\n?")
 
@@ -304,7 +306,8 @@ class _LeaseEndpointReconciler:
             await self._leave()
 
     async def _renew(self) -> None:
-        client, store = self._context.store.client, self._context.store
+        client = self._context.store.client
+        store = self._context.store
         if self._lease and await client.lease_keep_alive(self._lease) > 0:
             return
         self._lease = (await client.lease_grant(_LEASE_SECONDS)).id

@@ -90,7 +90,8 @@ def _follow_keys(context: Context) -> None:
         return
     from minik8s.apiserver.encryption.store import EncryptedStore
 
-    store, reload = context.store, context.options.encryption_provider_config_automatic_reload
+    store = context.store
+    reload = context.options.encryption_provider_config_automatic_reload
     assert isinstance(store, EncryptedStore), "there is a configuration"
     if store.plugins or reload:
         context.health.add("kms-providers", store.healthy)
@@ -126,7 +127,8 @@ def _webhook(options: Options) -> "AuthorizationWebhook | None":
 
 
 def _allocate(context: Context) -> None:
-    services, addresses = lookup("", "v1", "services"), lookup("networking.k8s.io", "v1", "ipaddresses")
+    services = lookup("", "v1", "services")
+    addresses = lookup("networking.k8s.io", "v1", "ipaddresses")
     assert services is not None, "services are a row of the resource table"
     assert addresses is not None, "ipaddresses are a row of the resource table"
     options = context.options
@@ -138,7 +140,8 @@ def _allocate(context: Context) -> None:
         context.store,
     )
     endpoint = context.endpoints[services]
-    endpoint.allocate, endpoint.release = allocator.allocate, allocator.release
+    endpoint.allocate = allocator.allocate
+    endpoint.release = allocator.release
     endpoint.strategy = ServiceStrategy(services, allocator.families)
 
 
@@ -159,7 +162,8 @@ def _extend(context: Context) -> None:
 
 
 def _observe(context: Context) -> None:
-    cacher, metrics = context.cacher, context.metrics
+    cacher = context.cacher
+    metrics = context.metrics
     metrics.collectors["flowcontrol"] = context.flows.collector
 
     def objects() -> list[tuple[str, int]]:

@@ -29,7 +29,8 @@ _SCHEMAS_SERVED = ("apiservice-openapi-controller", "apiservice-openapiv3-contro
 
 def add(context: Context) -> None:
     """Register all health checks, in the order of the verbose output."""
-    health, cacher = context.health, context.cacher
+    health = context.health
+    cacher = context.cacher
 
     async def ping() -> str | None:
         return None

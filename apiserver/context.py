@@ -86,12 +86,14 @@ class Context:
         Call when the first lookup failed: the CRD may just have been created through another API server.
         """
         await self.cacher.consistent()
-        before, now = request.info, RequestInfo(request.method, request.info.path)
+        before = request.info
+        now = RequestInfo(request.method, request.info.path)
         if self.custom is not None and now.resource is None:
             await self.custom.settled(f"{before.plural}.{before.group}")
             now = RequestInfo(request.method, before.path)
         if now.resource is not None:
-            now.verb, request.info = before.verb, now
+            now.verb = before.verb
+            request.info = now
         return now.resource
 
     def endpoint(self, group: str, plural: str, version: str = "v1") -> Endpoint:

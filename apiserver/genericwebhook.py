@@ -22,7 +22,8 @@ log = logging.getLogger(__name__)
 #: The largest response accepted, in bytes.
 MAX_ANSWER = 3 * 1024 * 1024
 #: Upstream's retry policy for these webhooks.
-_TRIES, _BACKOFF = 5, Backoff(0.5, factor=1.5, jitter=0.2)
+_TRIES = 5
+_BACKOFF = Backoff(0.5, factor=1.5, jitter=0.2)
 _SECONDS = 30.0
 
 

@@ -46,7 +46,8 @@ async def _all(kind: str, checks: dict[str, Check], excluded: set[str], verbose:
     The response lists each check if ``verbose`` is set or one fails. It withholds the reason for a failure, which
     only the check's own path, such as ``/readyz/etcd``, shows.
     """
-    lines, failed = [], False
+    lines = []
+    failed = False
     found: dict[Check, str | None] = {}  # several names may share one check
     for name, check in checks.items():
         if name in excluded:

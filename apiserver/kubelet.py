@@ -25,7 +25,8 @@ class Kubelets:
     def _tls(self) -> ssl.SSLContext:
         options = self._options
         if self._files is None:
-            authority, certificate = options.kubelet_certificate_authority, options.kubelet_client_certificate
+            authority = options.kubelet_certificate_authority
+            certificate = options.kubelet_client_certificate
             self._files = TlsFiles((authority, certificate, options.kubelet_client_key), self._make_context)
         return self._files.context()
 
@@ -35,7 +36,8 @@ class Kubelets:
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # Python 3.13's default rejects certificates that Go accepts
         if not options.kubelet_certificate_authority:
             # As upstream without --kubelet-certificate-authority: encrypt, but do not verify the server.
-            context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+            context.check_hostname = False
+            context.verify_mode = ssl.CERT_NONE
         if options.kubelet_client_certificate:
             context.load_cert_chain(options.kubelet_client_certificate, options.kubelet_client_key or None)
         return context

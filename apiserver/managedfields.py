@@ -74,7 +74,8 @@ def _managed_versions(strategy: Strategy) -> dict[str, Resource]:
 
 def _converter(versions: dict[str, Resource]) -> Converter:
     def convert(obj: Object, wanted: str) -> tuple[Object, Schema | None] | None:
-        source, target = versions.get(obj["apiVersion"]), versions.get(wanted)
+        source = versions.get(obj["apiVersion"])
+        target = versions.get(wanted)
         if source is None or target is None:
             return None
         if source is not target:

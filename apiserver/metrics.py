@@ -82,7 +82,8 @@ class Metrics:
         if seconds is not None:
             durations = self.durations.get(labels)
             if durations is None:
-                durations = self.durations[labels] = Histogram()
+                durations = Histogram()
+                self.durations[labels] = durations
             durations.observe(seconds)
 
     def forget(self, group: str, plural: str) -> None:

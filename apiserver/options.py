@@ -126,7 +126,8 @@ class Options(UpstreamFlags, IdentityOptions, Logging):
             object.__setattr__(self, "tls_private_key_file", os.path.join(self.cert_dir, "apiserver.key"))
         if not self.advertise_address:
             object.__setattr__(self, "advertise_address", _reachable(self.bind_address))
-        first, address = self.service_cluster_ip_range.split(",")[0], self.advertise_address
+        first = self.service_cluster_ip_range.split(",")[0]
+        address = self.advertise_address
         if (":" in first) != (":" in address):  # the kubernetes Service could not route to this server
             raise ValueError(f'service IP family "{first}" must match public address family "{address}"')
 

@@ -14,7 +14,10 @@ class Pieces:
     __slots__ = ("_end", "_length", "_parts", "_separator", "_start")
 
     def __init__(self, start: bytes, separator: bytes, parts: Sequence[bytes], end: bytes) -> None:
-        self._start, self._separator, self._parts, self._end = start, separator, parts, end
+        self._start = start
+        self._separator = separator
+        self._parts = parts
+        self._end = end
         between = len(separator) * max(len(parts) - 1, 0)
         self._length = len(start) + sum(map(len, parts)) + between + len(end)
 
@@ -29,7 +32,8 @@ class Pieces:
         if self._length <= PIECE_BYTES:
             yield bytes(self)
             return
-        parts, separator = self._parts, self._separator
+        parts = self._parts
+        separator = self._separator
         step = max(PIECE_BYTES * len(parts) // self._length, 1)
         yield self._start
         for first in range(0, len(parts), step):

@@ -152,7 +152,8 @@ def not_found_response(request: Request) -> Response:
 
 
 #: Upstream's limits in characters: for all warnings of a response, and for each one once that total is exceeded.
-_WARNINGS, _WARNING = 4096, 256
+_WARNINGS = 4096
+_WARNING = 256
 
 
 def _limited(warnings: list[str]) -> list[str]:

@@ -45,17 +45,20 @@ class Selection:
         found = cache.entries(self.scope, self.index)
         if self.matches is None:
             return found
-        matches, attributes = self.matches, cache.attributes
+        matches = self.matches
+        attributes = cache.attributes
         return [entry for entry in found if matches(attributes(entry))]
 
 
 def select(request: Request, strategy: Strategy) -> Selection:
     """Build the selection from a request's path and query. Raises 400 for an invalid selector or an unsupported field."""
-    info, options = request.info, SelectorOptions.of(request)
+    info = request.info
+    options = SelectorOptions.of(request)
     scope = f"{info.namespace}/" if info.namespace and strategy.resource.namespaced else ""
     if info.name:
         scope += info.name  # a watch of one object by its path
-    labels_text, fields_text = options.label_selector, options.field_selector
+    labels_text = options.label_selector
+    fields_text = options.field_selector
     if not labels_text and not fields_text:
         return Selection(scope, None)
     try:

@@ -24,7 +24,8 @@ def generate(options: Options) -> None:
     key = ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "kube-apiserver")])
     now = datetime.datetime.now(datetime.UTC)
-    start, end = now - datetime.timedelta(hours=1), now + datetime.timedelta(days=365)
+    start = now - datetime.timedelta(hours=1)
+    end = now + datetime.timedelta(days=365)
     certificate = (
         x509.CertificateBuilder(subject, subject, key.public_key(), x509.random_serial_number(), start, end)
         .add_extension(x509.SubjectAlternativeName(names), critical=False)

@@ -26,9 +26,12 @@ from minik8s.componentbase.world import current_world
 log = logging.getLogger(__name__)
 _KEEP_ALIVE_SECONDS = 180
 #: The time allowed for a request head to arrive (upstream's ReadHeaderTimeout), and how often that is checked.
-HEAD_SECONDS, LOOK_SECONDS = 32.0, 8.0
+HEAD_SECONDS = 32.0
+LOOK_SECONDS = 8.0
 #: Shutdown phases: announcing ``Connection: close``, finishing requests, and flushing the last writes.
-_GOODBYE_SECONDS, _GRACE_SECONDS, _LAST_WRITE_SECONDS = 0.25, 5.0, 0.05
+_GOODBYE_SECONDS = 0.25
+_GRACE_SECONDS = 5.0
+_LAST_WRITE_SECONDS = 0.05
 _PIECES_A_TURN = 8
 _NOT_READ = object()
 
@@ -80,7 +83,8 @@ class Protocol(connection.Protocol):
                 if cycle.disconnected or self.transport.is_closing():
                     return
                 self.transport.write(piece)
-        cycle.response_started = cycle.response_complete = True
+        cycle.response_started = True
+        cycle.response_complete = True
         cycle.message_event.set()
         if not cycle.keep_alive:
             self.transport.close()
@@ -124,7 +128,9 @@ class Protocol(connection.Protocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         super().connection_lost(exc)
-        lost, self._lost, self._head = self._lost, [], None
+        lost = self._lost
+        self._lost = []
+        self._head = None
         for callback in lost:
             callback()
 

@@ -16,7 +16,8 @@ from minik8s.componentbase.websocket import BINARY, TEXT, WebSocket, WebSocketEr
 #: The limit for client messages, in bytes; only a close frame is expected.
 _MOST_RECEIVED = 4096
 #: The subprotocols for logs. Without one, the bytes are sent raw.
-_BASE64, _PROTOCOLS = "base64.binary.k8s.io", ("binary.k8s.io", "base64.binary.k8s.io")
+_BASE64 = "base64.binary.k8s.io"
+_PROTOCOLS = ("binary.k8s.io", "base64.binary.k8s.io")
 
 
 def is_websocket(request: Request) -> bool:
@@ -64,7 +65,8 @@ class _SocketStream(Stream):
         if not request.header(b"sec-websocket-key"):
             raise bad_request("missing or bad WebSocket key")
         super().__init__(chunks, 101)
-        self._kind, self._protocol = kind, protocol
+        self._kind = kind
+        self._protocol = protocol
 
     async def send(self, request: Request) -> None:
         reader, writer = request.scope["connection"].take_over()

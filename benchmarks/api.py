@@ -230,7 +230,8 @@ def pod(name: str) -> str:
     return json.dumps({**POD, "metadata": {**POD["metadata"], "name": name}}, separators=(",", ":"))
 
 
-_MAPS, _PODS = "/api/v1/namespaces/bench/configmaps", "/api/v1/namespaces/%s/pods%s"
+_MAPS = "/api/v1/namespaces/bench/configmaps"
+_PODS = "/api/v1/namespaces/%s/pods%s"
 _OWN_MAP = _MAPS + "/m{w}"
 _REQUESTS: dict[str, tuple[str, ...]] = {
     "GET pod": ("GET", _PODS % ("l100", "/pod-7")),
@@ -298,7 +299,8 @@ def fixed(bench: Bench, server: ApiServer) -> Iterator[tuple[str, float, str]]:
     yield "memory after a start with 10,000 pods", empty, "MiB"
     with bench.idle_watches(2000, "/api/v1/namespaces/watched/configmaps?watch=1&allowWatchBookmarks=true"):
         yield "memory of an idle watch", (bench.memory() - empty) * 1024 / 2000, "KiB"
-        before, began = cpu_seconds(pid_of(server)), time.monotonic()
+        before = cpu_seconds(pid_of(server))
+        began = time.monotonic()
         time.sleep(10)
         yield (
             "CPU of 2,000 idle watches",

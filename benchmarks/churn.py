@@ -136,7 +136,8 @@ def live_and_die(cluster: Cluster, number: int) -> None:
     def numbered(text: str) -> str:
         return text.replace("@", str(number))
 
-    web, kind = numbered("deployment/web@"), numbered("things.g@.example.com")
+    web = numbered("deployment/web@")
+    kind = numbered("things.g@.example.com")
     with cluster.fresh_namespace("churn"):
         cluster.apply(numbered(OBJECTS))
         cluster.apply(numbered(THING))
@@ -222,7 +223,8 @@ def measure_growth(seconds: float) -> None:
     """Run rounds at a fixed rate, and print each process's size and growth."""
     samples = []
     with Cluster(nodes=2) as cluster:
-        began, rounds = time.monotonic(), 0
+        began = time.monotonic()
+        rounds = 0
         while (now := time.monotonic() - began) < seconds:
             live_and_die(cluster, rounds)
             rounds += 1

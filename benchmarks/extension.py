@@ -21,7 +21,9 @@ import httpx
 from tests.apiserver.harness import TOKEN, ApiServer, Pki, Store
 
 DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
-GROUPS, WRITES, RULES = 20, 400, 20
+GROUPS = 20
+WRITES = 400
+RULES = 20
 
 
 def definition(number: int, fields: int, rules: int = 0) -> dict[str, Any]:
@@ -31,7 +33,8 @@ def definition(number: int, fields: int, rules: int = 0) -> dict[str, Any]:
     ruled = [{"rule": f"self.f{i % 10}.size() < {i + 2}"} for i in range(rules)]
     spec = {"type": "object", "properties": properties, "x-kubernetes-validations": ruled}
     schema = {"openAPIV3Schema": {"type": "object", "properties": {"spec": spec}}}
-    group, plural = f"g{number % GROUPS}.example.com", f"things{number}"
+    group = f"g{number % GROUPS}.example.com"
+    plural = f"things{number}"
     return {
         "metadata": {"name": f"{plural}.{group}"},
         "spec": {
@@ -85,7 +88,8 @@ async def run(server: ApiServer, count: int, fields: int) -> None:
     async with httpx.AsyncClient(base_url=server.url, verify=context, headers=headers, timeout=60) as client:
         for number, what in enumerate(("first", "second", "third"), 10_000):
             print(f"{what} kind used after {await first_use(client, number, fields):.3f} s")
-        cost, gate = Cost(server), asyncio.Semaphore(8)
+        cost = Cost(server)
+        gate = asyncio.Semaphore(8)
 
         async def define(number: int) -> None:
             async with gate:

@@ -98,7 +98,8 @@ def measure(load: Load, server: ApiServer, flags: argparse.Namespace) -> None:
         for name in ("noisy", "quiet"):
             admin.post("/api/v1/namespaces", json={"metadata": {"name": name}}).raise_for_status()
         admin.post(LEASES, json={"metadata": {"name": "leader"}, "spec": {"holderIdentity": "me"}}).raise_for_status()
-        noisy, quiet = account(admin, "noisy", "robot"), account(admin, "quiet", "robot")
+        noisy = account(admin, "noisy", "robot")
+        quiet = account(admin, "quiet", "robot")
         leader = account(admin, "kube-system", "leader")
     load.run(TOKEN, 16, 0, "POST", PODS, pod("pod-{i}"), count=5000)
     others = {

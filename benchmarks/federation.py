@@ -57,7 +57,8 @@ async def seconds_until(**wanted: int) -> float:
         pods = (await client.resource("v1", "pods").list("default"))["items"]
         return len(pods) == count and all(meta.condition_is_true(pod, "Ready") for pod in pods)
 
-    began, clients = time.monotonic(), {name: Client(Config.load(str(Home(name).kubeconfig))) for name in wanted}
+    began = time.monotonic()
+    clients = {name: Client(Config.load(str(Home(name).kubeconfig))) for name in wanted}
     try:
         async with asyncio.timeout(120):
             while not all(await asyncio.gather(*(holds(clients[name], count) for name, count in wanted.items()))):
@@ -75,7 +76,8 @@ def measure(runs: int, hang: bool) -> None:
         mk8s("federation", "join", name)
     mk8s("apply", "-f", "examples/10-federation.yaml")
     asyncio.run(seconds_until(east=4, west=2))
-    moved, settled = [], []
+    moved = []
+    settled = []
     for run in range(runs):
         signal_all(Home("east"), signal.SIGSTOP if hang else signal.SIGKILL)
         try:
@@ -100,7 +102,8 @@ def main() -> None:
     parser.add_argument("--hang", action="store_true", help="stop the member's processes instead of killing them")
     options = parser.parse_args()
     os.environ.pop("KUBECONFIG", None)
-    folder = os.environ["MK8S_HOME"] = tempfile.mkdtemp(prefix="mk8s-federation-")
+    folder = tempfile.mkdtemp(prefix="mk8s-federation-")
+    os.environ["MK8S_HOME"] = folder
     try:
         measure(options.runs, options.hang)
     finally:

@@ -22,7 +22,8 @@ from typing import Any
 
 import uvloop
 
-REQUESTS, EVENTS = 2000, 2000
+REQUESTS = 2000
+EVENTS = 2000
 _BODY = b"x" * 2047 + b"\n"
 
 
@@ -84,7 +85,8 @@ def _client(name: str, url: str) -> tuple[Any, Any, Any]:
 
 
 async def _measure(name: str, url: str) -> dict[str, float]:
-    memory, began = _resident_mib(), time.process_time()
+    memory = _resident_mib()
+    began = time.process_time()
     get, watch, close = _client(name, url)
     await get()
     loaded = time.process_time()

@@ -121,7 +121,8 @@ def main() -> None:
         uvloop.run(_serve_endpoint(*options.serve) if len(options.serve) == 1 else _serve_proxy(*options.serve))
         return
     serve = (sys.executable, "-m", "benchmarks.ingress", "--serve")
-    endpoint, load = free_port(), (options.seconds, options.connections)
+    endpoint = free_port()
+    load = (options.seconds, options.connections)
     with tempfile.TemporaryDirectory() as folder, _running(*serve, str(endpoint)) as pid:
         _measure("the endpoint alone", pid, endpoint, *load)
         for name, ingresses in (("the proxy alone", 0), (f"{INGRESSES:,} Ingresses", INGRESSES)):
@@ -129,7 +130,8 @@ def main() -> None:
             with _running(*serve, str(port), str(endpoint), str(ingresses)) as pid:
                 _measure(name, pid, port, *load)
         if shutil.which("nginx"):
-            port, file = free_port(), Path(folder, "nginx.conf")
+            port = free_port()
+            file = Path(folder, "nginx.conf")
             file.write_text(_NGINX.format(folder=folder, endpoint=endpoint, port=port))
             with _running("nginx", "-c", str(file)) as pid:
                 _measure("nginx", pid, port, *load)

@@ -29,7 +29,8 @@ from minik8s.componentbase import netns
 from minik8s.kubeclient import Client, Config
 from minik8s.testing import Cluster
 
-NODE, OTHER = "node-1", "node-2"
+NODE = "node-1"
+OTHER = "node-2"
 DNS = "10.96.0.10"
 
 
@@ -44,7 +45,8 @@ def pod(name: str, *command: str, node: str = NODE, claim: str = "") -> dict[str
 
 async def running(client: Client, made: dict[str, Any]) -> float:
     """Create a pod and return the seconds until the API server reports it Running."""
-    pods, began = client.resource("v1", "pods"), time.monotonic()
+    pods = client.resource("v1", "pods")
+    began = time.monotonic()
     version = (await pods.create(made, "default"))["metadata"]["resourceVersion"]
     only = f"metadata.name={made['metadata']['name']}"
     async for event in pods.watch("default", resource_version=version, field_selector=only):
@@ -102,7 +104,8 @@ def _cpu(pid: int) -> float:
 
 async def services(cluster: Cluster, client: Client) -> None:
     """Measure how fast an endpoint change takes effect among 1,000 Services of ten endpoints each."""
-    plural, slices = client.resource("v1", "services"), client.resource("discovery.k8s.io/v1", "endpointslices")
+    plural = client.resource("v1", "services")
+    slices = client.resource("discovery.k8s.io/v1", "endpointslices")
     # Addresses in a node's own range, so that early connections stay inside the cluster.
     network = ipaddress.ip_network((await client.resource("v1", "nodes").get(OTHER))["spec"]["podCIDR"])
     unused = [str(network[-back]) for back in range(2, 12)]
@@ -123,7 +126,8 @@ async def services(cluster: Cluster, client: Client) -> None:
         }
 
     ips = [await make(number) for number in range(1000)]
-    taken, kubelet = [], _address(cluster, OTHER)
+    taken = []
+    kubelet = _address(cluster, OTHER)
     for number in range(5):
         await asyncio.sleep(2)
         began = time.monotonic()

@@ -29,7 +29,9 @@ from minik8s.etcd_raft.client import EtcdClient, op_put
 from minik8s.kubeclient import Client, Config, TransportError
 from minik8s.testing import Cluster
 
-SET_SIZE, REST_SECONDS, API_SERVER = 1000, 20.0, "apiserver-0"
+SET_SIZE = 1000
+REST_SECONDS = 20.0
+API_SERVER = "apiserver-0"
 MODEL = """
 apiVersion: apps/v1
 kind: ReplicaSet
@@ -61,7 +63,8 @@ def cpu_seconds(cluster: Cluster) -> dict[str, float]:
 def copies(owner: Object, pod: Object, nodes: list[Object], count: int) -> Iterator[Object]:
     """Yield ``count`` copies of a pod, spread over the nodes, and a copy of its ReplicaSet for each ``SET_SIZE``."""
     for first in range(0, count, SET_SIZE):
-        name, uid = f"set-{first // SET_SIZE}".encode(), str(uuid.uuid4()).encode()
+        name = f"set-{first // SET_SIZE}".encode()
+        uid = str(uuid.uuid4()).encode()
         one, text = (
             orjson.dumps(o).replace(b"model", name).replace(meta.uid(owner).encode(), uid) for o in (owner, pod)
         )
@@ -70,7 +73,8 @@ def copies(owner: Object, pod: Object, nodes: list[Object], count: int) -> Itera
         yield replica_set
         token = pod["spec"]["volumes"][0]["name"].encode()
         for number in range(first, min(first + SET_SIZE, count)):
-            node, copy = nodes[number % len(nodes)], orjson.loads(text.replace(token, b"kube-api-access-%d" % number))
+            node = nodes[number % len(nodes)]
+            copy = orjson.loads(text.replace(token, b"kube-api-access-%d" % number))
             address = str(ipaddress.ip_network(node["spec"]["podCIDR"])[2 + number // len(nodes)])
             host = node["status"]["addresses"][0]["address"]
             copy["metadata"].update(name=f"{name.decode()}-{number}", uid=str(uuid.uuid4()))
@@ -82,7 +86,8 @@ def copies(owner: Object, pod: Object, nodes: list[Object], count: int) -> Itera
 
 async def write(cluster: Cluster, objects: Iterator[Object]) -> None:
     """Write objects into the store, a hundred in each transaction."""
-    pki, port = cluster.home.pki, Spec.load(cluster.home).port("etcd-0/client")
+    pki = cluster.home.pki
+    port = Spec.load(cluster.home).port("etcd-0/client")
     files = {"ca": "etcd/ca.crt", "cert": "apiserver-etcd-client.crt", "key": "apiserver-etcd-client.key"}
     async with EtcdClient([f"https://127.0.0.1:{port}"], **{k: str(pki / v) for k, v in files.items()}) as store:
         puts = []
@@ -116,7 +121,9 @@ class Steps:
     """Runs the measurements on a filled cluster and prints each."""
 
     def __init__(self, cluster: Cluster, client: Client) -> None:
-        self._cluster, self._client, self._slowest = cluster, client, 0.0
+        self._cluster = cluster
+        self._client = client
+        self._slowest = 0.0
 
     async def probe(self) -> None:
         """Renew a Lease until cancelled, and record the slowest call."""
@@ -132,7 +139,10 @@ class Steps:
     @contextlib.asynccontextmanager
     async def step(self, what: str) -> AsyncIterator[None]:
         """Print the time that a block takes, the slowest probe meanwhile, and the CPU time of each busy process."""
-        before, old, began, self._slowest = cpu_seconds(self._cluster), pids(self._cluster), time.monotonic(), 0.0
+        before = cpu_seconds(self._cluster)
+        old = pids(self._cluster)
+        began = time.monotonic()
+        self._slowest = 0.0
         yield
         now = pids(self._cluster)
         used = {n: s - (before[n] if old.get(n) == now[n] else 0) for n, s in cpu_seconds(self._cluster).items()}
@@ -145,7 +155,8 @@ class Steps:
         """Wait until no pod changes, and the scheduler and controllers use less than a tenth of a core each."""
         pods = self._client.resource("v1", "pods", metadata_only=True)
         while True:
-            before, version = cpu_seconds(self._cluster), (await pods.list(limit=1))["metadata"]["resourceVersion"]
+            before = cpu_seconds(self._cluster)
+            version = (await pods.list(limit=1))["metadata"]["resourceVersion"]
             await asyncio.sleep(3)
             after = cpu_seconds(self._cluster)
             if all(after.get(name, 1e9) - before.get(name, 0) < 0.3 for name in ("scheduler", "controllers")):
@@ -193,7 +204,8 @@ class Steps:
             await self._client.wait_ready()
         async with self.step("afterwards"):
             await asyncio.sleep(REST_SECONDS)
-        after, nodes = pids(self._cluster), (await self._client.resource("v1", "nodes").list())["items"]
+        after = pids(self._cluster)
+        nodes = (await self._client.resource("v1", "nodes").list())["items"]
         print(f"other restarts: {[name for name, pid in before.items() if after.get(name) != pid]}")
         print(f"relists: {sum(path.read_bytes()[size:].count(b'listing again') for path, size in logs.items())}")
         print(f"nodes not ready: {sum(not meta.condition_is_true(node, 'Ready') for node in nodes)}")

@@ -37,11 +37,14 @@ from minik8s.scenario.model import Scenario
 from minik8s.scenario.results import StepResult, percentile
 from minik8s.testing import Cluster
 
-CALL_SLO, POD_START_SLO, LIST_SLO = 1.0, 5.0, 30.0
+CALL_SLO = 1.0
+POD_START_SLO = 5.0
+LIST_SLO = 30.0
 NODES_PER_NAMESPACE = 100
 #: A p99 of fewer calls is only their maximum.
 MIN_CALLS = 50
-WATCHERS, WATCHED_WRITES = 500, 200
+WATCHERS = 500
+WATCHED_WRITES = 200
 Step = dict[str, Any]
 
 
@@ -55,7 +58,8 @@ class Usage(NamedTuple):
 
 def usage(cluster: Cluster) -> Usage:
     """Read the usage of the cluster's processes. The hollow kubelets count as one."""
-    cpu, pss = defaultdict[str, float](float), defaultdict[str, int](int)
+    cpu = defaultdict[str, float](float)
+    pss = defaultdict[str, int](int)
     for name in cluster.home.processes_recorded():
         if (record := pidfile.load(cluster.home.run / f"{name}.pid")) and record.alive:
             fields = Path(f"/proc/{record.pid}/stat").read_text().rpartition(")")[2].split()
@@ -126,7 +130,9 @@ async def measure(cluster: Cluster, client: Client, name: str, nodes: int, optio
     """Run one scenario, print what it cost, and return whether the SLOs were met."""
     fill = creations(name, nodes * options.pods_per_node, options.rate)
     pods = sum(step["create"]["count"] * step["create"]["replicas"] for step in fill)
-    readings, progress, shown = [usage(cluster)], Progress(), time.monotonic()
+    readings = [usage(cluster)]
+    progress = Progress()
+    shown = time.monotonic()
 
     def advanced(what: str, done: int, total: int) -> None:
         nonlocal shown
@@ -177,7 +183,8 @@ async def judge_server(client: Client) -> list[bool]:
             if sample.name == "apiserver_request_duration_seconds_bucket" and labels["resource"]:
                 resource = f"{labels['resource']}/{labels['subresource']}".removesuffix("/")
                 buckets[labels["verb"], resource][float(labels["le"])] += sample.value
-    calls, lists = [], []
+    calls = []
+    lists = []
     for (verb, resource), counts in buckets.items():
         bound = min(le for le, count in counts.items() if count >= 0.99 * counts[math.inf])
         if verb == "LIST":
@@ -193,7 +200,8 @@ async def judge_server(client: Client) -> list[bool]:
 
 async def measure_watchers(cluster: Cluster, client: Client) -> None:
     """Print the API server's memory for each watcher of one ConfigMap, and its CPU time for each event sent to one."""
-    maps, seen = client.resource("v1", "configmaps"), [0] * WATCHERS
+    maps = client.resource("v1", "configmaps")
+    seen = [0] * WATCHERS
     await maps.create({"metadata": {"name": "watched"}, "data": {"text": "x" * 1000}}, "default")
 
     async def watch(index: int) -> None:
@@ -210,7 +218,9 @@ async def measure_watchers(cluster: Cluster, client: Client) -> None:
                 await asyncio.sleep(0.002)
         return usage(cluster).cpu["apiserver"] - before
 
-    alone, before, tasks = await write("alone", 0), usage(cluster).pss["apiserver"], []
+    alone = await write("alone", 0)
+    before = usage(cluster).pss["apiserver"]
+    tasks = []
     try:
         async with asyncio.timeout(300):
             for index in range(WATCHERS):

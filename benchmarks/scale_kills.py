@@ -21,9 +21,12 @@ from minik8s.scenario.results import StepResult
 from minik8s.testing import Cluster
 
 VICTIMS = ("etcd-0", "apiserver-0", "scheduler", "controllers", "hollow-kubelet-0")
-WORKLOADS, REPLICAS = 10, 10
+WORKLOADS = 10
+REPLICAS = 10
 #: Each churn step deletes pods for this long, and its victim is killed at the fifth deletion.
-CHURN_SECONDS, CHURN_RATE, KILL_AT = 3, 10, 5
+CHURN_SECONDS = 3
+CHURN_RATE = 10
+KILL_AT = 5
 TIMEOUT = 300.0
 #: A pod's node and container IDs, none of which a kill may change.
 Placement = tuple[str, tuple[str, ...]]
@@ -33,7 +36,8 @@ class Ledger:
     """Creates numbered ConfigMaps without pause, and follows them with one watch that resumes by resourceVersion."""
 
     def __init__(self, client: Client, namespace: str) -> None:
-        self._maps, self._namespace = client.resource("v1", "configmaps"), namespace
+        self._maps = client.resource("v1", "configmaps")
+        self._namespace = namespace
         self.acknowledged: list[str] = []
         self._seen = Counter[str]()
 
@@ -109,7 +113,10 @@ def _placement(pod: Object) -> Placement:
 
 async def _pod_problems(client: Client, before: dict[str, Placement], namespace: str) -> list[str]:
     """Compare all pods with those from ``before`` the kills, and the churned workloads in ``namespace`` with their replicas."""
-    after, addresses, sizes, restarted = {}, Counter[str](), Counter[str](), []
+    after = {}
+    addresses = Counter[str]()
+    sizes = Counter[str]()
+    restarted = []
     async for pod in _pods(client):
         after[meta.uid(pod)] = _placement(pod)
         addresses[pod["status"].get("podIP", "")] += 1
@@ -144,7 +151,8 @@ async def kill_during_churn(cluster: Cluster, client: Client, say: Callable[[str
     """Kill each of :data:`VICTIMS` in turn with SIGKILL, and return what was lost or doubled. Raises ScenarioError if the
     cluster does not recover. ``say(label, text)`` gets the time that each recovery took.
     """
-    before, restarted = {meta.uid(pod): _placement(pod) async for pod in _pods(client)}, restarts(cluster)
+    before = {meta.uid(pod): _placement(pod) async for pod in _pods(client)}
+    restarted = restarts(cluster)
     killed: dict[int, str] = {}  # by step number
 
     def advanced(what: str, done: int, total: int) -> None:
@@ -161,11 +169,10 @@ async def kill_during_churn(cluster: Cluster, client: Client, say: Callable[[str
                 step.error or f"churn of {CHURN_SECONDS} s settled after {step.ended - step.began:.1f} s",
             )
 
-    run, ledger = (
-        Run(client, _scenario(), probe=False, on_progress=advanced, on_step=finished),
-        Ledger(client, "default"),
-    )
-    writing, watching = asyncio.create_task(ledger.write()), asyncio.create_task(ledger.watch())
+    run = Run(client, _scenario(), probe=False, on_progress=advanced, on_step=finished)
+    ledger = Ledger(client, "default")
+    writing = asyncio.create_task(ledger.write())
+    watching = asyncio.create_task(ledger.watch())
     try:
         result = await run.execute(keep=True)
         writing.cancel()

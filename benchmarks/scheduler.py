@@ -99,7 +99,8 @@ def main() -> None:
     for nodes in map(int, options.nodes.split(",")):
         for name, (make, selectors) in WORKLOADS.items():
             seconds = statistics.median(run(nodes, options.pods, make, selectors) for _ in range(options.runs))
-            rate, each = options.pods / seconds, seconds / options.pods * 1e6
+            rate = options.pods / seconds
+            each = seconds / options.pods * 1e6
             print(f"{nodes:5d} nodes  {name:22s} {rate:8.0f} pods/s  {each:7.0f} us a pod")
 
 

@@ -37,7 +37,8 @@ times: defaultdict[str, list[tuple[float, float]]] = defaultdict(list)
 @contextlib.contextmanager
 def timed(what: str) -> Iterator[None]:
     """Record the wall-clock and CPU seconds of the block."""
-    wall, cpu = time.perf_counter(), time.process_time()
+    wall = time.perf_counter()
+    cpu = time.process_time()
     yield
     times[what].append((time.perf_counter() - wall, time.process_time() - cpu))
 

@@ -66,7 +66,9 @@ async def report(urls: list[str], keys: int) -> None:
         await _write_all(admin, list(range(keys)))
         await _write_all(admin, random.sample(range(keys), keys))
         for name, phase in _PHASES.items():
-            began, running, times = time.monotonic(), asyncio.ensure_future(phase(admin)), []
+            began = time.monotonic()
+            running = asyncio.ensure_future(phase(admin))
+            times = []
             slow = []
             while not running.done():
                 sent = time.monotonic()

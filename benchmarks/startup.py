@@ -55,7 +55,8 @@ async def watch_stages(home: Home, began: float, up: "subprocess.Popen[str]") ->
     while not home.kubeconfig.exists() and not up.poll():
         await asyncio.sleep(0.005)
     async with Client(Config.load(str(home.kubeconfig)), timeout=2.0) as client:
-        nodes, pods = client.resource("v1", "nodes"), client.resource("v1", "pods")
+        nodes = client.resource("v1", "nodes")
+        pods = client.resource("v1", "pods")
 
         async def api() -> bool:
             return (await client.request("GET", "/readyz")).is_success

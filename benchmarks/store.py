@@ -93,7 +93,8 @@ class Cluster:
         return max(sizes)
 
     def kill(self, number: int) -> None:
-        process, self.processes[number] = self.processes[number], None
+        process = self.processes[number]
+        self.processes[number] = None
         if process is not None:
             process.send_signal(signal.SIGKILL)
             process.wait()
@@ -157,7 +158,9 @@ async def _calls(client: EtcdClient, name: str, in_flight: int, seconds: float) 
         "get": lambda n: client.get(b"k%d" % (n % KEYS)),
         "get serializable": lambda n: client.get(b"k%d" % (n % KEYS), serializable=True),
     }
-    call, times, end = calls[name], [], time.monotonic() + seconds
+    call = calls[name]
+    times = []
+    end = time.monotonic() + seconds
 
     async def worker(number: int) -> None:
         while (now := time.monotonic()) < end:
@@ -257,13 +260,15 @@ async def rates(table: Table, clusters: list[Cluster], flags: argparse.Namespace
         for _ in range(flags.rounds):
             for cluster in clusters:
                 used = loaders[cluster.kind][: 1 if in_flight == 1 else None]
-                cpu, begin = cluster.cpu_seconds(), time.monotonic()
+                cpu = cluster.cpu_seconds()
+                begin = time.monotonic()
                 jobs = [
                     loader.run(job="calls", name=name, in_flight=in_flight // len(used), seconds=flags.seconds)
                     for loader in used
                 ]
                 times = sorted(t for part in await asyncio.gather(*jobs) for t in part)
-                took, cpu = time.monotonic() - begin, cluster.cpu_seconds() - cpu
+                took = time.monotonic() - begin
+                cpu = cluster.cpu_seconds() - cpu
                 figures = {
                     "/s": len(times) / took,
                     "p50 ms": times[len(times) // 2] * 1e3,
@@ -284,7 +289,8 @@ async def rates(table: Table, clusters: list[Cluster], flags: argparse.Namespace
 
 async def many_keys(table: Table, clusters: list[Cluster], flags: argparse.Namespace) -> None:
     """Measure memory use and restart time with many 1 KiB keys."""
-    memory, restart = f"memory, {flags.keys} keys of 1 KiB", f"restart, {flags.keys} keys"
+    memory = f"memory, {flags.keys} keys of 1 KiB"
+    restart = f"restart, {flags.keys} keys"
     for cluster in clusters:
         loader = await Loader.start(cluster.urls)
         assert await loader.run(job="fill", count=flags.keys) == flags.keys

@@ -25,7 +25,8 @@ STATES = {
     "on": {"enabled": True},
     "all": {"enabled": True, "samplingRatePerMillion": 1_000_000},
 }
-PODS, MAPS = "/api/v1/namespaces/default/pods", "/api/v1/namespaces/default/configmaps"
+PODS = "/api/v1/namespaces/default/pods"
+MAPS = "/api/v1/namespaces/default/configmaps"
 WORKLOADS = {
     "GET pod": ("GET", f"{PODS}/pod-0"),
     "PATCH ConfigMap": ("PATCH", f"{MAPS}/m{{w}}", '{"data":{"k":"{r}-{i}"}}', "application/merge-patch+json"),

@@ -30,7 +30,8 @@ class ControllerClientBuilder:
     """
 
     def __init__(self, root: Client, user_agent: str) -> None:
-        self._root, self._user_agent = root, user_agent
+        self._root = root
+        self._user_agent = user_agent
         config = root.config._replace(cert=b"", key=b"", token="", token_file="")
         self._http = HttpClient(
             config.server,
@@ -56,12 +57,17 @@ class _AccountClient(Client):
     """
 
     def __init__(self, root: Client, http: HttpClient, account: str, user_agent: str) -> None:
-        self.config, self._timeout = root.config, 30.0
+        self.config = root.config
+        self._timeout = 30.0
         self.on_warning = None
-        self.tls, self._http, self.sleep = root.tls, http, http.sleep
-        self._root, self._account = root, account
+        self.tls = root.tls
+        self._http = http
+        self.sleep = http.sleep
+        self._root = root
+        self._account = account
         self._agent = f"{user_agent}/system:serviceaccount:{NAMESPACE}:{account}"
-        self._token, self._renew_at = "", 0.0
+        self._token = ""
+        self._renew_at = 0.0
         self._renewing = asyncio.Lock()
 
     async def close(self) -> None:

@@ -94,7 +94,8 @@ class DeviceTaintEvictionController(BaseController):
             if resourceclaims.is_reserved_for(pod, claim)
             for result in resourceclaims.results(resourceclaims.allocation(claim))
         ]
-        when, now = min((time for time in times if time is not None), default=None), self.clock()
+        when = min((time for time in times if time is not None), default=None)
+        now = self.clock()
         if when is not None and when > now:
             self.queue.add_after(key, when - now)
         elif when is not None:

@@ -186,7 +186,8 @@ class DisruptionController(BaseController):
         except NoTarget as error:
             message = f"Failed to calculate the number of expected pods: {error}"
             self.events.event(budget, "Warning", "CalculateExpectedPodCountFailed", message)
-            fresh, recheck = failed_status(budget, str(error), self.clock()), _RETRY_SECONDS
+            fresh = failed_status(budget, str(error), self.clock())
+            recheck = _RETRY_SECONDS
         if recheck is not None:
             self.queue.add_after(key, recheck)
         if fresh != (budget.get("status") or {}):

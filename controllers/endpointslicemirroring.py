@@ -50,7 +50,8 @@ def wanted(endpoints: Object) -> bool:
 def mirrored(endpoints: Object, most: int) -> Mirrored:
     """Convert an Endpoints object to EndpointSlice endpoints, keeping at most ``most`` addresses per subset."""
     groups: dict[Group, dict[tuple[str, str, str], Object]] = {}
-    invalid = beyond = 0
+    invalid = 0
+    beyond = 0
     for subset in endpoints.get("subsets") or ():
         ports = _port_key(subset)
         taken = 0
@@ -147,7 +148,8 @@ class EndpointSliceMirroringController(BaseController):
             self.queue.add(key)
 
     async def reconcile(self, key: str) -> None:
-        endpoints, service = self.endpoints.get(key), self.services.get(key)
+        endpoints = self.endpoints.get(key)
+        service = self.services.get(key)
         existing = self.slices.of(key)
         if existing is None:
             return

@@ -4,7 +4,8 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.tolerations import matching
 
-NOT_READY, UNREACHABLE = "node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"
+NOT_READY = "node.kubernetes.io/not-ready"
+UNREACHABLE = "node.kubernetes.io/unreachable"
 UNSCHEDULABLE = "node.kubernetes.io/unschedulable"
 
 #: The NoSchedule taint for each (condition, status).
@@ -38,12 +39,14 @@ def unknown_conditions(node: Object, now: str) -> list[Object] | None:
             created = node["metadata"].get("creationTimestamp")
             fresh = {"type": type_, "lastHeartbeatTime": created, "lastTransitionTime": now}
             conditions.append(fresh)
-            reason, message = "NodeStatusNeverUpdated", "Kubelet never posted node status."
+            reason = "NodeStatusNeverUpdated"
+            message = "Kubelet never posted node status."
         elif condition.get("status") == "Unknown":
             continue
         else:
             fresh = condition
-            reason, message = "NodeStatusUnknown", "Kubelet stopped posting node status."
+            reason = "NodeStatusUnknown"
+            message = "Kubelet stopped posting node status."
         fresh.update(status="Unknown", reason=reason, message=message, lastTransitionTime=now)
         changed = True
     return conditions if changed else None

@@ -14,7 +14,8 @@ class CidrSet:
     def __init__(self, network: Network, prefix: int) -> None:
         if prefix < network.prefixlen:
             raise ValueError(f"--node-cidr-mask-size {prefix} is bigger than the cluster CIDR {network}")
-        self.network, self.prefix = network, prefix
+        self.network = network
+        self.prefix = prefix
         self.size = 1 << (prefix - network.prefixlen)
         self._step = 1 << (network.max_prefixlen - prefix)
         self._used: set[int] = set()

@@ -32,9 +32,12 @@ class NodeLifecycleController(BaseController):
     def __init__(self, context: Context) -> None:
         super().__init__(context)
         options = context.options
-        self.period, self.grace = options.node_monitor_period, options.node_monitor_grace_period
-        self.rate, self.slow_rate = options.node_eviction_rate, options.secondary_node_eviction_rate
-        self.large_zone, self.threshold = options.large_cluster_size_threshold, options.unhealthy_zone_threshold
+        self.period = options.node_monitor_period
+        self.grace = options.node_monitor_grace_period
+        self.rate = options.node_eviction_rate
+        self.slow_rate = options.secondary_node_eviction_rate
+        self.large_zone = options.large_cluster_size_threshold
+        self.threshold = options.unhealthy_zone_threshold
         self.nodes = self.watch("v1", "nodes")
         self.leases = self.watch("coordination.k8s.io/v1", "leases", namespace="kube-node-lease")
         self.pods = self.watch_pods()
@@ -168,7 +171,8 @@ class NodeLifecycleController(BaseController):
         """Return whether the Node may be tainted NoExecute now: within its zone's rate limit, and never while all zones
         are down.
         """
-        zone, now = zone_of(node), self._now()
+        zone = zone_of(node)
+        now = self._now()
         if now < self._next_eviction.get(zone, 0.0):
             return False
         zones: dict[str, list[str]] = {}

@@ -18,7 +18,8 @@ def matches(pod_spec: Object, node: Object) -> bool:
 
 def _term_matches(term: Object, node: Object) -> bool:
     """Return whether the Node satisfies all expressions of a selector term. An empty term matches nothing."""
-    expressions, fields = term.get("matchExpressions") or (), term.get("matchFields") or ()
+    expressions = term.get("matchExpressions") or ()
+    fields = term.get("matchFields") or ()
     if not expressions and not fields:
         return False
     try:

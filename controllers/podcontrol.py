@@ -22,7 +22,8 @@ async def slow_start(count: int, call: Callable[[], Awaitable[None]]) -> tuple[i
 
     Stops after a batch with a failure: a quota or webhook that rejects one pod would reject them all.
     """
-    succeeded, batch = 0, 1
+    succeeded = 0
+    batch = 1
     while succeeded < count:
         size = min(batch, count - succeeded)
         results = await asyncio.gather(*(call() for _ in range(size)), return_exceptions=True)

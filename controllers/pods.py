@@ -146,7 +146,8 @@ def _younger_first(a: float, b: float, first: Object, second: Object, now: float
         return 0
     if not a or not b:
         return -1 if not a else 1
-    magnitude_a, magnitude_b = _magnitude(now - a), _magnitude(now - b)
+    magnitude_a = _magnitude(now - a)
+    magnitude_b = _magnitude(now - b)
     if magnitude_a == magnitude_b:
         return -1 if meta.uid(first) < meta.uid(second) else 1
     return -1 if magnitude_a < magnitude_b else 1

@@ -15,7 +15,8 @@ from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
 
 #: Maximum length of a ``generateName`` prefix, leaving room for the five random characters.
 _LONGEST = 57
-_POD, _CLAIM = "pod:", "claim:"
+_POD = "pod:"
+_CLAIM = "claim:"
 
 
 def is_done(pod: Object) -> bool:

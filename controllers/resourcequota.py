@@ -86,7 +86,8 @@ class ResourceQuotaController(BaseController):
         self.queue.add(key_of(quota))
 
     def _quota_updated(self, old: Object, new: Object) -> None:
-        before, after = old.get("status") or {}, new.get("status") or {}
+        before = old.get("status") or {}
+        after = new.get("status") or {}
         if before.get("used") != after.get("used"):
             self._changed_at[key_of(new)] = asyncio.get_running_loop().time()
         if (new.get("spec") or {}).get("hard") != after.get("hard") or old.get("spec") != new.get("spec"):

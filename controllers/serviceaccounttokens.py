@@ -15,7 +15,8 @@ from minik8s.kubeclient import ApiError
 from minik8s.kubeclient.informer import key_of
 
 TYPE = "kubernetes.io/service-account-token"
-_NAME, _UID = "kubernetes.io/service-account.name", "kubernetes.io/service-account.uid"
+_NAME = "kubernetes.io/service-account.name"
+_UID = "kubernetes.io/service-account.uid"
 _CLAIM = "kubernetes.io/serviceaccount/"
 
 
@@ -58,7 +59,8 @@ class TokensController(BaseController):
         """Return the secret's ServiceAccount, or None if it was deleted or replaced. A cache miss is confirmed on the
         API server.
         """
-        namespace, name = meta.namespace(secret), account_name(secret)
+        namespace = meta.namespace(secret)
+        name = account_name(secret)
         uid = meta.annotations(secret).get(_UID, "")
         account = self.accounts.get(f"{namespace}/{name}")
         if account is None or (uid and meta.uid(account) != uid):
@@ -90,7 +92,8 @@ class TokensController(BaseController):
             )
 
             self._key = Keys(self.context.options.service_account_private_key_file, ()).signing()
-        namespace, name = meta.namespace(account), meta.name(account)
+        namespace = meta.namespace(account)
+        name = meta.name(account)
         claims = {
             "iss": "kubernetes/serviceaccount",
             f"{_CLAIM}namespace": namespace,

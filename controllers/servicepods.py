@@ -19,7 +19,8 @@ def _chosen(service: Object) -> dict[str, str]:
 
 def _endpoint_facts(pod: Object) -> tuple[Any, ...]:
     """Return the pod fields that appear in an endpoint, so that other pod changes can be ignored."""
-    spec, status = pod.get("spec") or {}, pod.get("status") or {}
+    spec = pod.get("spec") or {}
+    status = pod.get("status") or {}
     return (
         status.get("podIPs"),
         status.get("podIP"),
@@ -39,7 +40,8 @@ class ServicePods:
     """
 
     def __init__(self, services: Informer, pods: Informer) -> None:
-        self._services, self._pods = services, pods
+        self._services = services
+        self._pods = pods
         self._listeners: list[Callable[[str], None]] = []
         self._members: dict[str, set[str]] = {}
         self._services_of: dict[str, set[str]] = {}
@@ -74,7 +76,8 @@ class ServicePods:
     # --- services
 
     def _service_added(self, service: Object) -> None:
-        key, wanted = key_of(service), _chosen(service)
+        key = key_of(service)
+        wanted = _chosen(service)
         found = labelindex.selected(self._pods, meta.namespace(service), from_set(wanted)) if wanted else ()
         members = set(map(key_of, found))
         for pod_key in self._members.get(key, set()) - members:

@@ -128,7 +128,8 @@ class StorageVersionMigrator(BaseController):
             if error.not_found:
                 return  # the kind is built in
             raise
-        generation, status = definition["metadata"]["generation"], {"conditions": definition["status"]["conditions"]}
+        generation = definition["metadata"]["generation"]
+        status = {"conditions": definition["status"]["conditions"]}
         began = meta.get_condition(definition, "StorageMigrating")
         if reason == "MigrationSucceeded":
             if began is not None and began.get("observedGeneration") == generation:

@@ -69,7 +69,8 @@ def _affinity(pod: Object, node: Object) -> Rejection | None:
 
 
 def _term_matches(term: Object, labels: dict[str, str], name: str) -> bool:
-    expressions, fields = term.get("matchExpressions") or [], term.get("matchFields") or []
+    expressions = term.get("matchExpressions") or []
+    fields = term.get("matchFields") or []
     if not expressions and not fields:
         return False
     try:

@@ -78,7 +78,8 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-_RUNTIME_RETRY, _CIDR_RETRY = Backoff(0.2, cap=5.0), Backoff(0.2, cap=30.0)
+_RUNTIME_RETRY = Backoff(0.2, cap=5.0)
+_CIDR_RETRY = Backoff(0.2, cap=30.0)
 
 
 def _sees_machine() -> bool:
@@ -104,11 +105,14 @@ class Kubelet:
         root: bool,
         secrets_in_memory: bool = False,
     ) -> None:
-        self.options, self.client = options, client
-        self.runtime, self.images = runtime, images
+        self.options = options
+        self.client = client
+        self.runtime = runtime
+        self.images = images
         self._secrets_in_memory = secrets_in_memory
         self.cidr = options.pod_cidr
-        self.pods_taken = self._sources_ready = False
+        self.pods_taken = False
+        self._sources_ready = False
         self._cidr_task: asyncio.Task[None] | None = None
 
         self.layout = Layout(options.root_dir)
@@ -131,7 +135,8 @@ class Kubelet:
     # --- construction -------------------------------------------------------------------------------------------
 
     def _build_pod_sources(self) -> None:
-        client, statuses = self.client, self.status_manager
+        client = self.client
+        statuses = self.status_manager
         by_node = f"spec.nodeName={self.options.node_name}"
         self.pods = Informer(client.resource("v1", "pods"), field_selector=by_node, transform=without_managed_fields)
         self.pods.on(add=statuses.seen, update=lambda _, pod: statuses.seen(pod))
@@ -147,7 +152,9 @@ class Kubelet:
         self.references = ReferenceManager(self.client, self.workers.retry)
 
     def _build_volumes_and_devices(self, root: bool) -> None:
-        client, layout, state = self.client, self.layout, self.node_state
+        client = self.client
+        layout = self.layout
+        state = self.node_state
         host = NodeFiles(self.options.node_mounts, layout, sees_machine=_sees_machine())
         tokens = TokenManager(client)
         self.csi = CSIPlugin(
@@ -237,7 +244,7 @@ class Kubelet:
 
     def _build_node_reporting(self) -> None:
         options = self.options
-        self.registration = registration = NodeRegistration(
+        registration = NodeRegistration(
             self.client,
             options,
             self.machine,
@@ -250,6 +257,7 @@ class Kubelet:
             on_network_ready=self.workers.wake_all,
             volumes_in_use=self.csi.in_use,
         )
+        self.registration = registration
         self.lease = NodeLease(self.client, options.node_name, lambda: registration.uid)
         self._routes = _RouteSyncer(options.node_name, options.cluster_cidr) if netns.can_configure() else None
         # Hollow nodes need no routes, and there may be thousands.
@@ -259,7 +267,10 @@ class Kubelet:
 
     def _new_pod_sync(self, runtime_name: str) -> tuple[PodDispatcher, Housekeeping, ShutdownServer]:
         """Build the parts that start, stop and clean up pods. Call after the runtime has reported its features."""
-        runtime, cache, layout, workers = self.runtime, self.cache, self.layout, self.workers
+        runtime = self.runtime
+        cache = self.cache
+        layout = self.layout
+        workers = self.workers
         record_event = self.events.event
         settings = replace(self.settings, features=self.node_state.features)
         configs = ConfigBuilder(settings, cache, self.references, self.volumes, self.services.list, record_event)
@@ -458,7 +469,8 @@ class _RouteSyncer:
     """
 
     def __init__(self, node_name: str, cluster_cidr: str) -> None:
-        self._node_name, self._cluster_cidr = node_name, cluster_cidr
+        self._node_name = node_name
+        self._cluster_cidr = cluster_cidr
         self._task: asyncio.Task[None] | None = None
         self._again = False
 

@@ -11,7 +11,8 @@ from minik8s.apimachinery import quantity
 from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.container import spec
 
-RESOURCE, MEDIUM = "hugepages-", "HugePages"
+RESOURCE = "hugepages-"
+MEDIUM = "HugePages"
 _SYSTEM = Path("/sys/kernel/mm/hugepages")
 
 

@@ -5,9 +5,16 @@ import ctypes
 import os
 from pathlib import Path
 
-_NONBLOCK, _CLOEXEC = os.O_NONBLOCK, os.O_CLOEXEC
-_MODIFY, _CLOSE_WRITE, _MOVED_FROM, _MOVED_TO, _CREATE, _DELETE = 0x2, 0x8, 0x40, 0x80, 0x100, 0x200
-_MOVE_SELF, _DELETE_SELF = 0x800, 0x400
+_NONBLOCK = os.O_NONBLOCK
+_CLOEXEC = os.O_CLOEXEC
+_MODIFY = 0x2
+_CLOSE_WRITE = 0x8
+_MOVED_FROM = 0x40
+_MOVED_TO = 0x80
+_CREATE = 0x100
+_DELETE = 0x200
+_MOVE_SELF = 0x800
+_DELETE_SELF = 0x400
 
 GROWING = _MODIFY | _CREATE | _MOVED_TO | _MOVE_SELF | _DELETE_SELF
 #: Events for readers of whole files: none fires while a file is still being written.

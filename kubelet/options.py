@@ -289,7 +289,8 @@ class Options(Connecting, Logging):
     @property
     def thresholds(self) -> list[Threshold]:
         """The hard and soft eviction thresholds."""
-        reclaim, graces = self.eviction_minimum_reclaim, self.eviction_soft_grace_period
+        reclaim = self.eviction_minimum_reclaim
+        graces = self.eviction_soft_grace_period
         hard = [
             Threshold(signal, amount, None, reclaim.get(signal, "0")) for signal, amount in self.eviction_hard.items()
         ]

@@ -60,13 +60,15 @@ class ReferenceManager:
     """Caches referenced ConfigMaps and Secrets, and calls ``on_change(uid)`` for each pod that refers to a changed one."""
 
     def __init__(self, client: Client, on_change: Callable[[str], None]) -> None:
-        self._client, self._on_change = client, on_change
+        self._client = client
+        self._on_change = on_change
         self._watched: dict[Reference, _Watched] = {}
         self._of_pod: dict[str, set[Reference]] = {}
 
     def register(self, pod: Object) -> None:
         """Watch the objects that a pod refers to. Call again after each change of the pod."""
-        uid, wanted = pod["metadata"]["uid"], references_of(pod)
+        uid = pod["metadata"]["uid"]
+        wanted = references_of(pod)
         before = self._of_pod.get(uid, set())
         self._of_pod[uid] = wanted
         for reference in sorted(wanted - before):

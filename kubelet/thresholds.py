@@ -59,7 +59,8 @@ class PressureTracker:
     """
 
     def __init__(self, thresholds: list[Threshold], transition: float) -> None:
-        self._thresholds, self._transition = thresholds, transition
+        self._thresholds = thresholds
+        self._transition = transition
         self._since: dict[Threshold, float] = {}
         self._last: dict[str, float] = {}
         self.conditions: set[str] = set()

@@ -25,7 +25,8 @@ def _remove(path: Path, *, user: bool) -> None:
     if user:
         os.chmod(path, 0o700)
     top = os.open(path, _FOLDER)
-    ours, moved = secrets.token_hex(8), 0
+    ours = secrets.token_hex(8)
+    moved = 0
     try:
         while names := _unlink_files(top, user=user):
             for name in names:

@@ -19,7 +19,8 @@ class Balancer:
         self._clients: OrderedDict[str, tuple[str, float]] = OrderedDict()
 
     def update(self, endpoints: Sequence[Endpoint], affinity_seconds: int) -> None:
-        self._endpoints, self._affinity_seconds = list(endpoints), affinity_seconds
+        self._endpoints = list(endpoints)
+        self._affinity_seconds = affinity_seconds
         if not affinity_seconds:
             self._clients.clear()
 

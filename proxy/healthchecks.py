@@ -23,7 +23,8 @@ class ServiceHealthServer:
     """
 
     def __init__(self, tracker: ChangeTracker, healthy: Callable[[], bool], address: str = "") -> None:
-        self._tracker, self._healthy = tracker, healthy
+        self._tracker = tracker
+        self._healthy = healthy
         self._address = address or ("0.0.0.0" if tracker.family == 4 else "::")
         self._servers: dict[int, tuple[str, asyncio.Server]] = {}
         self._changed = asyncio.Event()
@@ -78,7 +79,8 @@ class ServiceHealthServer:
         """Return the complete HTTP response to a Service's health check."""
         ports = self._tracker.ports(service)
         found = {e.ip for port in ports for e in self._tracker.endpoints(service, port) if e.local and e.ready}
-        healthy, (namespace, name) = self._healthy(), service.split("/")
+        healthy = self._healthy()
+        (namespace, name) = service.split("/")
         about = {
             "service": {"namespace": namespace, "name": name},
             "localEndpoints": len(found),

@@ -28,7 +28,8 @@ log = logging.getLogger(__name__)
 _DNS_PORT = 53
 #: How often ``resolv.conf`` is read: a VPN may replace it.
 _RELOAD_SECONDS = 10.0
-_QUERY_SECONDS, _MAX_QUERIES = 10.0, 256
+_QUERY_SECONDS = 10.0
+_MAX_QUERIES = 256
 _DEFAULT_PORTS = {"http": 80, "https": 443, "socks5": 1080, "socks5h": 1080}
 _LOCALHOST = ("127.0.0.1", "::1")
 
@@ -70,7 +71,8 @@ class _DnsRelay(asyncio.DatagramProtocol):
     """
 
     def __init__(self, server: str, machine: Network) -> None:
-        self._server, self._machine = server, machine
+        self._server = server
+        self._machine = machine
         self._transport: asyncio.DatagramTransport | None = None
         self._queries: set[asyncio.Task[None]] = set()
 
@@ -109,7 +111,9 @@ class HostLoopback:
     def __init__(
         self, machine: "Executor", environ: Mapping[str, str] = os.environ, path: Path = resolvconf.PATH
     ) -> None:
-        self._machine, self._proxies, self._path = Network(machine), loopback_proxies(environ), path
+        self._machine = Network(machine)
+        self._proxies = loopback_proxies(environ)
+        self._path = path
         self._relays: dict[tuple[str, str, int], TcpRelay | _DnsRelay] = {}
         self._reported: set[tuple[str, str, int]] = set()
 

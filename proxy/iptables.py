@@ -86,7 +86,8 @@ class Tables:
         return tables
 
     def has(self, jump: Jump) -> bool:
-        head, tail = f"-A {jump.source} ", f"-j {jump.target}"
+        head = f"-A {jump.source} "
+        tail = f"-j {jump.target}"
         return any(rule.startswith(head) and rule.endswith(tail) for rule in self.rules[jump.table])
 
     def port_chains(self) -> set[str]:
@@ -122,7 +123,8 @@ class Iptables(Program):
             with tracehooks.span("iptables-restore", "", __name__, "client") as span:
                 if span is not None:
                     rules = [line for line in text.splitlines() if line.startswith("-A ")]
-                    span.summary, span.attributes["rules"] = f"{len(rules)} rules", rules
+                    span.summary = f"{len(rules)} rules"
+                    span.attributes["rules"] = rules
                 await self._run(f"{self._program}-restore", *_WAIT, "--noflush", stdin=text)
         except IptablesError:
             metrics.restore_failures.inc()

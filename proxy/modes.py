@@ -20,7 +20,11 @@ from minik8s.proxy.tracker import ChangeTracker
 
 log = logging.getLogger(__name__)
 
-_NETLINK_NETFILTER, _GET_TABLE, _REQUEST, _ERROR, _TABLE_NAME = 12, 10 << 8 | 1, 1, 2, 1
+_NETLINK_NETFILTER = 12
+_GET_TABLE = 10 << 8 | 1
+_REQUEST = 1
+_ERROR = 2
+_TABLE_NAME = 1
 
 
 async def why_unusable(mode: str, family: int) -> str | None:

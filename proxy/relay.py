@@ -26,7 +26,8 @@ class TcpRelay:
     """
 
     def __init__(self, balancer: Balancer, world: World | None = None) -> None:
-        self._balancer, self._world = balancer, world or current_world()
+        self._balancer = balancer
+        self._world = world or current_world()
         self._server: asyncio.Server | None = None
         self._connections: set[asyncio.Task[None]] = set()
 
@@ -97,7 +98,8 @@ class UdpRelay(asyncio.DatagramProtocol):
     """
 
     def __init__(self, balancer: Balancer, world: World | None = None) -> None:
-        self._balancer, self._world = balancer, world or current_world()
+        self._balancer = balancer
+        self._world = world or current_world()
         self._transport: asyncio.DatagramTransport | None = None
         self._flows: dict[Address, _UdpFlow] = {}
         self._opening: set[asyncio.Task[None]] = set()
@@ -126,7 +128,8 @@ class UdpRelay(asyncio.DatagramProtocol):
             if len(self._flows) >= _MAX_UDP_CLIENTS:
                 log.warning("datagram of %s dropped: %d clients already", addr[0], len(self._flows))
                 return
-            flow = self._flows[addr] = _UdpFlow(self, addr)
+            flow = _UdpFlow(self, addr)
+            self._flows[addr] = flow
             task = asyncio.ensure_future(self._open(flow, addr))
             self._opening.add(task)
             task.add_done_callback(self._opening.discard)
@@ -165,7 +168,8 @@ class _UdpFlow(asyncio.DatagramProtocol):
     _MAX_WAITING = 16
 
     def __init__(self, relay: UdpRelay, client: Address) -> None:
-        self._relay, self._client = relay, client
+        self._relay = relay
+        self._client = client
         self._transport: asyncio.DatagramTransport | None = None
         self._waiting: list[bytes] = []
         self._closed = False

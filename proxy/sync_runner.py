@@ -13,7 +13,8 @@ from minik8s.proxy.program import ProgramError
 
 log = logging.getLogger(__name__)
 
-_MIN_PERIOD, _MAX_PERIOD = 0.05, 1.0
+_MIN_PERIOD = 0.05
+_MAX_PERIOD = 1.0
 #: The pause after a sync, as a multiple of its duration. It is cut to ``_MAX_PERIOD``, but never below that duration.
 _PAUSE_FACTOR = 5
 MAX_RETRY = 30.0

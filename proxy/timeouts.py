@@ -15,7 +15,8 @@ log = logging.getLogger(__name__)
 def put(established: float, close_wait: float) -> None:
     """Set this network namespace's conntrack TCP timeouts, in seconds; 0 keeps the kernel's value."""
     for state, seconds in (("established", established), ("close_wait", close_wait)):
-        setting, wanted = _SETTINGS / f"nf_conntrack_tcp_timeout_{state}", str(int(seconds))
+        setting = _SETTINGS / f"nf_conntrack_tcp_timeout_{state}"
+        wanted = str(int(seconds))
         try:
             if seconds and setting.read_text().strip() != wanted:
                 setting.write_text(wanted)

@@ -107,7 +107,8 @@ class UserspaceProxy:
         forward = self._forwards.get(port_id)
         if forward is None:
             balancers = Balancer(current_world().monotonic), Balancer(current_world().monotonic)
-            forward = self._forwards[port_id] = _Forward(key, port.protocol, *balancers, {}, set())
+            forward = _Forward(key, port.protocol, *balancers, {}, set())
+            self._forwards[port_id] = forward
         self._balance(forward, port, self._tracker.endpoints(key, port))
         wanted = self._listeners(port)
         for listener in [one for one in forward.relays if one not in wanted]:

@@ -30,7 +30,8 @@ class PodAffinityTerm:
         self.selector: Selector | None = (
             from_label_selector(term["labelSelector"]) if term.get("labelSelector") is not None else None
         )
-        namespaces, selector = term.get("namespaces") or (), term.get("namespaceSelector")
+        namespaces = term.get("namespaces") or ()
+        selector = term.get("namespaceSelector")
         if not namespaces and selector is None:
             namespaces = (owner_namespace,)
         self.namespaces = frozenset(namespaces)

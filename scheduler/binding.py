@@ -40,7 +40,8 @@ class Reservations:
 
 class PodWriter:
     def __init__(self, client: Client, scheduler_name: str) -> None:
-        self._client, self._scheduler_name = client, scheduler_name
+        self._client = client
+        self._scheduler_name = scheduler_name
         self._pods = client.resource("v1", "pods")
 
     async def bind(self, pod: PodInfo, node_name: str) -> None:

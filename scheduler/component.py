@@ -121,8 +121,10 @@ class _Parts:
         budgets = informer(_BUDGETS)
         list_budgets: Callable[[], list[Object]] = budgets.list if budgets is not None else list
         rng = current_world().random
-        self.cache, nominator = Cache(), Nominator()
-        storage, devices = Storage(client), Devices(client)
+        self.cache = Cache()
+        nominator = Nominator()
+        storage = Storage(client)
+        devices = Devices(client)
         claims = DynamicResources(devices)
         setup = _setup(configuration, client, WorkloadSelectors(services, owners), storage, claims)
         self.queue = SchedulingQueue(

@@ -142,7 +142,9 @@ class DeviceReservation:
     """The claim allocations and reservations to write before a pod is bound."""
 
     def __init__(self, devices: Devices, pod: PodInfo, wanted: Sequence[PendingClaim]) -> None:
-        self._devices, self._pod, self._wanted = devices, pod, wanted
+        self._devices = devices
+        self._pod = pod
+        self._wanted = wanted
         for key, allocation in self._allocations():
             devices.promised[key] = allocation
             devices.count(key)
@@ -163,7 +165,8 @@ class DeviceReservation:
                 self._devices.count(key)
 
     async def _write(self, wanted: PendingClaim) -> None:
-        claim, api = wanted.claim, self._devices.api
+        claim = wanted.claim
+        api = self._devices.api
         for attempt in range(_TRIES):
             try:
                 self._devices.wrote(await self._written(claim, wanted.allocation))

@@ -39,8 +39,10 @@ class FitError(Exception):
         conflict: Rejection | None = None,
         narrowed_by: frozenset[str] = frozenset(),
     ) -> None:
-        self.total, self.rejections = total, rejections
-        self._left_out, self._conflict = left_out, conflict
+        self.total = total
+        self.rejections = rejections
+        self._left_out = left_out
+        self._conflict = conflict
         #: The plugins that rejected the pod; their queueing hints decide when it is retried.
         self.plugins = frozenset(r.plugin for r in rejections.values()) | narrowed_by
         if conflict is not None:

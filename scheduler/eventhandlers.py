@@ -33,8 +33,11 @@ class EventHandlers:
         needs: Sequence[LazyInformers] = (),
     ) -> None:
         """Set up the handlers. ``needs`` are on-demand caches that must sync before pods that use them are queued."""
-        self._cache, self._queue, self._nominator = cache, queue, nominator
-        self._schedulers, self._needs = schedulers, needs
+        self._cache = cache
+        self._queue = queue
+        self._nominator = nominator
+        self._schedulers = schedulers
+        self._needs = needs
 
     def attach(self, factory: InformerFactory) -> None:
         factory.informer("v1", "nodes").on(
@@ -57,7 +60,8 @@ class EventHandlers:
         self._cache.remove_node(node["metadata"]["name"])
 
     def namespace_changed(self, namespace: Object) -> None:
-        name, labels = namespace["metadata"]["name"], namespace["metadata"].get("labels") or {}
+        name = namespace["metadata"]["name"]
+        labels = namespace["metadata"].get("labels") or {}
         known = self._cache.namespace_labels.get(name)
         self._cache.namespace_labels[name] = labels
         if known is not None and known != labels:

@@ -17,7 +17,8 @@ class _Metrics:
 
     def __init__(self, world: World) -> None:
         registry = world.metrics_registry
-        counter, gauge = partial(Counter, registry=registry), partial(Gauge, registry=registry)
+        counter = partial(Counter, registry=registry)
+        gauge = partial(Gauge, registry=registry)
         histogram = partial(Histogram, registry=registry)
         self.attempts = counter(
             "scheduler_schedule_attempts",

@@ -10,7 +10,8 @@ from minik8s.scheduler.resources import Allocatable
 
 Taint = tuple[str, str, str]  # (key, value, effect)
 
-ZONE_LABEL, REGION_LABEL = "topology.kubernetes.io/zone", "topology.kubernetes.io/region"
+ZONE_LABEL = "topology.kubernetes.io/zone"
+REGION_LABEL = "topology.kubernetes.io/region"
 
 _next_generation = itertools.count(1).__next__
 
@@ -49,7 +50,11 @@ class NodeInfo:
         self.affinity_pods: dict[str, PodInfo] = {}
         self.anti_affinity_pods: dict[str, PodInfo] = {}
         self.ports: dict[HostPort, int] = {}
-        self.cpu = self.memory = self.ephemeral = self.nonzero_cpu = self.nonzero_memory = 0
+        self.cpu = 0
+        self.memory = 0
+        self.ephemeral = 0
+        self.nonzero_cpu = 0
+        self.nonzero_memory = 0
         self.extended: dict[str, int] = {}
         self.set_node(None)
 

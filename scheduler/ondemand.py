@@ -32,7 +32,8 @@ class LazyInformers:
         """Handle a change to a watched object. ``old`` is None for a creation, ``new`` for a deletion."""
 
     def informer(self, event: ClusterEvent, resource: ResourceClient) -> Informer:
-        found = self._informers[event] = Informer(resource, transform=without_managed_fields)
+        found = Informer(resource, transform=without_managed_fields)
+        self._informers[event] = found
         return found
 
     @property
@@ -60,7 +61,8 @@ class LazyInformers:
 
     async def _release_held(self, queue: Callable[[PodInfo], None]) -> None:
         await asyncio.gather(*(informer.wait_synced() for informer in self._informers.values()))
-        held, self._held = self._held, {}
+        held = self._held
+        self._held = {}
         for pod in held.values():
             queue(pod)
 

@@ -41,8 +41,10 @@ class PodInfo:
     )
 
     def __init__(self, pod: Object) -> None:
-        metadata, spec = pod["metadata"], pod["spec"]
-        self.pod, self.spec = pod, spec
+        metadata = pod["metadata"]
+        spec = pod["spec"]
+        self.pod = pod
+        self.spec = spec
         self.name: str = metadata["name"]
         self.namespace: str = metadata.get("namespace", "")
         self.key = f"{self.namespace}/{self.name}"

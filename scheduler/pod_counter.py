@@ -49,16 +49,20 @@ class PodCounter:
     __slots__ = ("_epoch", "_generation", "_namespaces", "_selector", "_terminating", "counts")
 
     def __init__(self, namespaces: frozenset[str], selector: Selector, *, terminating: bool) -> None:
-        self._namespaces, self._selector, self._terminating = namespaces, selector, terminating
+        self._namespaces = namespaces
+        self._selector = selector
+        self._terminating = terminating
         self._epoch = self._generation = -1
         self.counts: Counter[str] = Counter()  # holds no zeros
 
     def catch_up(self, cluster: ChangingCluster) -> None:
         """Bring ``counts`` up to date."""
-        candidates, counts = cluster.placed.candidates(self._namespaces, self._selector), self.counts
+        candidates = cluster.placed.candidates(self._namespaces, self._selector)
+        counts = self.counts
         changed: Iterable[tuple[str, Iterable[PodInfo]]]
         if self._epoch != cluster.epoch:
-            self._epoch, self._generation = cluster.epoch, -1
+            self._epoch = cluster.epoch
+            self._generation = -1
             counts.clear()
         if candidates is None:
             changed = ((node.name, node.pods.values()) for node in cluster.changed_since(self._generation))
@@ -80,7 +84,8 @@ class PodCounter:
 
     def by_domain(self, topology: Topology) -> dict[str, int]:
         """Return the matching pod count for every domain of a topology."""
-        found, values = topology.zeros.copy(), topology.values
+        found = topology.zeros.copy()
+        values = topology.values
         for name, count in self.counts.items():
             if name in values:
                 found[values[name]] += count
@@ -91,7 +96,9 @@ class PodCounter:
         return self._matching(node.pods.values())
 
     def _matching(self, pods: Iterable[PodInfo]) -> int:
-        namespaces, matches, found = self._namespaces, self._selector.matches, 0
+        namespaces = self._namespaces
+        matches = self._selector.matches
+        found = 0
         for pod in pods:
             if pod.namespace in namespaces and (self._terminating or not pod.deleting) and matches(pod.labels):
                 found += 1
@@ -110,7 +117,8 @@ class PodCounters:
         key = (namespaces, selector.empty, str(selector), terminating)
         tally = self._known.get(key)
         if tally is None:
-            tally = self._known[key] = PodCounter(namespaces, selector, terminating=terminating)
+            tally = PodCounter(namespaces, selector, terminating=terminating)
+            self._known[key] = tally
             if len(self._known) > _MAX_TALLIES:
                 self._known.popitem(last=False)
         else:

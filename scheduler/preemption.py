@@ -20,7 +20,8 @@ from minik8s.scheduler.pod import PodInfo
 _NO_VICTIMS = "No preemption victims found for incoming pod"
 _NOT_HELPFUL = "Preemption is not helpful for scheduling"
 # Dry runs are expensive: stop after this percentage of nodes are candidates, but not below the minimum count.
-_CANDIDATE_PERCENT, _MIN_CANDIDATES = 10, 100
+_CANDIDATE_PERCENT = 10
+_MIN_CANDIDATES = 100
 
 
 @dataclass(frozen=True, slots=True)

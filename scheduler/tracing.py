@@ -46,7 +46,8 @@ def describe_scoring(
     The algorithm keeps only sums, so the scores are computed again here, outside the span's duration.
     """
     end = now_micros()
-    span.summary, span.attributes = f"skipped, only {chosen.name} fits", {"node": chosen.name}
+    span.summary = f"skipped, only {chosen.name} fits"
+    span.attributes = {"node": chosen.name}
     if len(feasible) > 1:
         scores = _scores(plugins, pod, cluster, feasible)
         totals = {name: sum(parts.values()) for name, parts in scores.items()}

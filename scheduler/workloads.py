@@ -11,7 +11,8 @@ class WorkloadSelectors:
     """
 
     def __init__(self, services: Informer, owners: dict[tuple[str, str], Informer]) -> None:
-        self._services, self._owners = services, owners
+        self._services = services
+        self._owners = owners
         labelindex.index_selectors(services, lambda service: (service.get("spec") or {}).get("selector") or {})
 
     def selector(self, pod: PodInfo) -> Selector | None:

@@ -27,7 +27,8 @@ class CertificateRequestor(Plugin):
     async def admit(self, attributes: Attributes) -> None:
         if attributes.resource_path != _REQUESTS or attributes.obj is None:
             return
-        spec, user = attributes.obj.setdefault("spec", {}), attributes.user
+        spec = attributes.obj.setdefault("spec", {})
+        user = attributes.user
         for field in _FIELDS:
             spec.pop(field, None)
         spec["username"] = user.name
@@ -65,12 +66,14 @@ class _SignerAuthorization(Plugin):
 
 
 class CertificateApproval(_SignerAuthorization):
-    verb = refusal = "approve"
+    verb = "approve"
+    refusal = "approve"
     subresource = "approval"
 
 
 class CertificateSigning(_SignerAuthorization):
-    verb = refusal = "sign"
+    verb = "sign"
+    refusal = "sign"
     subresource = "status"
 
     def concerned(self, attributes: Attributes) -> bool:
@@ -119,7 +122,8 @@ class PodCertificateSigning(Plugin):
     async def validate(self, attributes: Attributes) -> None:
         if attributes.resource_path != "podcertificaterequests/status":
             return
-        new, old = attributes.obj or {}, attributes.old or {}
+        new = attributes.obj or {}
+        old = attributes.old or {}
         issued, before = ((o.get("status") or {}).get("certificateChain", "") for o in (new, old))
         signer = (old.get("spec") or {}).get("signerName", "")
         if issued != before and not await _is_authorized_for_signer(self._authorizer, attributes, "sign", signer):

@@ -15,7 +15,9 @@ from minik8s.apiserver.user import User
 
 _ADMINS = "resource.kubernetes.io/admin-access"
 _NODE = "authentication.kubernetes.io/node-name"
-_GROUP, _CLAIMS, _TEMPLATES = "resource.k8s.io", "resourceclaims", "resourceclaimtemplates"
+_GROUP = "resource.k8s.io"
+_CLAIMS = "resourceclaims"
+_TEMPLATES = "resourceclaimtemplates"
 
 
 class AdminAccess(Plugin):
@@ -30,10 +32,12 @@ class AdminAccess(Plugin):
         if attributes.resource.group != _GROUP or attributes.obj is None:
             return
         if attributes.resource_path == f"{_CLAIMS}/status":
-            path, granted = "status.allocation.devices.results", _allocated_admin_access(attributes.old)
+            path = "status.allocation.devices.results"
+            granted = _allocated_admin_access(attributes.old)
             asked = [] if any(granted) else _allocated_admin_access(attributes.obj)
         elif attributes.operation == "CREATE" and attributes.resource_path in (_CLAIMS, _TEMPLATES):
-            path, spec = "spec.devices.requests", attributes.obj["spec"]
+            path = "spec.devices.requests"
+            spec = attributes.obj["spec"]
             asked = _requests_admin_access(spec if attributes.resource_path == _CLAIMS else spec["spec"])
         else:
             return
@@ -96,7 +100,8 @@ class ClaimStatus(Plugin):
         verbs = [f"arbitrary-node:{attributes.verb}"]
         if _runs_on_allocated_node(attributes.user, new["allocation"]):
             verbs.insert(0, f"associated-node:{attributes.verb}")
-        said, before = new.get("devices") or [], old.get("devices") or []
+        said = new.get("devices") or []
+        before = old.get("devices") or []
         changed = [one for one in said if one not in before] + [one for one in before if one not in said]
         for driver in sorted({one["driver"] for one in changed}):
             actions = [Action(verb, _GROUP, _CLAIMS, "driver", attributes.namespace, driver) for verb in verbs]

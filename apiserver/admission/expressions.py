@@ -139,7 +139,8 @@ class MatchConditions:
         """Return whether all conditions are true. A false condition outweighs errors in others; otherwise errors raise
         EvaluationError.
         """
-        budget, errors = Budget(), list[str]()
+        budget = Budget()
+        errors = list[str]()
         for expression in self._expressions:
             try:
                 if expression.evaluate(values, budget) is False:

@@ -41,7 +41,8 @@ class LimitRanger(Plugin):
 
 def _applies(attributes: Attributes) -> bool:
     """Return whether LimitRanges apply to the request: to pods at creation and resize, and to claims also on update."""
-    resource, operation = attributes.resource, attributes.operation
+    resource = attributes.resource
+    operation = attributes.operation
     if resource.group:
         return False
     if resource.plural == "pods":
@@ -138,7 +139,8 @@ def _bounds(item: Object, requests: dict[str, Quantity], limits: dict[str, Quant
 def _minimum(item: Object, name: str, asked: Quantities) -> str | None:
     enforced = quantity.parse(item["min"][name])
     rule = f"minimum {name} usage per {item['type']} is {enforced}"
-    request, limit = asked.requests.get(name), asked.limits.get(name)
+    request = asked.requests.get(name)
+    limit = asked.limits.get(name)
     if request is None:
         return f"{rule}.  No request is specified"
     if request < enforced:
@@ -151,7 +153,8 @@ def _minimum(item: Object, name: str, asked: Quantities) -> str | None:
 def _maximum(item: Object, name: str, asked: Quantities) -> str | None:
     enforced = quantity.parse(item["max"][name])
     rule = f"maximum {name} usage per {item['type']} is {enforced}"
-    request, limit = asked.requests.get(name), asked.limits.get(name)
+    request = asked.requests.get(name)
+    limit = asked.limits.get(name)
     if limit is None:
         return f"{rule}.  No limit is specified"
     if limit > enforced:
@@ -174,7 +177,8 @@ def _maximum_request(item: Object, name: str, requests: dict[str, Quantity]) -> 
 def _ratio(item: Object, name: str, asked: Quantities) -> str | None:
     enforced = quantity.parse(item["maxLimitRequestRatio"][name])
     rule = f"{name} max limit to request ratio per {item['type']} is {enforced}"
-    request, limit = asked.requests.get(name), asked.limits.get(name)
+    request = asked.requests.get(name)
+    limit = asked.limits.get(name)
     if request is None or not request.unscaled:
         return f"{rule}, but no request is specified or request is 0"
     if limit is None or not limit.unscaled:

@@ -38,7 +38,8 @@ class NodeRestriction(Plugin):
         node = node_name(attributes.user)
         if node is None:
             return
-        what, group = attributes.resource_path, attributes.resource.group
+        what = attributes.resource_path
+        group = attributes.resource.group
         wrong: str | None = None
         if (group, what) == ("", "pods"):
             wrong = self._pod(node, attributes)
@@ -145,7 +146,8 @@ def _mirror_pod(node: str, pod: Object) -> str | None:
 
 
 def _pod_status(node: str, attributes: Attributes) -> str | None:
-    old, new = attributes.old or {}, attributes.obj or {}
+    old = attributes.old or {}
+    new = attributes.obj or {}
     if _bound_to(old) != node:
         return f"node {quote(node)} can only update pod status for pods with spec.nodeName set to itself"
     if (old["metadata"].get("labels") or {}) != (new["metadata"].get("labels") or {}):
@@ -172,7 +174,8 @@ def _node(node: str, attributes: Attributes) -> str | None:
     if attributes.operation == "UPDATE" and _owners(attributes.obj) != _owners(old):
         # With a missing owner the Node would be garbage collected, and could register again without its taints.
         return f"node {quote(node)} is not allowed to modify ownerReferences"
-    labels, before = _labels(attributes.obj), _labels(old)
+    labels = _labels(attributes.obj)
+    before = _labels(old)
     changed = sorted(key for key in {*labels, *before} if labels.get(key) != before.get(key) and not _may_set(key))
     if not changed:
         return None

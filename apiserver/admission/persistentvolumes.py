@@ -64,7 +64,8 @@ class PersistentVolumeClaimResize(Plugin):
         self._classes = classes
 
     async def validate(self, attributes: Attributes) -> None:
-        new, old = attributes.obj, attributes.old
+        new = attributes.obj
+        old = attributes.old
         if attributes.resource_path != "persistentvolumeclaims" or new is None or old is None:
             return
         if quantity.compare(_size(new), _size(old)) <= 0:

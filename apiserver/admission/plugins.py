@@ -103,7 +103,8 @@ def _factories(context: Context, configured: dict[str, Object]) -> dict[str, Cal
             listers[group, plural] = Lister(context.endpoint(group, plural).cache)
         return listers[group, plural]
 
-    pods, quotas = context.endpoint("", "pods"), context.endpoint("", "resourcequotas")
+    pods = context.endpoint("", "pods")
+    quotas = context.endpoint("", "resourcequotas")
 
     def pods_of(namespace: str) -> list[Object]:
         return [pods.decode_entry(entry) for entry in pods.cache.entries(f"{namespace}/")]

@@ -72,7 +72,8 @@ class Settings:
 
 def settings(configuration: Object) -> Settings:
     """Parse a ``PodSecurityConfiguration``, or raise ValueError."""
-    defaults, exemptions = configuration.get("defaults") or {}, configuration.get("exemptions") or {}
+    defaults = configuration.get("defaults") or {}
+    exemptions = configuration.get("exemptions") or {}
     unknown = set(defaults) - {m + s for m in _MODES for s in ("", "-version")}
     if unknown:
         raise ValueError(f"PodSecurityConfiguration: defaults has no field {', '.join(sorted(unknown))}")
@@ -116,7 +117,8 @@ def policy_of(labels: dict[str, str], defaults: Policy) -> tuple[Policy, list[Fi
             if not match and version != "latest":
                 found.append(_invalid_label(f"{mode}-version", version, 'must be "latest" or "v1.x"'))
         chosen[mode] = Standard(level, minor)
-    enforce, warn = chosen["enforce"], chosen["warn"]
+    enforce = chosen["enforce"]
+    warn = chosen["warn"]
     unsaid = _PREFIX + "warn" not in labels and "enforce" in valid_level
     if unsaid and LEVELS.index(enforce.level) > LEVELS.index(warn.level):
         minor = warn.minor if f"{_PREFIX}warn-version" in labels else enforce.minor
@@ -183,7 +185,8 @@ class PodSecurity(Plugin):
         enforced = not path
         if enforced and attributes.operation == "UPDATE" and not _is_significant_update(pod, attributes.old or {}):
             return
-        metadata, spec = pod.get("metadata") or {}, pod.get("spec") or {}
+        metadata = pod.get("metadata") or {}
+        spec = pod.get("spec") or {}
         if spec.get("runtimeClassName") in self._settings.runtime_classes:
             return
         if enforced and (found := violations(*policy.enforce, metadata, spec)):
@@ -210,7 +213,8 @@ class PodSecurity(Plugin):
         old_policy, old_wrong = policy_of(before, self._settings.defaults)
         if wrong and wrong != old_wrong:
             raise errors.invalid(attributes.resource, name, wrong)
-        new, old = policy.enforce, old_policy.enforce
+        new = policy.enforce
+        old = old_policy.enforce
         if new == old or new.level == PRIVILEGED:
             return
         if new.minor == old.minor and LEVELS.index(new.level) <= LEVELS.index(old.level):
@@ -282,7 +286,8 @@ def _is_significant_update(new: Object, old: Object) -> bool:
     """Return whether a pod update needs checking again, that is, whether its images changed; other container fields are
     immutable.
     """
-    spec, before = new.get("spec") or {}, old.get("spec") or {}
+    spec = new.get("spec") or {}
+    before = old.get("spec") or {}
     for kind in ("containers", "initContainers"):
         images, had = ([c.get("image") for c in s.get(kind) or ()] for s in (spec, before))
         if images != had:

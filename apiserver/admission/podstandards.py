@@ -375,7 +375,8 @@ def _seccomp_restricted(metadata: Object, spec: Object) -> Violation | None:
 
 # --- the table --------------------------------------------------------------------------------------------------
 
-BASELINE, RESTRICTED = "baseline", "restricted"
+BASELINE = "baseline"
+RESTRICTED = "restricted"
 #: The newest version whose rules are known; a later one, or "latest", means this one.
 NEWEST = 37
 

@@ -25,7 +25,8 @@ from minik8s.componentbase.world import current_world
 
 _ZERO = Quantity(0)
 #: Retries of a charge after a conflict, and seconds that a request waits in the queue.
-_RACES, _SECONDS = 16, 10.0
+_RACES = 16
+_SECONDS = 10.0
 
 
 class AdmissionWaiter:
@@ -64,7 +65,8 @@ class ResourceQuota(Plugin):
         endpoint.cache.listeners.append(self._on_cache_change)
 
     async def validate(self, attributes: Attributes) -> None:
-        namespace, resource = attributes.namespace, attributes.resource
+        namespace = attributes.namespace
+        resource = attributes.resource
         if not namespace or not resource.namespaced or (not self._limited and not self._lister.list(namespace)):
             return
         key = (resource.group, resource.plural)
@@ -72,7 +74,8 @@ class ResourceQuota(Plugin):
             return
         evaluator = self._evaluators.get(key)
         if evaluator is None:
-            evaluator = self._evaluators[key] = Evaluator(*key)
+            evaluator = Evaluator(*key)
+            self._evaluators[key] = evaluator
         if not evaluator.handles(attributes.operation, attributes.subresource) and not _changes_scope(
             evaluator, attributes
         ):
@@ -161,7 +164,8 @@ class ResourceQuota(Plugin):
         """Write a quota's usage. Return the current quota after a conflict, and None on success or if the quota was
         deleted.
         """
-        endpoint, metadata = self._endpoint, quota["metadata"]
+        endpoint = self._endpoint
+        metadata = quota["metadata"]
         key = f"{metadata['namespace']}/{metadata['name']}"
         status = {**(quota.get("status") or {}), "used": {name: str(amount) for name, amount in sorted(used.items())}}
         new = {**quota, "status": status}
@@ -222,7 +226,8 @@ def check_request(
     _require_scopes(quotas, evaluator, obj, limited)
     after = list(used)
     for index in relevant:
-        quota, hard = quotas[index], parsed((quotas[index].get("status") or {}).get("hard"))
+        quota = quotas[index]
+        hard = parsed((quotas[index].get("status") or {}).get("hard"))
         charge = evaluator.usage(obj) if index in entered else delta
         wanted = {name: amount for name, amount in charge.items() if name in hard and amount.unscaled}
         total = {name: used[index].get(name, _ZERO) + amount for name, amount in wanted.items()}

@@ -14,7 +14,8 @@ MOUNT_PATH = "/var/run/secrets/kubernetes.io/serviceaccount"
 _VOLUME_PREFIX = "kube-api-access-"
 _TOKEN_SECONDS = 3607  # an hour; upstream recognises its injected tokens by the odd remainder
 #: How long a pod waits for the controller to create the default account.
-_DEFAULT_ATTEMPTS, _DEFAULT_INTERVAL_SECONDS = 30, 0.05
+_DEFAULT_ATTEMPTS = 30
+_DEFAULT_INTERVAL_SECONDS = 0.05
 _MIRROR = "kubernetes.io/config.mirror"
 _ENFORCED = "kubernetes.io/enforce-mountable-secrets"
 

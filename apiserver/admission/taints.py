@@ -5,7 +5,8 @@ minutes.
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.admission_chain import Attributes, Plugin
 
-NOT_READY, UNREACHABLE = "node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"
+NOT_READY = "node.kubernetes.io/not-ready"
+UNREACHABLE = "node.kubernetes.io/unreachable"
 _SECONDS = 300
 
 

@@ -47,7 +47,8 @@ class Aggregator:
         cache = self._apiservices.cache
         names = [change.key] if change is not None else [*self._priorities, *(e.key for e in cache.entries())]
         for name in dict.fromkeys(names):
-            entry, provider = cache.get(name), self._providers.get(name)
+            entry = cache.get(name)
+            provider = self._providers.get(name)
             obj = None if entry is None else self._apiservices.decode_entry(entry)
             if obj is None:
                 self._priorities.pop(name, None)

@@ -13,7 +13,8 @@ def _condition(status: str, reason: str, message: str) -> Object:
 
 def unreachable(reference: Object, service: Object | None, endpoints: Object | None) -> Object | None:
     """Return a False condition if the APIService's Service has no usable endpoints; None if only a request can tell."""
-    name, port = f"service/{reference['name']} in {quote(reference['namespace'])}", reference["port"]
+    name = f"service/{reference['name']} in {quote(reference['namespace'])}"
+    port = reference["port"]
     if service is None:
         return _condition("False", "ServiceNotFound", f"{name} is not present")
     if service["spec"].get("type") != "ClusterIP":

@@ -67,7 +67,9 @@ def merge(own: Object, root: str, other: Any) -> Object:
     May raise any exception if ``other`` is not an OpenAPI document.
     """
     paths = {path: item for path, item in other["paths"].items() if path.startswith(f"{root}/")}
-    definitions, reached, todo = other.get("definitions") or {}, {}, _references(paths)
+    definitions = other.get("definitions") or {}
+    reached = {}
+    todo = _references(paths)
     while todo:
         name = todo.pop()
         if name not in reached:
@@ -79,7 +81,8 @@ def merge(own: Object, root: str, other: Any) -> Object:
 
 
 def _free(name: str, schema: Any, taken: Object) -> str:
-    found, number = name, 1
+    found = name
+    number = 1
     while found in taken and taken[found] != schema:
         number += 1
         found = f"{name}_v{number}"

@@ -19,7 +19,9 @@ _VERSIONS = {
     ("flowcontrol.apiserver.k8s.io", "v1"): 21,
     ("metrics.k8s.io", "v1beta1"): 100,
 }
-_BUILT_IN, _CUSTOM_GROUP, _CUSTOM_VERSION = 15, 1000, 100
+_BUILT_IN = 15
+_CUSTOM_GROUP = 1000
+_CUSTOM_VERSION = 100
 
 
 class Priority(NamedTuple):

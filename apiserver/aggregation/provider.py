@@ -30,10 +30,12 @@ from minik8s.componentbase.httpstream import HttpError, Location
 
 log = logging.getLogger(__name__)
 MANAGER = "kube-apiserver"
-_CHECK_SECONDS, _ANSWER_SECONDS = 30.0, 5.0
+_CHECK_SECONDS = 30.0
+_ANSWER_SECONDS = 5.0
 _RETRY = Backoff(0.1, cap=_CHECK_SECONDS)
 #: Size limits in bytes: for discovery and the OpenAPI v3 index, and for an OpenAPI v2 document.
-_LONGEST, _LONGEST_DOCUMENT = 1 << 20, 4 << 20
+_LONGEST = 1 << 20
+_LONGEST_DOCUMENT = 4 << 20
 #: One attempt first; if it fails, enough concurrent ones to match upstream's total.
 _ATTEMPTS = (1, 4)
 
@@ -68,7 +70,8 @@ class Provider:
         """Apply an update of the APIService, and recheck the server if the spec changed."""
         self.available = meta.condition_is_true(obj, AVAILABLE)
         if obj["spec"] != self._spec:
-            self._spec, self._tls = obj["spec"], None
+            self._spec = obj["spec"]
+            self._tls = None
             self.look()
 
     def look(self) -> None:
@@ -101,7 +104,8 @@ class Provider:
         options = self._context.options
         if self._spec.get("insecureSkipTLSVerify"):
             tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-            tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
+            tls.check_hostname = False
+            tls.verify_mode = ssl.CERT_NONE
         else:
             tls = trust(self._spec.get("caBundle") or "")
         if options.proxy_client_cert_file:
@@ -166,7 +170,8 @@ class Provider:
         if not 200 <= status < 300:
             return f"failing or missing response from {url}: bad status from {url}: {status}"
         try:
-            self.resources, self.fresh = conversion.to_aggregated(_parsed(body)), True
+            self.resources = conversion.to_aggregated(_parsed(body))
+            self.fresh = True
         except ValueError as error:
             log.info("invalid discovery document from APIService %s: %s", self.name, error)
             self.fresh = False
@@ -184,7 +189,8 @@ class Provider:
         if self._described != (described := (self.schema, self.resources)):
             with suppress(HttpError, StatusError, CallFailed):
                 status, body = await self._get("/openapi/v2", _LONGEST_DOCUMENT)
-                self.document, self._described = body if status == 200 else b"", described
+                self.document = body if status == 200 else b""
+                self._described = described
 
     async def _get(self, path: str, most: int = _LONGEST) -> tuple[int, bytes]:
         """GET a path from the server and return the status and body. Raises HttpError on failure or timeout."""

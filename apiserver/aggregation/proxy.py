@@ -65,7 +65,8 @@ async def proxy_request(request: Request, provider: Provider, own_names: frozens
 async def _exchange(
     request: Request, location: Location, own_names: frozenset[str], upgrade: bool
 ) -> Response | Stream | None:
-    path, query = request.info.path, request.scope["query_string"].decode("latin-1")
+    path = request.info.path
+    query = request.scope["query_string"].decode("latin-1")
     target = quote(path, safe=proxy.SAFE)
     if query and not path.startswith("/openapi/"):  # an OpenAPI query holds only our own hash
         target += f"?{query}"

@@ -51,7 +51,8 @@ class ServiceAllocator:
             await self._take_ports(new, had_ports, also, found)
         if found:
             raise errors.invalid(self._service, new["metadata"]["name"], found)
-        keeps_addresses, keeps_ports = _addresses_of(new["spec"]), _ports_of(new["spec"])
+        keeps_addresses = _addresses_of(new["spec"])
+        keeps_ports = _ports_of(new["spec"])
         also.free += [self._address_key(a) for a in had_addresses if a not in keeps_addresses]
         also.free += [f"{PORTS}{p}" for p in sorted(had_ports - keeps_ports)]
         return also
@@ -67,7 +68,8 @@ class ServiceAllocator:
         return self._addresses.prefix + canonical(address)
 
     async def _take_addresses(self, new: Object, had: list[str], also: ExtraKeys, found: list[FieldError]) -> None:
-        spec, metadata = new["spec"], new["metadata"]
+        spec = new["spec"]
+        metadata = new["metadata"]
         if not wants_cluster_ip(spec):
             if spec.get("clusterIP") == "None":
                 spec["clusterIPs"] = ["None"]
@@ -83,7 +85,8 @@ class ServiceAllocator:
             if chosen is None:
                 raise errors.internal("failed to allocate a serviceIP: range is full")
             wanted.append(chosen)
-        spec["clusterIP"], spec["clusterIPs"] = wanted[0], wanted
+        spec["clusterIP"] = wanted[0]
+        spec["clusterIPs"] = wanted
         codec = Codec(self._addresses.resource)
         for family, address in zip(spec["ipFamilies"], wanted, strict=True):
             if address not in had:
@@ -103,7 +106,8 @@ class ServiceAllocator:
     # --- ports
 
     async def _take_ports(self, new: Object, had: set[int], also: ExtraKeys, found: list[FieldError]) -> None:
-        spec, metadata = new["spec"], new["metadata"]
+        spec = new["spec"]
+        metadata = new["metadata"]
         owner = orjson.dumps({"namespace": metadata["namespace"], "name": metadata["name"]})
         asked = _ports_of(spec)
         for i, port in enumerate(spec.get("ports") or ()):

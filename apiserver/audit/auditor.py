@@ -17,7 +17,8 @@ class PolicyAuditor:
     """Starts an audit context for each request that the policy wants logged."""
 
     def __init__(self, rules: policy.Policy, backends: Sequence[Backend]) -> None:
-        self._policy, self._backends = rules, backends
+        self._policy = rules
+        self._backends = backends
 
     def begin(self, request: Request) -> AuditContext | None:
         """Return the request's audit context, or None if its audit level is ``None``. Call before impersonation."""

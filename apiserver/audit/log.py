@@ -20,7 +20,9 @@ class LogFile:
 
     def __init__(self, path: str, *, limit: int = 100, backups: int = 0, days: int = 0) -> None:
         self._path = Path(path)
-        self._limit, self._backups, self._days = (limit or 100) * _MIB, backups, days
+        self._limit = (limit or 100) * _MIB
+        self._backups = backups
+        self._days = days
         self._size = 0
         self._file: BinaryIO = sys.stdout.buffer if path == "-" else self._open()
 

@@ -107,7 +107,8 @@ def _is_group(value: Any) -> bool:
 
 def _rule(rule: Object, path: str) -> list[FieldError]:
     found = []
-    level, urls = rule.get("level") or "", rule.get("nonResourceURLs") or []
+    level = rule.get("level") or ""
+    urls = rule.get("nonResourceURLs") or []
     if not level:
         found.append(errors.required(f"{path}.level"))
     elif level not in LEVELS:
@@ -178,7 +179,8 @@ def _has(group: Object, action: Action) -> bool:
         return True
     if group.get("resourceNames") and action.name not in group["resourceNames"]:
         return False
-    plain, part = action.resource, action.subresource
+    plain = action.resource
+    part = action.subresource
     wanted = {"*", f"{plain}/*", f"{plain}/{part}" if part else plain}
     if part:
         wanted.add(f"*/{part}")

@@ -12,14 +12,17 @@ log = logging.getLogger(__name__)
 #: The buffer size in events (upstream's default). Further events are dropped, and that is logged.
 MOST_WAITING = 10_000
 #: Events may contain whole objects, so the buffer and each batch are also limited in bytes.
-_BYTES_WAITING, _BYTES_POSTED = 64 << 20, 10 << 20
+_BYTES_WAITING = 64 << 20
+_BYTES_POSTED = 10 << 20
 
 
 class BatchingWebhookBackend:
     """Posts buffered audit events once there are ``size`` of them, or ``seconds`` after the first."""
 
     def __init__(self, server: GenericWebhook, size: int, seconds: float) -> None:
-        self._server, self._size, self._seconds = server, max(size, 1), seconds
+        self._server = server
+        self._size = max(size, 1)
+        self._seconds = seconds
         self._waiting: deque[bytes] = deque()
         self._bytes = 0
         self._enough = asyncio.Event()
@@ -56,7 +59,8 @@ class BatchingWebhookBackend:
 
     def _batch(self) -> list[bytes]:
         """Take the next batch of at least one event from the buffer."""
-        batch, size = list[bytes](), 0
+        batch = list[bytes]()
+        size = 0
         while (
             self._waiting and len(batch) < self._size and (not batch or size + len(self._waiting[0]) <= _BYTES_POSTED)
         ):

@@ -68,7 +68,8 @@ class OpenIdTokens:
 
     def _prefix(self) -> str:
         """Return the prefix for user names, which keeps users of different providers apart."""
-        given, claim = self._options.oidc_username_prefix, self._options.oidc_username_claim
+        given = self._options.oidc_username_prefix
+        claim = self._options.oidc_username_claim
         if given == "-" or (not given and claim == "email"):
             return ""
         return given or f"{self._issuer}#"

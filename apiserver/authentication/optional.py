@@ -26,6 +26,7 @@ def optional_authenticators(options: Options, cacher: Cacher) -> list[TokenAuthe
         from minik8s.apiserver.genericwebhook import GenericWebhook
 
         server = GenericWebhook(_WEBHOOK, options.authentication_token_webhook_config_file)
-        version, seconds = options.authentication_token_webhook_version, options.authentication_token_webhook_cache_ttl
+        version = options.authentication_token_webhook_version
+        seconds = options.authentication_token_webhook_cache_ttl
         found.append(TokenWebhook(server, version, seconds))
     return found

@@ -29,10 +29,8 @@ class FrontProxy:
 
     def __init__(self, options: Options) -> None:
         self._options = options
-        self._proxies, self._clients = (
-            _authorities(options.requestheader_client_ca_file),
-            _authorities(options.client_ca_file),
-        )
+        self._proxies = _authorities(options.requestheader_client_ca_file)
+        self._clients = _authorities(options.client_ca_file)
 
     def authenticate(self, connection: Any, request: Request) -> User | None:
         """Return the user of a client certificate, or the user that a trusted proxy's headers name.
@@ -86,7 +84,8 @@ class _Certified(User):
 
     def __init__(self, own: User | None, *, proxies: bool) -> None:
         super().__init__("")
-        self.own, self.proxies = own, proxies
+        self.own = own
+        self.proxies = proxies
 
 
 def names_of(options: Options) -> list[str]:

@@ -18,14 +18,16 @@ from minik8s.componentbase.tokenkeys import Keys
 from minik8s.componentbase.world import current_world
 
 _PREFIX = "system:serviceaccount:"
-_LEGACY_ISSUER, _LEGACY = "kubernetes/serviceaccount", "kubernetes.io/serviceaccount/"
+_LEGACY_ISSUER = "kubernetes/serviceaccount"
+_LEGACY = "kubernetes.io/serviceaccount/"
 _INVALID_SINCE = "kubernetes.io/legacy-token-invalid-since"
 #: Upstream's allowance for clock skew, applied to a token's times and to deletion timestamps.
 _LEEWAY_SECONDS = 60
 _KNOWN_AT_MOST = 2048
 #: A pod's projected token asks for the first lifetime but gets a year, so that clients that never reload it keep
 #: working.
-WARN_AFTER_SECONDS, EXTENDED_SECONDS = 3607, 365 * 24 * 3600
+WARN_AFTER_SECONDS = 3607
+EXTENDED_SECONDS = 365 * 24 * 3600
 _INVALIDATED = "service account token has been invalidated"
 
 
@@ -54,9 +56,11 @@ class ServiceAccountTokens:
         extend: bool = True,
         most_seconds: float = 0,
     ) -> None:
-        self.issuer, self._issuers = issuers[0], frozenset(issuers)
+        self.issuer = issuers[0]
+        self._issuers = frozenset(issuers)
         self.audiences = tuple(audiences or issuers)
-        self.extend, self.most_seconds = extend, most_seconds
+        self.extend = extend
+        self.most_seconds = most_seconds
         self.keys = keys
         self._cacher = cacher
         self._verified: dict[str, Object] = {}
@@ -91,7 +95,8 @@ class ServiceAccountTokens:
             private["node"] = {key: node["metadata"][key] for key in ("name", "uid") if key in node["metadata"]}
         life = seconds
         if self._extends(audiences, seconds, bound):
-            private["warnafter"], life = now + seconds, EXTENDED_SECONDS
+            private["warnafter"] = now + seconds
+            life = EXTENDED_SECONDS
         claims = {
             "aud": list(audiences),
             "exp": now + life,
@@ -156,15 +161,19 @@ class ServiceAccountTokens:
 
     async def _user(self, claims: Object) -> User:
         private = claims.get("kubernetes.io") or {}
-        namespace, account = private.get("namespace", ""), private.get("serviceaccount") or {}
-        name, uid = account.get("name", ""), account.get("uid", "")
+        namespace = private.get("namespace", "")
+        account = private.get("serviceaccount") or {}
+        name = account.get("name", "")
+        uid = account.get("uid", "")
         if claims.get("sub") != user_name(namespace, name):
             raise InvalidToken("sub claim is invalid")
         await self._account(namespace, name, uid)
         extra: dict[str, list[str]] = {}
         if claims.get("jti"):
             extra["authentication.kubernetes.io/credential-id"] = [f"JTI={claims['jti']}"]
-        secret, pod, node = private.get("secret"), private.get("pod"), private.get("node")
+        secret = private.get("secret")
+        pod = private.get("pod")
+        node = private.get("node")
         if secret:
             await self._require("secrets", f"{namespace}/{secret.get('name')}", secret.get("uid", ""))
         if pod:
@@ -180,8 +189,10 @@ class ServiceAccountTokens:
         return User(claims["sub"], _groups(namespace), uid, extra)
 
     async def _legacy_user(self, claims: Object, token: str) -> User:
-        namespace, name = claims.get(f"{_LEGACY}namespace", ""), claims.get(f"{_LEGACY}service-account.name", "")
-        uid, secret_name = claims.get(f"{_LEGACY}service-account.uid", ""), claims.get(f"{_LEGACY}secret.name", "")
+        namespace = claims.get(f"{_LEGACY}namespace", "")
+        name = claims.get(f"{_LEGACY}service-account.name", "")
+        uid = claims.get(f"{_LEGACY}service-account.uid", "")
+        secret_name = claims.get(f"{_LEGACY}secret.name", "")
         if claims.get("sub") != user_name(namespace, name):
             raise InvalidToken("sub claim is invalid")
         secret = await self._find("secrets", f"{namespace}/{secret_name}")

@@ -23,7 +23,9 @@ class TokenWebhook:
     def __init__(self, server: GenericWebhook, version: str, seconds: float) -> None:
         if version not in VERSIONS:
             raise ValueError(f"--authentication-token-webhook-version: {version!r} is not one of {', '.join(VERSIONS)}")
-        self._server, self._version, self._seconds = server, version, seconds
+        self._server = server
+        self._version = version
+        self._seconds = seconds
         self._known: dict[bytes, tuple[float, Object]] = {}
 
     async def identify(self, token: str, audiences: Sequence[str]) -> Identity | None:

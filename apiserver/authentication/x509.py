@@ -13,7 +13,8 @@ _CREDENTIAL = "authentication.kubernetes.io/credential-id"
 def user_of(tls: Any) -> User | None:
     """Return the user of an ``ssl.SSLObject``'s peer certificate; None if there is no certificate or common name."""
     certificate = tls.getpeercert() if tls is not None else None
-    name, groups = "", []
+    name = ""
+    groups = []
     for relative_name in (certificate or {}).get("subject", ()):
         for attribute, value in relative_name:
             if attribute == "commonName":

@@ -55,7 +55,9 @@ def action_of(request: Request) -> Action:
     info = request.info
     if not info.is_resource:
         return Action(info.verb, path=info.path)
-    verb, name, selector = info.verb or _WRITES.get(request.method, ""), info.name, ""
+    verb = info.verb or _WRITES.get(request.method, "")
+    name = info.name
+    selector = ""
     if verb in _WITH_SELECTOR and b"fieldSelector" in request.scope["query_string"]:
         selector = request.query.get("fieldSelector", "")
     action = Action(verb, info.group, info.plural, info.subresource, info.namespace, name, field_selector=selector)

@@ -6,10 +6,12 @@ routes to other nodes, and the proxy enforces the policies.
 
 from minik8s.apiserver.authorization.roles import EVENTS, Role, RoleBinding, may, sees
 
-_LOCAL_VOLUMES, _INGRESS = "minik8s:local-volumes", "minik8s:ingress-controller"
+_LOCAL_VOLUMES = "minik8s:local-volumes"
+_INGRESS = "minik8s:ingress-controller"
 _GATEWAYS = "gateway.networking.k8s.io"
 _CLOUD = "minik8s:cloud-controller-manager"
-_MACHINES, _SIGNED = "minik8s:machines", "certificates.k8s.io"
+_MACHINES = "minik8s:machines"
+_SIGNED = "certificates.k8s.io"
 _HOLLOW = "minik8s:hollow-kubelet"
 ROLES: tuple[Role, ...] = (
     Role("minik8s:node-routes", (may("get list watch", "nodes"),)),

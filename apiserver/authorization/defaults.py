@@ -264,7 +264,8 @@ CLUSTER_BINDINGS: tuple[RoleBinding, ...] = (
     RoleBinding("system:node"),
 )
 
-_SYSTEM, _SHARED = "kube-system", "kube-public"
+_SYSTEM = "kube-system"
+_SHARED = "kube-public"
 _LOCK_CONTROLLERS = "system::leader-locking-kube-controller-manager"
 _LOCK_SCHEDULER = "system::leader-locking-kube-scheduler"
 _SIGNER = "system:controller:bootstrap-signer"

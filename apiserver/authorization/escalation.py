@@ -21,7 +21,8 @@ from minik8s.apiserver.endpoint import copy_of
 from minik8s.apiserver.user import MASTERS_GROUP, User
 
 _EVERYTHING = (Rule(("*",), ("*",), ("*",)), Rule(("*",), urls=("*",)))
-_ROLES, _BINDINGS = ("roles", "clusterroles"), ("rolebindings", "clusterrolebindings")
+_ROLES = ("roles", "clusterroles")
+_BINDINGS = ("rolebindings", "clusterrolebindings")
 #: Metadata that the garbage collector may change without an escalation check.
 _COLLECTED = ("ownerReferences", "finalizers", "managedFields", "resourceVersion", "generation", "uid")
 
@@ -33,7 +34,9 @@ class Escalation(Plugin):
         self._authorizer = authorizer
 
     async def admit(self, attributes: Attributes) -> None:
-        resource, obj, old = attributes.resource, attributes.obj, attributes.old
+        resource = attributes.resource
+        obj = attributes.obj
+        old = attributes.old
         if resource.group != GROUP or obj is None or MASTERS_GROUP in attributes.user.groups:
             return
         if old is not None and _without_collected(obj) == _without_collected(old):
@@ -44,7 +47,9 @@ class Escalation(Plugin):
             await self._check_binding(attributes, obj)
 
     async def _check_role(self, attributes: Attributes, obj: Object, old: Object | None) -> None:
-        user, namespace, name = attributes.user, attributes.namespace, obj["metadata"].get("name", "")
+        user = attributes.user
+        namespace = attributes.namespace
+        name = obj["metadata"].get("name", "")
         plural = attributes.resource.plural
         if await self._authorizer.permits(user, Action("escalate", GROUP, plural, "", namespace, name)):
             return
@@ -56,7 +61,8 @@ class Escalation(Plugin):
 
     async def _check_binding(self, attributes: Attributes, obj: Object) -> None:
         reference = obj.get("roleRef") or {}
-        kind, name = reference.get("kind"), reference.get("name") or ""
+        kind = reference.get("kind")
+        name = reference.get("name") or ""
         if kind not in ("Role", "ClusterRole"):
             return  # validation will reject it
         plural = kind.lower() + "s"

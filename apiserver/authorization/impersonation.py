@@ -25,7 +25,10 @@ def requested(request: Request) -> tuple[User, list[Action]]:
 
     Raises 500, as upstream does, if groups, a UID or extras are given without a user.
     """
-    name, uid, groups, extra = "", "", list[str](), dict[str, list[str]]()
+    name = ""
+    uid = ""
+    groups = list[str]()
+    extra = dict[str, list[str]]()
     for header, raw in request.scope["headers"]:
         value = raw.decode("utf-8", "replace")
         if header == b"impersonate-user":

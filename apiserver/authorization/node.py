@@ -16,7 +16,8 @@ from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.authorization.rules import Rule
 from minik8s.apiserver.user import User
 
-GROUP, PREFIX = "system:nodes", "system:node:"
+GROUP = "system:nodes"
+PREFIX = "system:node:"
 LEASE_NAMESPACE = "kube-node-lease"
 _READ = frozenset(("get", "list", "watch"))
 _LEASE_VERBS = frozenset(("get", "create", "update", "patch", "delete"))
@@ -68,7 +69,8 @@ class PodGraph:
         for key, found in list(pods.items()):
             if found is None:
                 pod = load(key)
-                found = pods[key] = references(pod) if pod is not None else frozenset()
+                found = references(pod) if pod is not None else frozenset()
+                pods[key] = found
             yield key.partition("/")[0], found
 
 
@@ -78,7 +80,8 @@ def references(pod: Object, *, mirror_too: bool = False) -> References:
     Unless ``mirror_too`` is set, the result is empty for a mirror pod: the kubelet wrote that pod, and must not gain
     access through it.
     """
-    metadata, spec = pod["metadata"], pod.get("spec") or {}
+    metadata = pod["metadata"]
+    spec = pod.get("spec") or {}
     if not mirror_too and "kubernetes.io/config.mirror" in (metadata.get("annotations") or {}):
         return frozenset()
     found: set[tuple[str, str | None]] = {("serviceaccounts", spec.get("serviceAccountName"))}
@@ -293,7 +296,9 @@ class NodeAuthorizer:
         return False, f"nodes may not {action.verb} podcertificaterequests"
 
     def _node(self, node: str, action: Action) -> Decision:
-        verb, name, subresource = action.verb, action.name, action.subresource
+        verb = action.verb
+        name = action.name
+        subresource = action.subresource
         if verb in _READ and not subresource:
             if name == node:
                 return _ALLOWED
@@ -307,7 +312,8 @@ class NodeAuthorizer:
         return False, ""
 
     def _pod(self, node: str, action: Action) -> Decision:
-        verb, subresource = action.verb, action.subresource
+        verb = action.verb
+        subresource = action.subresource
         if not subresource and verb in ("list", "watch"):
             if action.selects("spec.nodeName") == node:
                 return _ALLOWED

@@ -37,7 +37,8 @@ class Rule(NamedTuple):
 
     def matches_resource(self, verb: str, group: str, resource: str, subresource: str) -> bool:
         """Return whether the rule matches the verb, group and resource, ignoring ``resourceNames``."""
-        verbs, groups = self.verbs, self.groups
+        verbs = self.verbs
+        groups = self.groups
         if verb not in verbs and "*" not in verbs:
             return False
         if group not in groups and "*" not in groups:
@@ -76,7 +77,9 @@ def missing(held: Iterable[Rule], wanted: Iterable[Rule]) -> list[Rule]:
 
     Each is one verb on one resource, group and name, or one verb on one URL.
     """
-    holdings, found, room = _RuleIndex(held), list[Rule](), _MAX_REPORTED
+    holdings = _RuleIndex(held)
+    found = list[Rule]()
+    room = _MAX_REPORTED
     for rule in dict.fromkeys(wanted):
         place = {verb: i for i, verb in enumerate(rule.verbs)}
         lacking: list[Rule] = []

@@ -50,7 +50,8 @@ class AuthorizationWebhook:
         """Return the webhook's decision, from the cache if possible. A failed call is logged and denies."""
         if decision := self.cached(user, action):
             return decision
-        ttl, decision = 0.0, DENIED
+        ttl = 0.0
+        decision = DENIED
         try:
             status = (await self._server.post(self._review(user, action))).get("status") or {}
             allowed = status.get("allowed") is True and status.get("denied") is not True

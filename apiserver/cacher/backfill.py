@@ -29,7 +29,9 @@ class Backfill:
     """Reads old changes for all resources at once, on behalf of the watches that need them."""
 
     def __init__(self, store: Store, caches: dict[str, ResourceCache], locate: Locate) -> None:
-        self._store, self._caches, self._locate = store, caches, locate
+        self._store = store
+        self._caches = caches
+        self._locate = locate
         self._turn = asyncio.Lock()
         self._wanted: set[int] = set()
         self._floor = 0  # no watch can resume from an earlier revision
@@ -81,7 +83,8 @@ class Backfill:
 
 
 def _change(cache: ResourceCache, key: str, event: Event) -> Change:
-    new, old = event.kv, event.prev_kv
+    new = event.kv
+    old = event.prev_kv
     if old is None and new.version != 1:
         raise Compacted("OUT_OF_RANGE", "the previous value has been compacted", compact_revision=new.mod_revision)
     entry = cache.entry(key, new.value, new.mod_revision) if event.type == "PUT" else None

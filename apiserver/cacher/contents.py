@@ -54,4 +54,5 @@ class Contents:
     def shrink(self) -> None:
         """Release the hash table's room for removed entries, which a dict otherwise keeps."""
         if len(self.entries) < self._peak // 4:
-            self.entries, self._peak = dict(self.entries), 0
+            self.entries = dict(self.entries)
+            self._peak = 0

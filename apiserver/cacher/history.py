@@ -22,7 +22,8 @@ class History:
 
     def __init__(self, tags: Callable[[Change], Iterable[str]]) -> None:
         self.changes: deque[Change] = deque()
-        self.start = self.size = 0
+        self.start = 0
+        self.size = 0
         self.extensible = False
         self._tags = tags
         self._tagged: dict[str, list[Change]] = {}
@@ -31,7 +32,9 @@ class History:
     def reset(self, revision: int) -> None:
         """Drop all changes and start again after ``revision``."""
         self.changes.clear()
-        self.start, self.size, self.extensible = revision, 0, False
+        self.start = revision
+        self.size = 0
+        self.extensible = False
         self.drop_index()
 
     def prepend(self, changes: list[Change], start: int) -> None:
@@ -44,7 +47,9 @@ class History:
     def evict(self) -> None:
         """Drop the oldest change."""
         oldest = self.changes.popleft()
-        self.start, self.size, self.extensible = oldest.revision, self.size - oldest.size, False
+        self.start = oldest.revision
+        self.size = self.size - oldest.size
+        self.extensible = False
 
     def after(self, revision: int) -> list[Change]:
         """Return the changes after ``revision``, oldest first."""
@@ -68,7 +73,8 @@ class History:
 
     def drop_index(self) -> None:
         """Release the index behind ``about``, which keeps evicted changes alive. It is rebuilt on demand."""
-        self._tagged, self._tagged_until = {}, 0
+        self._tagged = {}
+        self._tagged_until = 0
 
 
 def _newer(newest_first: Iterator[Change], revision: int) -> Iterator[Change]:

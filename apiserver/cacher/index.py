@@ -48,7 +48,8 @@ class Index:
         for value in new:
             keys = self._keys.get(value)
             if keys is None:
-                keys = self._keys[value] = SortedKeys()
+                keys = SortedKeys()
+                self._keys[value] = keys
             keys.add(key)
 
 
@@ -57,7 +58,8 @@ def node_names(entry: Entry) -> set[str]:
 
     Searching the bytes costs a fraction of decoding them, which matters when a large cluster is loaded.
     """
-    body, found = entry.body, set()
+    body = entry.body
+    found = set()
     at = body.find(_NODE_NAME_KEY)
     while at >= 0:
         at += len(_NODE_NAME_KEY)

@@ -44,9 +44,11 @@ class Snapshot:
 
         ``entries`` is the cache's current content, and ``keys`` all its keys or those from an index.
         """
-        found, following = keys.take(start, stop, step), ""
+        found = keys.take(start, stop, step)
+        following = ""
         if len(found) == step:
-            stop = following = found[-1] + "\0"
+            stop = found[-1] + "\0"
+            following = stop
         changed = self._changed.take(start, stop, step)
         if not changed:
             return [entries[key] for key in found], following

@@ -60,7 +60,8 @@ class SortedKeys:
             found += chunk[offset : min(end, offset + limit - len(found))]
             if end < len(chunk):
                 break
-            number, offset = number + 1, 0
+            number = number + 1
+            offset = 0
         return found
 
     def count(self, start: str, stop: str) -> int:

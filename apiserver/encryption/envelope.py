@@ -17,8 +17,12 @@ from minik8s.apimachinery.errors import aggregate
 from minik8s.apiserver.encryption.kms_pb2 import AES_GCM_KEY, HKDF_SHA256_XNONCE_AES_GCM_SEED, EncryptedObject
 
 #: Sizes in bytes of a seed, the key derivation's info, and a nonce.
-SEED, _INFO, _NONCE = 32, 32, 12
-_MAX_KEY_ID, _MAX_SOURCE, _MAX_ANNOTATIONS = 1024, 1024, 32 * 1024
+SEED = 32
+_INFO = 32
+_NONCE = 12
+_MAX_KEY_ID = 1024
+_MAX_SOURCE = 1024
+_MAX_ANNOTATIONS = 32 * 1024
 
 
 def seal(source: EncryptedObject, seed: bytes, data: bytes, key: bytes) -> bytes:
@@ -27,7 +31,8 @@ def seal(source: EncryptedObject, seed: bytes, data: bytes, key: bytes) -> bytes
     ``source`` holds the seed as encrypted by the KMS. ``key`` is the value's storage key, which is authenticated
     with the data.
     """
-    info, nonce = os.urandom(_INFO), os.urandom(_NONCE)
+    info = os.urandom(_INFO)
+    nonce = os.urandom(_NONCE)
     sealed = EncryptedObject()
     sealed.CopyFrom(source)
     sealed.encryptedData = info + nonce + _derived(seed, info).encrypt(nonce, data, key)
@@ -40,7 +45,8 @@ def split(value: bytes) -> tuple[EncryptedObject, bytes]:
         source = EncryptedObject.FromString(value)
     except DecodeError:
         raise ValueError("proto: cannot parse invalid wire-format data") from None
-    data, source.encryptedData = source.encryptedData, b""
+    data = source.encryptedData
+    source.encryptedData = b""
     if not data:
         raise ValueError("encrypted data is empty")
     check(source)
@@ -51,7 +57,8 @@ def unseal(source: EncryptedObject, seed: bytes, data: bytes, key: bytes) -> byt
     if source.encryptedDEKSourceType == AES_GCM_KEY:  # before version 1.29 the seed was the key itself
         cipher = AESGCM(seed)
     else:
-        cipher, data = _derived(seed, data[:_INFO]), data[_INFO:]
+        cipher = _derived(seed, data[:_INFO])
+        data = data[_INFO:]
     if len(data) < _NONCE:
         raise ValueError("the stored data was shorter than the required size")
     try:

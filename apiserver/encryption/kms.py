@@ -31,7 +31,8 @@ log = logging.getLogger(__name__)
 _VERSIONS = ("v2", "v2beta1")
 #: Seconds for which a status result is cached, and after which a write refreshes it; each for a healthy and an
 #: unhealthy plugin.
-_KNOWN, _ASKED = (20.0, 3.0), (60.0, 10.0)
+_KNOWN = (20.0, 3.0)
+_ASKED = (60.0, 10.0)
 #: Seconds after the last healthy status during which a seed still encrypts. It decrypts indefinitely.
 _COAST = 180.0
 
@@ -41,11 +42,15 @@ class KMSPlugin:
 
     def __init__(self, name: str, endpoint: str, timeout: float) -> None:
         path = urlsplit(endpoint).path
-        self.name, self.timeout = name, timeout
+        self.name = name
+        self.timeout = timeout
         self._channel = Channel(f"unix:{path[1:] if path.startswith('/@') else path}")
-        self._source, self._seed = pb.EncryptedObject(), b""
+        self._source = pb.EncryptedObject()
+        self._seed = b""
         self._seeds: dict[bytes, bytes] = {}
-        self._until = self._known_until = self._ask_at = 0.0
+        self._until = 0.0
+        self._known_until = 0.0
+        self._ask_at = 0.0
         self._wrong: str | None = None
         self._version = ""
         self._asking = asyncio.Lock()
@@ -92,8 +97,10 @@ class KMSPlugin:
                 self._wrong = await self._check_status(now)
                 if self._wrong:
                     log.warning("%s", self._wrong)
-                ill, then = self._wrong is not None, current_world().time()
-                self._known_until, self._ask_at = then + _KNOWN[ill], then + _ASKED[ill]
+                ill = self._wrong is not None
+                then = current_world().time()
+                self._known_until = then + _KNOWN[ill]
+                self._ask_at = then + _ASKED[ill]
             return self._wrong
 
     async def _check_status(self, now: float) -> str | None:
@@ -123,17 +130,22 @@ class KMSPlugin:
         Return an error message, or an empty string on success. After a failure, the old seed stays in use until it
         expires.
         """
-        seed, uid, source, problem = os.urandom(envelope.SEED), str(uuid.uuid4()), pb.EncryptedObject(), "<nil>"
+        seed = os.urandom(envelope.SEED)
+        uid = str(uuid.uuid4())
+        source = pb.EncryptedObject()
+        problem = "<nil>"
         try:
             answer = await self._call("Encrypt", pb.EncryptRequest(plaintext=seed, uid=uid), pb.EncryptResponse)
-            source.keyID, source.encryptedDEKSource = answer.key_id, answer.ciphertext
+            source.keyID = answer.key_id
+            source.encryptedDEKSource = answer.ciphertext
             source.annotations.update(answer.annotations)
             source.encryptedDEKSourceType = pb.HKDF_SHA256_XNONCE_AES_GCM_SEED
             envelope.check(source)
         except ValueError as error:
             problem = str(error)
         if problem == "<nil>" and source.keyID == key_id:
-            self._source, self._seed = source, seed
+            self._source = source
+            self._seed = seed
             self._seeds[envelope.identity(source)] = seed
             log.info("KMS provider %s encrypted a new seed with key %s", self.name, hashed(key_id))
             return ""

@@ -13,7 +13,8 @@ from cryptography.hazmat.primitives.padding import PKCS7
 from minik8s.apimachinery.errors import StatusError, quote
 
 ENCRYPTED = b"k8s:enc:"
-_BLOCK, _NONCE = 16, 12
+_BLOCK = 16
+_NONCE = 12
 #: Takes the data and its storage key, which is authenticated so that a value copied to another key does not decrypt.
 Transform = Callable[[bytes, bytes], bytes]
 
@@ -64,14 +65,16 @@ def aescbc(name: str, secret: bytes) -> Key:
     cipher = algorithms.AES(secret)
 
     def seal(data: bytes, key: bytes) -> bytes:
-        vector, padder = os.urandom(_BLOCK), PKCS7(_BLOCK * 8).padder()
+        vector = os.urandom(_BLOCK)
+        padder = PKCS7(_BLOCK * 8).padder()
         encryptor = Cipher(cipher, modes.CBC(vector)).encryptor()
         return vector + encryptor.update(padder.update(data) + padder.finalize()) + encryptor.finalize()
 
     def open(data: bytes, key: bytes) -> bytes:
         if len(data) < 2 * _BLOCK or len(data) % _BLOCK:
             raise ValueError("the stored data is not a multiple of the block size")
-        decryptor, unpadder = Cipher(cipher, modes.CBC(data[:_BLOCK])).decryptor(), PKCS7(_BLOCK * 8).unpadder()
+        decryptor = Cipher(cipher, modes.CBC(data[:_BLOCK])).decryptor()
+        unpadder = PKCS7(_BLOCK * 8).unpadder()
         return unpadder.update(decryptor.update(data[_BLOCK:]) + decryptor.finalize()) + unpadder.finalize()
 
     return Key(_prefix("aescbc", name), seal, open, _form(secret))

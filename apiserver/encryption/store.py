@@ -126,7 +126,8 @@ class EncryptedStore(Store):
         self._following = asyncio.create_task(self._follow(file), name="encryption configuration")
 
     async def _follow(self, file: str) -> None:
-        seen, last_error = _stamp(file), ""
+        seen = _stamp(file)
+        last_error = ""
         while True:
             await asyncio.sleep(_LOOK_SECONDS)
             fresh: list[Any] = []
@@ -141,9 +142,12 @@ class EncryptedStore(Store):
             except (OSError, ValueError) as error:
                 if str(error) != last_error:
                     log.error("error processing encryption config file %s: %s", file, error)
-                last_error, old = str(error), fresh
+                last_error = str(error)
+                old = fresh
             else:
-                old, seen, last_error = self.plugins, found, ""
+                old = self.plugins
+                seen = found
+                last_error = ""
                 self._use(sealed)
                 log.info("reloaded the encryption configuration from %s", file)
                 await asyncio.sleep(2 * sum(plugin.timeout for plugin in old))  # requests in flight may still use them
@@ -174,7 +178,8 @@ class _Watch:
     """Wraps a store watch and decrypts the values in its events."""
 
     def __init__(self, watch: Any, store: EncryptedStore) -> None:
-        self._watch, self._store = watch, store
+        self._watch = watch
+        self._store = store
 
     async def __aenter__(self) -> "_Watch":
         await self._watch.__aenter__()

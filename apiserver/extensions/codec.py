@@ -50,7 +50,8 @@ class CustomCodec(Codec):
         return self.encode(self._read({**obj, "apiVersion": api_version}, to_storage=True))
 
     def _read(self, obj: Object, *, to_storage: bool = False) -> Object:
-        kind, api_version = obj.pop("kind", self.kind), obj.pop("apiVersion", self.api_version)
+        kind = obj.pop("kind", self.kind)
+        api_version = obj.pop("apiVersion", self.api_version)
         metadata = obj.pop("metadata", None) or {}
         written = self._versions.get(api_version, self._storage)
         written.structural.prune(obj, stored=True)

@@ -26,7 +26,8 @@ def columns(version: Object) -> tuple[Column, ...]:
 
 
 def _column(column: Object) -> Column:
-    path, kind = column["jsonPath"], column["type"]
+    path = column["jsonPath"]
+    kind = column["type"]
     described = column.get("description") or f"Custom resource definition column (in JSONPath format): {path}"
     return Column(
         column["name"], _cell(path, kind), kind, column.get("format", ""), described, column.get("priority", 0)

@@ -24,7 +24,8 @@ def accept(crd: Object, others: Iterable[Object]) -> tuple[Object, Object]:
     """Return a CRD's accepted names and its NamesAccepted condition. ``others`` holds the accepted names of the group's
     other CRDs.
     """
-    wanted, accepted = crd["spec"]["names"], (crd.get("status") or {}).get("acceptedNames") or {}
+    wanted = crd["spec"]["names"]
+    accepted = (crd.get("status") or {}).get("acceptedNames") or {}
     others = list(others)
     resources = {
         name
@@ -32,7 +33,8 @@ def accept(crd: Object, others: Iterable[Object]) -> tuple[Object, Object]:
         for name in (names.get("plural"), names.get("singular"), *(names.get("shortNames") or ()))
     }
     kinds = {name for names in others for name in (names.get("kind"), names.get("listKind"))}
-    new, verdict = dict(accepted), condition("NamesAccepted", True, "NoConflicts", "no conflicts found")
+    new = dict(accepted)
+    verdict = condition("NamesAccepted", True, "NoConflicts", "no conflicts found")
     for fields, taken in ((_NAMES, resources), (_KINDS, kinds)):
         for field, reason in fields:
             if conflicts := _name_conflict(wanted.get(field), accepted.get(field), taken):
@@ -65,9 +67,11 @@ def status(crd: Object, others: Iterable[Object], now: str) -> Object:
     meta.set_condition(found, named, now)
     if not meta.condition_is_true(crd, "Established"):
         if named["status"] == "True":
-            reason, text = "InitialNamesAccepted", "the initial names have been accepted"
+            reason = "InitialNamesAccepted"
+            text = "the initial names have been accepted"
         else:
-            reason, text = "NotAccepted", "not all names are accepted"
+            reason = "NotAccepted"
+            text = "not all names are accepted"
         meta.set_condition(found, condition("Established", named["status"] == "True", reason, text), now)
     if is_protected(crd["spec"]["group"]):
         state, reason, text = approval(meta.annotations(crd))

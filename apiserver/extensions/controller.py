@@ -25,14 +25,16 @@ from minik8s.apiserver.user import MASTERS_GROUP, User
 
 log = logging.getLogger(__name__)
 MANAGER = "kube-apiserver"
-_RETRY_SECONDS, _FINALIZE_TIMEOUT = 1.0, 60.0
+_RETRY_SECONDS = 1.0
+_FINALIZE_TIMEOUT = 60.0
 #: How many custom resources are deleted concurrently.
 _WORKERS = 16
 
 
 class CRDController:
     def __init__(self, context: Context, kinds: Any) -> None:
-        self._context, self._kinds = context, kinds
+        self._context = context
+        self._kinds = kinds
         self._definitions: Endpoint = context.endpoint("apiextensions.k8s.io", "customresourcedefinitions")
         self._waiting: dict[str, None] = {}
         self._done: dict[str, int] = {}
@@ -70,7 +72,8 @@ class CRDController:
         crd = self._definitions.decode_entry(entry)
         if meta.is_deleting(crd):
             if meta.has_finalizer(crd, CLEANUP_FINALIZER) and name not in self._ending:
-                task = self._ending[name] = asyncio.create_task(self._finalize(name), name=f"end of {name}")
+                task = asyncio.create_task(self._finalize(name), name=f"end of {name}")
+                self._ending[name] = task
                 task.add_done_callback(lambda _: self._ending.pop(name, None))
             return
         if status(crd, self._others(name), "") == crd.get("status"):
@@ -174,7 +177,8 @@ class CRDController:
 
         Objects created meanwhile, through a server that has not yet seen the CRD's deletion, are deleted too.
         """
-        changed, keys = asyncio.Event(), {entry.key for entry in cache.entries()}
+        changed = asyncio.Event()
+        keys = {entry.key for entry in cache.entries()}
 
         def listen(change: Change | None) -> None:
             keys.update([change.key] if change else (entry.key for entry in cache.entries()))
@@ -204,7 +208,8 @@ class CRDController:
             {"method": "DELETE", "path": "/", "headers": [], "query_string": b""}, _empty_receive, _discard_send
         )
         request.user = User("system:apiserver", groups=(MASTERS_GROUP,))
-        chain, gate = Chain([]), asyncio.Semaphore(_WORKERS)
+        chain = Chain([])
+        gate = asyncio.Semaphore(_WORKERS)
 
         async def one(key: str) -> None:
             namespace, _, name = key.rpartition("/")

@@ -17,7 +17,8 @@ class CreateGate:
     """Wraps a store to gate ``create``; all other calls pass through."""
 
     def __init__(self, store: Store, resource: Resource) -> None:
-        self._store, self._resource = store, resource
+        self._store = store
+        self._resource = resource
         self.closed = False
         self._entering = 0
         self._empty = asyncio.Event()

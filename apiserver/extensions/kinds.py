@@ -41,9 +41,12 @@ class Kind:
     """
 
     def __init__(self, crd: Object, body: bytes) -> None:
-        spec, called = crd["spec"], (crd.get("status") or {}).get("acceptedNames") or {}
-        group, versions = spec["group"], spec["versions"]
-        self.uid, self.generation = crd["metadata"]["uid"], crd["metadata"].get("generation", 1)
+        spec = crd["spec"]
+        called = (crd.get("status") or {}).get("acceptedNames") or {}
+        group = spec["group"]
+        versions = spec["versions"]
+        self.uid = crd["metadata"]["uid"]
+        self.generation = crd["metadata"].get("generation", 1)
         self.accepted = meta.condition_is_true(crd, "NamesAccepted") or meta.condition_is_true(crd, "Established")
         self.terminating = meta.is_deleting(crd)
         self.accepted_names: Object = called
@@ -68,7 +71,9 @@ class Kind:
         self.state = (*self._content, self.terminating)
 
     def _row(self, spec: Object, version: Version) -> Resource:
-        group, called, facts = spec["group"], self.names, version.facts
+        group = spec["group"]
+        called = self.names
+        facts = version.facts
         return Resource(
             group=group,
             version=version.name,
@@ -147,7 +152,8 @@ class CustomKinds:
 
     def published(self, group: str = "") -> bytes:
         """Return the CRDs of a group, or of all groups, as a JSON list; empty bytes if there are none."""
-        header, cache = self._definitions.codec.header, self._definitions.cache
+        header = self._definitions.codec.header
+        cache = self._definitions.cache
         bodies = [header + e.body for e in cache.entries() if not group or e.key.partition(".")[2] == group]
         return b"[" + b",".join(bodies) + b"]" if bodies else b""
 
@@ -164,7 +170,8 @@ class CustomKinds:
         await self._context.cacher.wait_for(await self._context.store.revision())
 
     def _sync(self, name: str) -> None:
-        entry, served = self._definitions.cache.get(name), self._served.get(name)
+        entry = self._definitions.cache.get(name)
+        served = self._served.get(name)
         kind = None if entry is None else Kind(self._definitions.decode_entry(entry), entry.body)
         if kind is None:
             self.names.pop(name, None)
@@ -191,7 +198,8 @@ class CustomKinds:
                 await asyncio.sleep(_RETRY_SECONDS)
         finally:
             del self._arriving[name]
-        self._served[name] = served = _ServingInfo(kind, cache, self._context.store)
+        served = _ServingInfo(kind, cache, self._context.store)
+        self._served[name] = served
         self._install(served, kind)
         self._sync(name)
 
@@ -204,7 +212,8 @@ class CustomKinds:
 
     def _renew(self, served: _ServingInfo, kind: Kind) -> None:
         if kind.generation != served.kind.generation or kind._mixed != served.kind._mixed:
-            served.cache.codec = codec = kind.codec()
+            codec = kind.codec()
+            served.cache.codec = codec
             if kind.differing or served.kind.differing:
                 served.cache.close_watchers()  # they prune by the old schemas; clients resume
             if isinstance(codec, CustomCodec):
@@ -224,7 +233,8 @@ class CustomKinds:
         endpoints = self._context.endpoints
         for row in served.rows:
             del endpoints[row]
-        served.kind, served.rows = kind, []
+        served.kind = kind
+        served.rows = []
         served.entrance.closed = kind.terminating
         strategies = []
         for version, row in zip(kind.versions, kind.rows, strict=True):
@@ -242,7 +252,9 @@ class CustomKinds:
         resources.change(add=served.rows)
 
     def _endpoint(self, row: Resource, version: Version, strategy: CustomStrategy, served: _ServingInfo) -> Endpoint:
-        cacher, store, stored = self._context.cacher, served.store, served.cache.codec
+        cacher = self._context.cacher
+        store = served.store
+        stored = served.cache.codec
         if isinstance(stored, RawCodec):
             return self._converting(row, version, strategy, served, stored)
         assert isinstance(stored, CustomCodec), "the cache of a custom kind"

@@ -13,7 +13,8 @@ MOST = (1 << 31) - 1
 
 class CustomScaling(Scaling):
     def __init__(self, scale: Object) -> None:
-        self.spec_path, self.status_path = scale["specReplicasPath"], scale["statusReplicasPath"]
+        self.spec_path = scale["specReplicasPath"]
+        self.status_path = scale["statusReplicasPath"]
         self.selector_path = scale.get("labelSelectorPath") or ""
         self.replicas = tuple(f"f:{step}" for step in steps(self.spec_path))
 

@@ -89,11 +89,13 @@ class CustomStrategy(Strategy):
         return self._wrong_type(new) or found + self._scale_rules(new)
 
     def _wrong_type(self, obj: Object) -> list[FieldError]:
-        right, given = self.resource.kind, obj.get("kind", "")
+        right = self.resource.kind
+        given = obj.get("kind", "")
         return [] if given == right else [invalid_value("kind", given, f"must be {right}")]
 
     def _scale_rules(self, obj: Object) -> list[FieldError]:
-        scaling, found = self.scaling, []
+        scaling = self.scaling
+        found = []
         if not isinstance(scaling, CustomScaling):
             return []
         for path in (scaling.spec_path, scaling.status_path):

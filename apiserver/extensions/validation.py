@@ -26,7 +26,8 @@ _SELECTABLE_TYPES = ("string", "boolean", "integer")
 _NOT_SELECTABLE = (
     "must point to a field of type string, boolean or integer. Enum string fields and strings with formats are allowed."
 )
-_MOST_SELECTABLE, _LONGEST_WARNING = 8, 256
+_MOST_SELECTABLE = 8
+_LONGEST_WARNING = 256
 #: A version's field -> the top-level path used when all versions agree.
 _SHARED = {
     "schema": "validation",
@@ -38,7 +39,8 @@ _SHARED = {
 
 def validate(new: Object, old: Object | None = None) -> list[FieldError]:
     """Return the validation errors in a CRD's ``spec`` and ``status``, and in their change from ``old``."""
-    spec, status = new["spec"], new.get("status") or {}
+    spec = new["spec"]
+    status = new.get("status") or {}
     found = _spec(spec, old)
     if old is not None:
         found += _immutable(spec, old)
@@ -57,7 +59,9 @@ def validate(new: Object, old: Object | None = None) -> list[FieldError]:
 
 
 def _spec(spec: Object, old: Object | None) -> list[FieldError]:
-    group, versions, called = spec.get("group", ""), spec.get("versions") or [], spec.get("names") or {}
+    group = spec.get("group", "")
+    versions = spec.get("versions") or []
+    called = spec.get("names") or {}
     found: list[FieldError] = []
     if not group:
         found.append(required("spec.group"))
@@ -88,7 +92,8 @@ def validate_names(called: Object, path: str) -> list[FieldError]:
     found: list[FieldError] = []
     mixed = "may have mixed case, but should otherwise match: "
     for field in ("plural", "singular", "kind", "listKind"):
-        name, cased = called.get(field, ""), field in ("kind", "listKind")
+        name = called.get(field, "")
+        cased = field in ("kind", "listKind")
         if name and (problems := names.dns1035_label(name.lower() if cased else name)):
             found.append(invalid_value(f"{path}.{field}", name, (mixed if cased else "") + ",".join(problems)))
     found += _labels(called.get("shortNames") or (), f"{path}.shortNames")
@@ -189,7 +194,9 @@ def _path_below(value: str, path: str, named: str, *roots: str) -> list[FieldErr
 
 
 def _column(column: Object, path: str) -> list[FieldError]:
-    kind, form, where = column.get("type", ""), column.get("format", ""), column.get("jsonPath", "")
+    kind = column.get("type", "")
+    form = column.get("format", "")
+    where = column.get("jsonPath", "")
     found = [] if column.get("name") else [required(f"{path}.name")]
     detail = f"must be one of {','.join(_COLUMN_TYPES)}"
     if not kind:
@@ -209,7 +216,8 @@ def _selectable(fields: list[Object], schema: Object, path: str) -> list[FieldEr
     found: list[FieldError] = []
     distinct: set[str] = set()
     for i, field in enumerate(fields):
-        at, where = f"{path}[{i}].jsonPath", field.get("jsonPath", "")
+        at = f"{path}[{i}].jsonPath"
+        where = field.get("jsonPath", "")
         if not where:
             found.append(required(at))
             continue
@@ -234,7 +242,8 @@ def _selectable(fields: list[Object], schema: Object, path: str) -> list[FieldEr
 
 
 def _conversion(conversion: Object, old: Object | None) -> list[FieldError]:
-    path, webhook = "spec.conversion", conversion.get("webhook")
+    path = "spec.conversion"
+    webhook = conversion.get("webhook")
     found = _one_of(f"{path}.strategy", conversion.get("strategy", ""), ("None", "Webhook"))
     versions = (webhook or {}).get("conversionReviewVersions") or []
     client = (webhook or {}).get("clientConfig")
@@ -268,8 +277,10 @@ def _review_versions(versions: list[str], path: str, old: Object | None) -> list
 
 def _immutable(spec: Object, old: Object) -> list[FieldError]:
     """Reject changes of an established CRD's scope and kind, which stored objects depend on."""
-    before, found = old["spec"], []
-    new_names, old_names = spec.get("names") or {}, before.get("names") or {}
+    before = old["spec"]
+    found = []
+    new_names = spec.get("names") or {}
+    old_names = before.get("names") or {}
     if meta.condition_is_true(old, "Established"):
         found += unchanged(spec, before, "spec", "scope") + unchanged(new_names, old_names, "spec.names", "kind")
     return found + unchanged(spec, before, "spec", "group") + unchanged(new_names, old_names, "spec.names", "plural")
@@ -279,7 +290,8 @@ def _stored_versions(stored: list[str], versions: list[Object]) -> list[FieldErr
     path = "status.storedVersions"
     if not stored:
         return [invalid_value(path, None, "must have at least one stored version")]
-    known, there = {v.get("name") for v in versions}, set(stored)
+    known = {v.get("name") for v in versions}
+    there = set(stored)
     storage = [v.get("name", "") for v in versions if v.get("storage")]
     found = [invalid_value(path, stored, f"must have the storage version {v}") for v in storage if v not in there]
     text = (

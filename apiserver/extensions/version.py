@@ -27,12 +27,15 @@ class Version:
     """
 
     def __init__(self, group: str, kind: str, revision: str, facts: Object, body: bytes, index: int) -> None:
-        self.group, self.kind, self.name = group, kind, facts["name"]
+        self.group = group
+        self.kind = kind
+        self.name = facts["name"]
         self.revision = revision
         self.api_version = f"{group}/{self.name}"
         self.facts = facts
         self.subresources: Object = facts.get("subresources") or {}
-        self._body, self._index = body, index
+        self._body = body
+        self._index = index
 
     @cached_property
     def structural(self) -> Structural:
@@ -70,7 +73,8 @@ class Version:
         return {**obj, "metadata": metadata}
 
     def _check(self, value: Object) -> None:
-        given, kind = value.get("apiVersion") or "", value.get("kind")
+        given = value.get("apiVersion") or ""
+        kind = value.get("kind")
         if not isinstance(kind, str) or not kind:
             raise errors.bad_request(
                 self._decode_error_message(f"Object 'Kind' is missing in '{orjson.dumps(value).decode()}'")

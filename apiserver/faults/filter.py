@@ -33,7 +33,9 @@ class FaultFilter:
     """Injects the faults that the injector chooses. It is the last filter, so it sees only authorized requests."""
 
     def __init__(self, app: ASGIApp, context: Context, injector: Injector) -> None:
-        self._app, self._context, self._injector = app, context, injector
+        self._app = app
+        self._context = context
+        self._injector = injector
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request: Request = scope[REQUEST]
@@ -45,7 +47,8 @@ class FaultFilter:
             await self._serve(request, endpoint)
 
     async def _serve(self, request: Request, endpoint: Endpoint) -> None:
-        info, target = request.info, Target.of(request)
+        info = request.info
+        target = Target.of(request)
         self._injector.count(target)
         if script := self._injector.hanging(target):
             await _hang(request, script)
@@ -80,7 +83,8 @@ class FaultFilter:
 
     async def _write(self, request: Request, endpoint: Endpoint, target: Target) -> None:
         """Serve a write. If it succeeds and a fault applies, send a timeout or nothing instead of its response."""
-        send, messages = request.send, list[MutableMapping[str, Any]]()
+        send = request.send
+        messages = list[MutableMapping[str, Any]]()
 
         async def keep(message: MutableMapping[str, Any]) -> None:
             messages.append(message)

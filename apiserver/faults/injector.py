@@ -29,7 +29,8 @@ _LONGEST_DELAY = 1.0
 #: series of expired watches would only run a test into its timeouts.
 _EXPIRIES_IN_A_SERIES = 2
 _SERIES_GAP_SECONDS = 125.0
-_MAX_LOG, _MAX_STREAMS = 2000, 10_000
+_MAX_LOG = 2000
+_MAX_STREAMS = 10_000
 #: Their writes happen at no fixed point of a reconciliation, so they are counted only when a rule names them.
 _UNCOUNTED = ("events", "leases")
 _SERVICE_ACCOUNT = "system:serviceaccount:"
@@ -151,7 +152,8 @@ class Injector:
         self._began = current_world().monotonic()
         self._log: deque[dict[str, Any]] = deque(maxlen=_MAX_LOG)
         self._writes: deque[dict[str, Any]] = deque(maxlen=_MAX_LOG)
-        self._injected = self._requests = 0
+        self._injected = 0
+        self._requests = 0
 
     def add(self, rule: Rule) -> int:
         """Put a rule into effect, and return its ID."""
@@ -251,7 +253,8 @@ class Injector:
                 self._expiries.clear()
             self._streams[key] = Random("/".join((settings.seed, *key)))
         stream = self._streams[key]
-        draw, seconds = stream.random() / (_COMPONENT_FACTOR if on_components else 1), stream.random() * _LONGEST_DELAY
+        draw = stream.random() / (_COMPONENT_FACTOR if on_components else 1)
+        seconds = stream.random() * _LONGEST_DELAY
         for fault in possible:
             if fault not in self._rates:
                 continue

@@ -47,7 +47,8 @@ class FaultyWatch:
     async def serve(self, app: ASGIApp) -> None:
         """Run the watch handler until the watch ends by itself or by a fault."""
         request = self._request
-        request.scope[SEND_EVENTS], request.send = True, self._intercept
+        request.scope[SEND_EVENTS] = True
+        request.send = self._intercept
         if (connection := request.scope.get("connection")) is not None:
             connection.on_lost(self._disconnected.set)
         if self._endpoint is not None:

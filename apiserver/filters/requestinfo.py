@@ -19,7 +19,8 @@ class RequestInfoFilter:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
             raise RuntimeError(f"unsupported ASGI scope type {scope['type']!r}: only http is served")
-        request = scope[REQUEST] = Request(scope, receive, send)
+        request = Request(scope, receive, send)
+        scope[REQUEST] = request
         info = request.info
         if info.verb == "list" and info.is_resource and request.flag("watch"):
             info.verb = "watch"

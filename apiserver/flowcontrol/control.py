@@ -78,7 +78,9 @@ class FlowControl:
         """Wrap ``receive`` so that a request with a slow body releases its seats, and queues again once the body is
         complete.
         """
-        receive, leaving, whole = request.receive, None, False
+        receive = request.receive
+        leaving = None
+        whole = False
 
         async def piece() -> Any:
             # This must not refer to itself: a cycle would keep the request and its body alive until the next garbage
@@ -90,7 +92,8 @@ class FlowControl:
             leaving = leaving or loop.call_later(_BODY_SECONDS, request.release_seats)
             message = await receive()
             if not message.get("more_body"):
-                request.receive, whole = receive, True
+                request.receive = receive
+                whole = True
                 leaving.cancel()
                 if leaving.when() <= loop.time():
                     await self.enter(request)
@@ -99,7 +102,8 @@ class FlowControl:
         return piece
 
     async def _wait(self, request: Request, level: PriorityLevel, place: Ticket) -> None:
-        place.wake = wake = asyncio.get_running_loop().create_future()
+        wake = asyncio.get_running_loop().create_future()
+        place.wake = wake
         connection = request.scope.get("connection")
         if connection is not None:
             connection.on_lost(lambda: _wake(place))
@@ -118,7 +122,8 @@ class FlowControl:
         """Classify a request: return its priority level, its flow, and the response headers that identify them."""
         if self._changed:
             self._configure()
-        user, info = request.user, request.info
+        user = request.user
+        info = request.info
         path = "" if info.plural else info.path
         key = (user.name, user.groups, info.verb, info.group, info.plural, info.subresource, info.namespace, path)
         found = self._known.get(key)
@@ -204,8 +209,10 @@ class FlowControl:
 
 def _listed_objects(request: Request, cache: ResourceCache) -> int:
     """Estimate how many objects a list looks at, from its namespace, its node or name, and its page size."""
-    query, namespace = request.query, request.info.namespace
-    fields, limit = query.get("fieldSelector", ""), query.get("limit", "")
+    query = request.query
+    namespace = request.info.namespace
+    fields = query.get("fieldSelector", "")
+    limit = query.get("limit", "")
     if fields.startswith("metadata.name="):
         return 1
     node = fields.partition(",")[0].removeprefix(f"{NODE_NAME}=").removeprefix("=")

@@ -6,7 +6,8 @@ from minik8s.apiserver.flowcontrol.queues import PriorityLevel
 from minik8s.apiserver.metrics import Family, Labels, counter, exposition, gauge
 
 _PREFIX = "apiserver_flowcontrol_"
-_OF_SCHEMA, _OF_LEVEL = ("priority_level", "flow_schema"), ("priority_level",)
+_OF_SCHEMA = ("priority_level", "flow_schema")
+_OF_LEVEL = ("priority_level",)
 PAGES = ("dump_priority_levels", "dump_queues")
 
 

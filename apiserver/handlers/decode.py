@@ -12,7 +12,8 @@ from minik8s.apiserver.queryoptions import WriteOptions
 from minik8s.apiserver.request import Request
 
 Kind = tuple[str, str, str]
-JSON, YAML = "application/json", "application/yaml"
+JSON = "application/json"
+YAML = "application/yaml"
 PROTOBUF = "application/vnd.kubernetes.protobuf"
 WRITABLE = (JSON, YAML, PROTOBUF)
 
@@ -73,7 +74,8 @@ def options(request: Request, *, applying: bool = False) -> Options:
     agent = request.header(b"user-agent")
     if not request.scope["query_string"] and not applying:
         return Options(manager=manager_from_agent(agent))
-    query, found = WriteOptions.of(request), []
+    query = WriteOptions.of(request)
+    found = []
     if not applying and request.method == "PATCH" and query.force is not None:
         found.append(errors.forbidden_field("force", "may not be specified for non-apply patch"))
     manager = query.field_manager

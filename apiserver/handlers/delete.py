@@ -149,7 +149,8 @@ def check_options(options: Object) -> None:
     preconditions = options.get("preconditions") or {}
     for field in ("uid", "resourceVersion"):
         _typed(preconditions, field, str)
-    policy, found = options.get("propagationPolicy"), []
+    policy = options.get("propagationPolicy")
+    found = []
     if policy is not None and "orphanDependents" in options:
         text = "orphanDependents and deletionPropagation cannot be both set"
         found.append(errors.invalid_value("propagationPolicy", policy, text))
@@ -193,7 +194,8 @@ async def delete_object(
         except StatusError:
             if fresh:
                 raise
-            found, fresh = await endpoint.read_from_store(key), True
+            found = await endpoint.read_from_store(key)
+            fresh = True
             if found is not None and found[1] == revision:
                 raise
             continue
@@ -298,7 +300,8 @@ def _check_preconditions(endpoint: Endpoint, metadata: Object, preconditions: Ob
             if (wanted := preconditions.get(field)) not in (None, metadata[field]):
                 why = f"{label} in precondition: {wanted}, {label} in object meta: {metadata[field]}"
                 raise errors.conflict(endpoint.resource, metadata["name"], f"Precondition failed: {why}")
-    uid, version = preconditions.get("uid"), preconditions.get("resourceVersion")
+    uid = preconditions.get("uid")
+    version = preconditions.get("resourceVersion")
     if uid is not None and uid != metadata.get("uid"):
         why = (
             f"the UID in the precondition ({uid}) does not match the UID in record ({metadata.get('uid')}). "
@@ -351,8 +354,10 @@ def _grace(endpoint: Endpoint, obj: Object, options: Object) -> tuple[bool, bool
         due = meta.parse_time(metadata["deletionTimestamp"]) - given + period
         if due < current_world().time():
             # The shortened period has already passed; the kubelet still gets one second.
-            due, period = current_world().time(), min(period, 1)
-        metadata["deletionTimestamp"], metadata["deletionGracePeriodSeconds"] = meta.format_time(due), period
+            due = current_world().time()
+            period = min(period, 1)
+        metadata["deletionTimestamp"] = meta.format_time(due)
+        metadata["deletionGracePeriodSeconds"] = period
         return True, False
     metadata["deletionTimestamp"] = meta.format_time(current_world().time() + period)
     metadata["deletionGracePeriodSeconds"] = period

@@ -9,7 +9,8 @@ import asyncio
 from minik8s.apiserver.storage import Store
 from minik8s.componentbase.world import current_world
 
-_SHARED_SECONDS, _SHARED_EVENTS = 60, 1000
+_SHARED_SECONDS = 60
+_SHARED_EVENTS = 1000
 
 
 class EventLeases:
@@ -18,7 +19,8 @@ class EventLeases:
     def __init__(self, store: Store, ttl: float) -> None:
         self._store = store
         self._ttl = int(ttl)
-        self._lease = self._events = 0
+        self._lease = 0
+        self._events = 0
         self._until = 0.0
         self._granting = asyncio.Lock()
 
@@ -26,7 +28,8 @@ class EventLeases:
         """Return the ID of the lease for an event written now, granting a new one when it is old or full."""
         self._events += 1
         if self._events > _SHARED_EVENTS:
-            self._events, self._until = 1, 0.0
+            self._events = 1
+            self._until = 0.0
         if current_world().monotonic() >= self._until:
             async with self._granting:
                 if current_world().monotonic() >= self._until:

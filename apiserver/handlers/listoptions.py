@@ -48,7 +48,9 @@ class Continue(NamedTuple):
     @classmethod
     def decode(cls, text: str) -> "Continue":
         token = _document(text)
-        version, revision, start = token.get("v", ""), token.get("rv", 0), token.get("start", "")
+        version = token.get("v", "")
+        revision = token.get("rv", 0)
+        start = token.get("start", "")
         if version != _TOKEN_VERSION:
             why = f": server does not recognize this encoded version {version}"
             raise errors.bad_request(_INVALID_TOKEN + why)
@@ -105,7 +107,8 @@ def _go_json_error(raw: bytes) -> str:
 
 def check_list_options(query: dict[str, str], *, watch: bool) -> None:
     """Raise 422 for the option combinations that upstream's ``ValidateListOptions`` rejects."""
-    match, initial = query.get("resourceVersionMatch", ""), query.get("sendInitialEvents")
+    match = query.get("resourceVersionMatch", "")
+    initial = query.get("sendInitialEvents")
     found: list[FieldError] = []
     if watch:
         found += _check_watch(match, initial, query.get("continue", ""))

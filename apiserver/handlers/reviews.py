@@ -73,9 +73,11 @@ async def _access(request: Request, context: Context, review: Object) -> Object:
 
 
 async def _local_access(request: Request, context: Context, review: Object) -> Object:
-    spec, namespace = review.get("spec") or {}, request.info.namespace
+    spec = review.get("spec") or {}
+    namespace = request.info.namespace
     found = _wrong_attributes(review) + _wrong_user(review)
-    resource, other = spec.get("resourceAttributes"), spec.get("nonResourceAttributes")
+    resource = spec.get("resourceAttributes")
+    other = spec.get("nonResourceAttributes")
     metadata = review.setdefault("metadata", {})
     if metadata.pop("namespace", "") not in ("", namespace):
         raise errors.bad_request(
@@ -93,7 +95,8 @@ async def _local_access(request: Request, context: Context, review: Object) -> O
 
 def _wrong_attributes(review: Object) -> list[FieldError]:
     spec = review.get("spec") or {}
-    resource, other = spec.get("resourceAttributes"), spec.get("nonResourceAttributes")
+    resource = spec.get("resourceAttributes")
+    other = spec.get("nonResourceAttributes")
     found = _review_selectors.validate(resource or {})
     if resource is not None and other is not None:
         text = "cannot be specified in combination with resourceAttributes"
@@ -128,7 +131,8 @@ def _check(request: Request, review: Object, found: list[FieldError], empty: str
 
 
 async def _decide(context: Context, review: Object, user: User) -> Object:
-    resource, other = review["spec"].get("resourceAttributes"), review["spec"].get("nonResourceAttributes")
+    resource = review["spec"].get("resourceAttributes")
+    other = review["spec"].get("nonResourceAttributes")
     if resource is not None:
         action = Action(
             verb=resource.get("verb", ""),

@@ -54,7 +54,8 @@ async def update(
     async def modify(current: Object) -> Object:
         nonlocal sent
         # A retry decodes the body again. Retries are rare, and this saves the first attempt a copy.
-        new, sent = sent or await read(), None
+        new = sent or await read()
+        sent = None
         check_uid(endpoint, new, current)
         return await admitted_update(request, endpoint, chain, new, current, prepare, options)
 
@@ -90,7 +91,8 @@ async def admitted_update(
 
     ``owned`` means that ``managedFields`` are already set, by a server-side apply or a write to ``/scale``.
     """
-    strategy, info = endpoint.strategy, request.info
+    strategy = endpoint.strategy
+    info = request.info
     _check_version(endpoint, new, current)
     strategy.default(new)
     if not owned:
@@ -125,7 +127,8 @@ def check_name(obj: Object, name: str) -> None:
 
 def check_uid(endpoint: Endpoint, new: Object, current: Object) -> None:
     """Raise 409 if the new object has a UID that differs from the stored object's."""
-    uid, now = new["metadata"].get("uid"), current["metadata"]
+    uid = new["metadata"].get("uid")
+    now = current["metadata"]
     if uid and uid != now.get("uid"):
         key = endpoint.store.prefix + endpoint.storage_key(endpoint.key(now.get("namespace", ""), now["name"]))
         why = (
@@ -139,7 +142,8 @@ def _check_version(endpoint: Endpoint, new: Object, current: Object) -> None:
     """Raise 409 if the client's resourceVersion is stale. Fill in an empty one or "0" if the kind allows unconditional
     updates.
     """
-    metadata, now = new["metadata"], current["metadata"]
+    metadata = new["metadata"]
+    now = current["metadata"]
     version = metadata.get("resourceVersion")
     if version and version != "0":
         if version != now["resourceVersion"]:

@@ -57,7 +57,8 @@ def install(directory: Path, *, download: bool = False) -> None:
     there is no source.
     """
     if path := _installed():
-        schemas, licence = path.read_bytes(), importlib.metadata.distribution(PACKAGE).read_text("licenses/LICENSE")
+        schemas = path.read_bytes()
+        licence = importlib.metadata.distribution(PACKAGE).read_text("licenses/LICENSE")
     elif download:
         schemas, licence = _download()
     else:

@@ -6,7 +6,9 @@ The names are a contract: client generators derive method names from ``operation
 from typing import NamedTuple
 
 META = "io.k8s.apimachinery.pkg.apis.meta.v1."
-STATUS, DELETE_OPTIONS, PATCH = META + "Status", META + "DeleteOptions", META + "Patch"
+STATUS = META + "Status"
+DELETE_OPTIONS = META + "DeleteOptions"
+PATCH = META + "Patch"
 PATCH_TYPES = (
     "application/apply-patch+yaml",
     "application/json-patch+json",
@@ -90,7 +92,8 @@ class Operation(NamedTuple):
 
     @property
     def description(self) -> str:
-        noun, part = self.noun, self.part
+        noun = self.noun
+        part = self.part
         of = f"{part} of " if part else ""
         article = "an" if noun[0] in "AEIOU" else "a"
         match self.action:

@@ -57,7 +57,8 @@ class Paths:
         self._patches = PATCH_TYPES if resource.definition is None else PATCH_TYPES[:3]
         base = resource.api_root
         space = "/namespaces/{namespace}" if resource.namespaced else ""
-        collection, item = f"{base}{space}/{resource.plural}", f"{base}{space}/{resource.plural}/{{name}}"
+        collection = f"{base}{space}/{resource.plural}"
+        item = f"{base}{space}/{resource.plural}/{{name}}"
         verbs = resource.verbs
         actions = [
             a
@@ -78,7 +79,8 @@ class Paths:
 
     def _of(self, action: str, resource: Resource) -> Operation:
         kind = (resource.group, resource.version, resource.kind)
-        own, listed = self._definitions.name(kind), self._definitions.name((*kind[:2], resource.list_kind))
+        own = self._definitions.name(kind)
+        listed = self._definitions.name((*kind[:2], resource.list_kind))
         body = {"post": own, "put": own, "patch": PATCH, "delete": DELETE_OPTIONS, "deletecollection": DELETE_OPTIONS}
         # Deleting a pod returns the pod; deleting most other kinds returns a Status.
         ours = resource.definition is None and resource.plural in _ANSWERED_WHOLE

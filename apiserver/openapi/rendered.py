@@ -23,7 +23,8 @@ import minik8s
 from minik8s.apimachinery.resources import RESOURCES, served
 
 log = logging.getLogger(__name__)
-V2, V2_PROTOBUF = "v2", "v2-protobuf"
+V2 = "v2"
+V2_PROTOBUF = "v2-protobuf"
 #: Seconds that the idle child process waits for another request.
 IDLE_TIMEOUT = 3.0
 

@@ -31,7 +31,8 @@ def changes(before: Definitions, after: Definitions) -> Iterator[str]:
         if old is None:
             yield f"{short}: new"
             continue
-        fields, known = definition["f"], old["f"]
+        fields = definition["f"]
+        known = old["f"]
         found = [f"+{field}" for field in fields if field not in known] + [
             f"-{field}" for field in known if field not in fields
         ]

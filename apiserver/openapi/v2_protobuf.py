@@ -108,14 +108,16 @@ def _parameter(parameter: Object) -> bytes:
         body = _text(1, description) + _text(2, name) + _text(3, where) + _flag(4, required)
         return _field(1, body + _field(5, _schema(parameter["schema"])))
     head = _flag(1, required) + _text(2, where) + _text(3, description) + _text(4, name)
-    unique, kind = parameter.get("uniqueItems"), parameter.get("type")
+    unique = parameter.get("uniqueItems")
+    kind = parameter.get("type")
     if where == "query":
         return _field(2, _field(3, head + _text(6, kind) + _flag(20, unique)))
     return _field(2, _field(4, head + _text(5, kind) + _flag(19, unique)))
 
 
 def _schema(schema: Object) -> bytes:
-    additional, items = schema.get("additionalProperties"), schema.get("items")
+    additional = schema.get("additionalProperties")
+    items = schema.get("items")
     properties = schema.get("properties")
     parts = [
         _text(1, schema.get("$ref")),

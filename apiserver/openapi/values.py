@@ -48,7 +48,8 @@ def read(folders: Iterable[Path]) -> dict[str, dict[str, dict[str, object]]]:
     found: dict[str, dict[str, dict[str, object]]] = {}
     for definition in types:
         for field in gotypes.whole(definition, types):
-            name, package = field.type.rpartition(".")[2], definition.rpartition(".")[0]
+            name = field.type.rpartition(".")[2]
+            package = definition.rpartition(".")[0]
             values = next((enums[f"{p}.{name}"] for p in (package, *_SHARED) if f"{p}.{name}" in enums), None)
             if values and not field.type.startswith("map["):
                 found.setdefault(definition, {})[field.name] = {"enum": sorted(values)}

@@ -11,8 +11,10 @@ from minik8s.apimachinery.errors import FieldError, invalid_value, quote
 
 _IP = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)"
 _CIDR = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)"
-_ZEROS, _ZEROS_CIDR = "must not have leading 0s", "must not have leading 0s in IP or prefix length"
-_MAPPED, _MAPPED_CIDR = "must not be an IPv4-mapped IPv6 address", "must not have an IPv4-mapped IPv6 address"
+_ZEROS = "must not have leading 0s"
+_ZEROS_CIDR = "must not have leading 0s in IP or prefix length"
+_MAPPED = "must not be an IPv4-mapped IPv6 address"
+_MAPPED_CIDR = "must not have an IPv4-mapped IPv6 address"
 _BITS = "must not have bits set beyond the prefix length"
 _NEW = {_ZEROS, _ZEROS_CIDR, _MAPPED, _MAPPED_CIDR, _BITS}
 

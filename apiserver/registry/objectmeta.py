@@ -162,7 +162,9 @@ def _owners(owners: list[dict[str, Any]]) -> list[FieldError]:
     path = "metadata.ownerReferences"
     controller = ""
     for i, owner in enumerate(owners):
-        api_version, kind, name = owner.get("apiVersion", ""), owner.get("kind", ""), owner.get("name", "")
+        api_version = owner.get("apiVersion", "")
+        kind = owner.get("kind", "")
+        name = owner.get("name", "")
         if api_version.count("/") > 1 or api_version.endswith("/"):
             found.append(
                 invalid_value(f"{path}[{i}].apiVersion", api_version, "must be <group>/<version> or <version>")

@@ -14,7 +14,8 @@ _METADATA = ("name", "namespace", "uid", "resourceVersion", "creationTimestamp")
 
 def scale_of(obj: Object) -> Object:
     """Build the Scale object of a workload."""
-    spec, status = obj.get("spec") or {}, obj.get("status") or {}
+    spec = obj.get("spec") or {}
+    status = obj.get("status") or {}
     selector = spec.get("selector")
     # ReplicationControllers still have the old form of selectors, a plain map.
     plain = selector is not None and not {"matchLabels", "matchExpressions"} & selector.keys() and bool(selector)

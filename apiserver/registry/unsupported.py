@@ -168,7 +168,8 @@ def rows_by_field() -> dict[tuple[str, str], Row]:
 
 @cache
 def _paths(schema: Schema) -> _Paths:
-    type_, rows = schema.name.rpartition(".")[2], rows_by_field()
+    type_ = schema.name.rpartition(".")[2]
+    rows = rows_by_field()
     paths: _Paths = {}
     for name, field in schema.fields.items():
         inner = field.schema.element if field.schema.kind == "list" else field.schema

@@ -50,7 +50,8 @@ class DocumentEndpoint:
     """A read-only ASGI endpoint that sends what ``build(request, context, **path_params)`` returns."""
 
     def __init__(self, context: Context, build: Callable[..., Response]) -> None:
-        self._context, self._build = context, build
+        self._context = context
+        self._build = build
 
     def __call__(self, scope: Scope, receive: Receive, send: Send) -> Awaitable[None]:
         request: Request = scope[REQUEST]

@@ -24,7 +24,8 @@ _VERBS = {
 
 def router(injector: Injector) -> APIRouter:
     """Return the router that shows and changes the injector's settings and rules."""
-    routes, endpoint = APIRouter(), _Endpoint(injector)
+    routes = APIRouter()
+    endpoint = _Endpoint(injector)
     routes.routes += [PlainRoute(path, endpoint) for path in ("/debug/faults", "/debug/faults/{rest:path}")]
     return routes
 

@@ -71,7 +71,8 @@ def _negotiated(request: Request, context: Context, groups: list[str], legacy: C
         if parts.get("g") == documents.AGGREGATED_GROUP and version in ("v2", "v2beta1"):
             body = documents.encode(context.aggregation.aggregated(groups, version))
             tag = documents.etag(body)
-            headers, public = ((b"etag", tag.encode()), vary), (b"cache-control", b"public")
+            headers = ((b"etag", tag.encode()), vary)
+            public = (b"cache-control", b"public")
             media = f"application/json;g={documents.AGGREGATED_GROUP};v={version};as=APIGroupDiscoveryList".encode()
             # A 304 needs the content type too: caches apply its headers to the body that they hold.
             status, body = (304, b"") if request.header(b"if-none-match") == tag else (200, body)

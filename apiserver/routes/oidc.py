@@ -11,7 +11,8 @@ from minik8s.apiserver.response import JSON, Response, page_not_found
 from minik8s.apiserver.routes.base import DocumentEndpoint, PlainRoute
 from minik8s.componentbase.tokenkeys import Claims, Keys
 
-DISCOVERY, KEYS = "/.well-known/openid-configuration", "/openid/v1/jwks"
+DISCOVERY = "/.well-known/openid-configuration"
+KEYS = "/openid/v1/jwks"
 #: Keys change only at a restart, and verifiers refetch them when they meet an unknown one.
 _CACHING = (b"cache-control", b"public, max-age=3600")
 

@@ -51,7 +51,8 @@ def router(context: Context) -> APIRouter:
         from minik8s.apiserver.openapi.rendered import V2, V2_PROTOBUF
 
         wanted = request.headers.get("accept", "").split(",")[0].strip()
-        protobuf, aggregator = wanted == v2_protobuf.MEDIA_TYPE, context.aggregation
+        protobuf = wanted == v2_protobuf.MEDIA_TYPE
+        aggregator = context.aggregation
         if aggregator.documents():
             body = await aggregator.described(await rendered().get(V2), protobuf=protobuf)
         else:

@@ -58,7 +58,8 @@ class ResourceRoute(BaseRoute):
 
     def _timeout(self, request: Request) -> float:
         """Return the client's ``timeout`` parameter in seconds, capped by ``--request-timeout``."""
-        limit, requested = self._context.options.request_timeout, request.query.get("timeout")
+        limit = self._context.options.request_timeout
+        requested = request.query.get("timeout")
         if not requested:
             return limit
         try:

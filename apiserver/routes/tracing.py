@@ -22,7 +22,8 @@ class LazyTracing:
     """
 
     def __init__(self, context: Context, on_switch: Callable[[], None]) -> None:
-        self._context, self._on_switch = context, on_switch
+        self._context = context
+        self._on_switch = on_switch
         self._api: TracingApi | None = None
         context.cacher.on_other_key.append(self._stored)
 

@@ -25,7 +25,8 @@ class Compactor:
         self._interval = interval
 
     async def run(self) -> None:
-        version, revision = 0, 0
+        version = 0
+        revision = 0
         while True:
             await asyncio.sleep(self._interval)
             try:

@@ -39,7 +39,8 @@ class TracingApi:
 
     def __init__(self, context: Context, tracer: Tracer) -> None:
         self.tracer = tracer
-        self._context, self._store = context, context.store
+        self._context = context
+        self._store = context.store
 
     def filters(self) -> tuple[list[Middleware], list[Middleware]]:
         """Return the filters to put after authentication and after authorization. Both are empty while tracing is off."""

@@ -8,7 +8,8 @@ from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.spans import Document
 
 #: The oldest traces are evicted beyond this many, or this many bytes of JSON.
-MAX_TRACES, MAX_BYTES = 200, 16 << 20
+MAX_TRACES = 200
+MAX_BYTES = 16 << 20
 #: A trace keeps its first spans up to this many bytes of JSON, which is about 10,000 spans.
 MAX_TRACE_BYTES = 5 << 20
 
@@ -35,14 +36,18 @@ class TraceBuffer:
     def add(self, span: Document) -> None:
         """Store a span, or count it as dropped if its trace is full."""
         trace_id: str = span["traceId"]
-        trace = self._traces[trace_id] = self._traces.pop(trace_id) if trace_id in self._traces else _Trace()
+        trace = self._traces.pop(trace_id) if trace_id in self._traces else _Trace()
+        self._traces[trace_id] = trace
         if trace.size >= MAX_TRACE_BYTES and span["parentSpanId"]:  # the root span ends late, and names the trace
             trace.dropped += 1
             return
         # orjson's result keeps the larger buffer that it was written into.
-        start, encoded = span["startMicros"], bytes(memoryview(orjson.dumps(span)))
+        start = span["startMicros"]
+        encoded = bytes(memoryview(orjson.dumps(span)))
         if start < trace.start:
-            trace.start, trace.name, trace.summary = start, span["name"], span["summary"]
+            trace.start = start
+            trace.name = span["name"]
+            trace.summary = span["summary"]
         trace.spans.append((start, encoded))
         trace.end = max(trace.end, start + span["durationMicros"])
         trace.errors += bool(span["error"])

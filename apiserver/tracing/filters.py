@@ -20,7 +20,8 @@ from minik8s.componentbase.spans import MAX_TEXT, TRACE_SECONDS, Recorder, Span,
 from minik8s.componentbase.world import current_world
 
 #: How many writes by people start a trace each second, and how many in a burst.
-WRITES_PER_SECOND, _BURST = 5, 20
+WRITES_PER_SECOND = 5
+_BURST = 20
 #: The ``tracestate`` key whose value is the Unix time after which requests no longer join the trace.
 _DEADLINE = "minik8s"
 _SPAN = "minik8s.span"
@@ -38,7 +39,8 @@ class Sampler:
     """
 
     def __init__(self) -> None:
-        self.writes, self.per_million = False, 0
+        self.writes = False
+        self.per_million = 0
         self._budget = TokenBucket(_BURST, WRITES_PER_SECOND)
 
     def sample(self, request: Request) -> _Parent | None:
@@ -94,7 +96,10 @@ class TracingFilter:
         recorder: Recorder,
         intercept: Callable[[Request], Awaitable[None] | None],
     ) -> None:
-        self._app, self._sampler, self._recorder, self._intercept = app, sampler, recorder, intercept
+        self._app = app
+        self._sampler = sampler
+        self._recorder = recorder
+        self._intercept = intercept
 
     def __call__(self, scope: Scope, receive: Receive, send: Send) -> Awaitable[None]:
         # Not a coroutine: a request that is not sampled should pay for no extra frame.

@@ -27,7 +27,8 @@ class Propagation:
     """Traces the store's transactions, and marks their watch events. ``store_spans`` records the store's own spans."""
 
     def __init__(self, store: Store, store_spans: Recorder) -> None:
-        self._store, self._store_spans = store, store_spans
+        self._store = store
+        self._store_spans = store_spans
         self._timed = TimedTransactions(store.client)
         self._endings: dict[int, bytes] = {}
 
@@ -47,7 +48,8 @@ class Propagation:
             span.summary = f"revision {result.revision}" if result.succeeded else "conflict"
             span.attributes = {"rpc.system": "grpc", "revision": result.revision, "succeeded": result.succeeded}
             if compare:
-                span.attributes["key"] = key = compare[0].key.decode(errors="replace")
+                key = compare[0].key.decode(errors="replace")
+                span.attributes["key"] = key
                 parent.attributes["key"] = key  # the only place with a generated name
         if "apply" in times:
             self._record_commit(span, times)

@@ -34,11 +34,13 @@ from minik8s.etcd_raft.client import EtcdError
 log = logging.getLogger(__name__)
 
 SWITCHES = "minik8s-tracing/on/"
-SETTINGS_KEY, SPANS_KEY = SWITCHES + "settings", "minik8s-tracing/spans"
+SETTINGS_KEY = SWITCHES + "settings"
+SPANS_KEY = "minik8s-tracing/spans"
 #: How long traces can still be read after tracing was switched off, in seconds.
 RETENTION_SECONDS = 900.0
 #: The pause between two puts of spans, and the most bytes of JSON in one; spans beyond that stay on this server.
-_SHARE_SECONDS, _SHARE_BYTES = 0.2, 1 << 20
+_SHARE_SECONDS = 0.2
+_SHARE_BYTES = 1 << 20
 #: How often the switch is read again while it is on: a relist of the watch cache does not report deletions.
 _RECHECK_SECONDS = 30.0
 _OFF = Settings.model_construct(enabled=False)
@@ -50,7 +52,8 @@ class _Service:
     closed = False
 
     def __init__(self, tracer: "Tracer", name: str) -> None:
-        self._tracer, self._name = tracer, name
+        self._tracer = tracer
+        self._name = name
 
     def record(self, document: Document) -> None:
         self._tracer.accept([document], self._name)
@@ -61,7 +64,8 @@ class Tracer:
 
     def __init__(self, context: Context, on_switch: Callable[[], None]) -> None:
         self.buffer, self.sampler, self.recorder = TraceBuffer(), Sampler(), _Service(self, "apiserver")
-        self._context, self._on_switch = context, on_switch
+        self._context = context
+        self._on_switch = on_switch
         self._switches: dict[str, bytes] = {}
         self._settings = _OFF
         self._propagation: Propagation | None = None
@@ -121,14 +125,16 @@ class Tracer:
         except ValueError as error:
             log.warning("ignoring invalid tracing settings in the store: %s", error)
             self._settings = _OFF
-        self.sampler.writes, self.sampler.per_million = self._settings.enabled, self._settings.samplingRatePerMillion
+        self.sampler.writes = self._settings.enabled
+        self.sampler.per_million = self._settings.samplingRatePerMillion
         if bool(switches) != self.is_on:
             self._install(Propagation(self._context.store, _Service(self, "etcd")) if switches else None)
         self._connect_exporter()
 
     def _install(self, propagation: Propagation | None) -> None:
         """Set all hooks of the API server, or remove them if ``propagation`` is None."""
-        context, self._propagation = self._context, propagation
+        context = self._context
+        self._propagation = propagation
         context.store.transactions = propagation or context.store.client
         context.cacher.outbox.stamp = propagation.stamp if propagation else None
         context.admission.observe_phase = traced_steps if propagation else unobserved
@@ -140,7 +146,9 @@ class Tracer:
         if propagation:
             self._sharing = self._start(self._share())
         else:
-            self._unshared, self._unshared_bytes, self._dropped = [], 0, {}
+            self._unshared = []
+            self._unshared_bytes = 0
+            self._dropped = {}
             self._timer = asyncio.get_running_loop().call_later(RETENTION_SECONDS, self._forget)
             self._start(self._delete_keys())
 
@@ -164,7 +172,8 @@ class Tracer:
     def accept(self, spans: list[Document], service: str, node: str = "") -> None:
         """Store, share and export the finished spans of a component."""
         for span in spans:
-            span["service"], span["node"] = service, node
+            span["service"] = service
+            span["node"] = node
             self.buffer.add(span)
             if self._unshared_bytes < _SHARE_BYTES:
                 self._unshared.append(encoded := orjson.dumps(span))
@@ -200,7 +209,9 @@ class Tracer:
 
     async def _put_spans(self) -> None:
         shared = b'{"dropped":%b,"spans":[%b]}' % (orjson.dumps(self._dropped), b",".join(self._unshared))
-        self._unshared, self._unshared_bytes, self._dropped = [], 0, {}
+        self._unshared = []
+        self._unshared_bytes = 0
+        self._dropped = {}
         self._has_unshared.clear()
         store = self._context.store
         await store.client.put(store.full(SPANS_KEY), self._origin + zlib.compress(shared, 1))
@@ -221,7 +232,9 @@ class Tracer:
             return
         if self._exporter is not None:
             self._start(asyncio.to_thread(self._exporter.close))
-        self._destination, self._exporter, self._export_error = destination, None, ""
+        self._destination = destination
+        self._exporter = None
+        self._export_error = ""
         if destination is not None:
             try:
                 self._exporter = otlp.Exporter(*destination)

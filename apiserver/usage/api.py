@@ -21,7 +21,8 @@ from minik8s.apiserver.usage import metrics
 if TYPE_CHECKING:
     from minik8s.apiserver.usage.collector import Collector, Pair
 
-GROUP, VERSION = "metrics.k8s.io", "v1beta1"
+GROUP = "metrics.k8s.io"
+VERSION = "v1beta1"
 _T = TypeVar("_T")
 _SLICE = 200
 _VERBS = ["get", "list"]
@@ -41,14 +42,20 @@ _WINDOW = Column("Window", type="string", format="duration")
 class ResourceMetricsApi:
     """The built-in resource metrics API, with the same interface as an aggregated API server."""
 
-    group, version, root = GROUP, VERSION, f"/apis/{GROUP}/{VERSION}"
-    place, schema, document, fresh = "", "", b"", True
+    group = GROUP
+    version = VERSION
+    root = f"/apis/{GROUP}/{VERSION}"
+    place = ""
+    schema = ""
+    document = b""
+    fresh = True
     resources = conversion.to_aggregated(_RESOURCES)
 
     def __init__(self, context: Context) -> None:
         self._context = context
         self._collector: Collector | None = None  # created on the first request
-        self._nodes, self._pods = context.endpoint("", "nodes"), context.endpoint("", "pods")
+        self._nodes = context.endpoint("", "nodes")
+        self._pods = context.endpoint("", "pods")
         self._nodes.cache.listeners.append(self._node_changed)
 
     def _node_changed(self, change: Change | None) -> None:
@@ -114,7 +121,8 @@ async def _in_slices(items: Sequence[_T], convert: Callable[[_T], Object | None]
 
 
 async def _selected(request: Request, endpoint: Endpoint, trim: Callable[[Object], Object]) -> list[Object]:
-    selection, cache = select(request, endpoint.strategy), endpoint.cache
+    selection = select(request, endpoint.strategy)
+    cache = endpoint.cache
     query = Query(selection.scope, selection.matches, selection.terms)
     await ensure_indexes(cache, query)
     page = await scan(cache, endpoint.cacher.revision, query, "", 0)
@@ -128,7 +136,8 @@ def _of_node(node: Object) -> Object:
 
 
 def _of_pod(pod: Object) -> Object:
-    node, phase = pod["spec"].get("nodeName"), (pod.get("status") or {}).get("phase")
+    node = pod["spec"].get("nodeName")
+    phase = (pod.get("status") or {}).get("phase")
     return {"metadata": _identity(pod), "spec": {"nodeName": node}, "status": {"phase": phase}}
 
 

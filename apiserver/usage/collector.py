@@ -58,7 +58,8 @@ class Collector:
         name = node["metadata"]["name"]
         known = self._looks.get(name)
         if known is None or _scrape_target(known[0]) != _scrape_target(node):
-            known = self._looks[name] = node, RateSampler(partial(self._scrape, node))
+            known = node, RateSampler(partial(self._scrape, node))
+            self._looks[name] = known
         try:
             return await known[1]()
         except ScrapeError as error:

@@ -31,7 +31,8 @@ def of_pod(pod: Object, before: Scrape, now: Scrape) -> Object | None:
     container, because a partial sum would be too low.
     """
     key = pod["metadata"]["namespace"], pod["metadata"]["name"]
-    earlier, found = before.pods.get(key, {}), now.pods.get(key, {})
+    earlier = before.pods.get(key, {})
+    found = now.pods.get(key, {})
     used = {name: _usage(earlier.get(name), sample) for name, sample in found.items()}
     complete = {name: usage for name, usage in used.items() if usage is not None}
     if not used or len(complete) < len(used):

@@ -41,7 +41,8 @@ def read(text: bytes, now: float) -> Scrape:
     """Parse a kubelet's resource metrics, using ``now`` for samples without a timestamp. Raise ValueError for
     impossible values.
     """
-    node, pods = Sample(), dict[Key, dict[str, Sample]]()
+    node = Sample()
+    pods = dict[Key, dict[str, Sample]]()
     for name, value, at in _NODE.findall(text):
         node = _with(node, name, value, at, now)
     for name, container, namespace, pod, value, at in _CONTAINER.findall(text):

@@ -32,7 +32,8 @@ MAX_ANSWER = 5 * 1024 * 1024
 #: How many bytes of an error response are quoted.
 _MAX_ERROR = 2048
 #: The most servers cached, and the most idle connections per server.
-_SERVERS, _IDLE = 200, 25
+_SERVERS = 200
+_IDLE = 25
 _IDLE_SECONDS = 60.0
 _MESSAGES = {
     400: "the server rejected our request for an unknown reason",
@@ -80,9 +81,12 @@ class WebhookClient:
 
     def _server(self, config: Object) -> tuple["_Server", str]:
         """Return the connection pool and the URL path for a ``clientConfig``."""
-        service, bundle = config.get("service"), config.get("caBundle") or ""
+        service = config.get("service")
+        bundle = config.get("caBundle") or ""
         if service is not None:
-            namespace, name, port = service["namespace"], service["name"], service.get("port") or 443
+            namespace = service["namespace"]
+            name = service["name"]
+            port = service.get("port") or 443
             path = "/" + (service.get("path") or "").lstrip("/")
             origin = f"{name}.{namespace}.svc"
             key: tuple[object, ...] = (origin, port, bundle)
@@ -91,7 +95,8 @@ class WebhookClient:
             ), path
         try:
             parts = urlsplit(config.get("url") or "")
-            host, port = parts.hostname or "", parts.port or 443
+            host = parts.hostname or ""
+            port = parts.port or 443
         except ValueError as error:
             raise CallFailed(f"Unparsable URL: {error}") from None
         return self._known((parts.netloc, bundle), parts.netloc, host, lambda: (host, port)), parts.path
@@ -101,7 +106,8 @@ class WebhookClient:
     ) -> "_Server":
         server = self._servers.get(key)
         if server is None:
-            server = self._servers[key] = _Server(authority, name, find, trust(str(key[-1])))
+            server = _Server(authority, name, find, trust(str(key[-1])))
+            self._servers[key] = server
             if len(self._servers) > _SERVERS:
                 self._servers.popitem(last=False)[1].close()
         self._servers.move_to_end(key)
@@ -128,11 +134,15 @@ class _Server:
 
     def __init__(self, authority: str, name: str, find: Callable[[], tuple[str, int]], tls: ssl.SSLContext) -> None:
         self.origin = f"https://{authority}"
-        self._authority, self._name, self._find, self._tls = authority, name, find, tls
+        self._authority = authority
+        self._name = name
+        self._find = find
+        self._tls = tls
         self._idle: list[tuple[Connection, asyncio.TimerHandle]] = []
 
     async def post(self, target: str, body: bytes) -> tuple[StreamedResponse, bytes]:
-        connection, answer = self._kept(), None
+        connection = self._kept()
+        answer = None
         if connection is not None:
             with suppress(HttpError):  # the idle connection was probably closed meanwhile
                 answer = await self._send(connection, target, body)
@@ -190,7 +200,8 @@ class _Server:
 
 async def read(answer: StreamedResponse, most: int = MAX_ANSWER) -> bytes:
     """Read a response's whole body. Raises HttpError if it exceeds ``most`` bytes."""
-    parts, size = [], 0
+    parts = []
+    size = 0
     async for piece in answer.body():
         parts.append(piece)
         size += len(piece)

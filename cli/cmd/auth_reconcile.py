@@ -106,9 +106,11 @@ def plan(
         return expected, "create", here, []
     there = live.get(field) or []
     if field == "rules":
-        missing, extra = uncovered(there, here), uncovered(here, there)
+        missing = uncovered(there, here)
+        extra = uncovered(here, there)
     else:
-        missing, extra = [s for s in here if s not in there], [s for s in there if s not in here]
+        missing = [s for s in here if s not in there]
+        extra = [s for s in there if s not in here]
     meta = {**live["metadata"]}
     for kind in ("labels", "annotations"):
         merged = {**(expected["metadata"].get(kind) or {}), **(meta.get(kind) or {})}
@@ -127,7 +129,8 @@ def plan(
 
 
 def _aggregated(expected: Object, live: Object | None, *, remove: bool) -> Object:
-    here, there = expected.get("clusterRoleSelectors") or [], (live or {}).get("clusterRoleSelectors") or []
+    here = expected.get("clusterRoleSelectors") or []
+    there = (live or {}).get("clusterRoleSelectors") or []
     if remove:
         return {"clusterRoleSelectors": here}
     return {"clusterRoleSelectors": there + [selector for selector in here if selector not in there]}

@@ -115,7 +115,8 @@ async def current_context(session: Session, options: ConfigCurrentContextOptions
 
 
 async def use_context(session: Session, options: ConfigUseContextOptions) -> int:
-    config, name = Kubeconfig(options), _single_argument(options)
+    config = Kubeconfig(options)
+    name = _single_argument(options)
     if Kubeconfig(options, together=True).find("contexts", name) is None:
         raise CliError(f'no context exists with the name: "{name}"')
     config.document["current-context"] = name
@@ -139,7 +140,8 @@ async def get_contexts(session: Session, options: ConfigGetContextsOptions) -> i
         return 0
     rows = []
     for entry in chosen:
-        inner, mark = entry["context"] or {}, "*" if entry["name"] == config.current else ""
+        inner = entry["context"] or {}
+        mark = "*" if entry["name"] == config.current else ""
         rows.append([mark, entry["name"], *(inner.get(field) or "" for field in ("cluster", "user", "namespace"))])
     printing.columns(
         rows, header=None if options.no_headers else ["CURRENT", "NAME", "CLUSTER", "AUTHINFO", "NAMESPACE"]
@@ -159,7 +161,8 @@ async def get_names(session: Session, options: ConfigGetNamesOptions) -> int:
 
 async def delete_entry(session: Session, options: ConfigDeleteOptions) -> int:
     """Delete a kubeconfig entry, for ``delete-cluster``, ``delete-context`` and ``delete-user``."""
-    name, what = _single_argument(options), options.command.rpartition("-")[2]
+    name = _single_argument(options)
+    what = options.command.rpartition("-")[2]
     config = Kubeconfig(options, holding=(f"{what}s", name))
     if config.find(f"{what}s", name) is None:
         raise CliError(f"cannot delete {what} {name}, not in {config.path}")

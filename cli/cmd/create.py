@@ -94,13 +94,15 @@ def creates(what: str) -> Callable[[Generator], Callable[[Session, GeneratorFlag
 
 async def create_generated(session: Session, options: GeneratorFlags, made: Object, what: str) -> None:
     """Create a generated object and print the result. ``what`` names the object if the server rejects it."""
-    meta, done = made["metadata"], getattr(options, "done", "created")
+    meta = made["metadata"]
+    done = getattr(options, "done", "created")
     if session.options.namespace and made["kind"] not in _WITHOUT_NAMESPACE_FIELD:
         made["metadata"] = {"name": meta["name"], "namespace": session.namespace, **meta}
     if getattr(options, "append_hash", False):
         from minik8s.cli.kustomize.generators import digest
 
-        meta = made["metadata"] = {**made["metadata"], "name": f"{meta['name']}-{digest(made, meta['name'])}"}
+        meta = {**made["metadata"], "name": f"{meta['name']}-{digest(made, meta['name'])}"}
+        made["metadata"] = meta
     made = saved(made, options.save_config)
     if writer.dry_run(options) == "client":
         group = made["apiVersion"].rpartition("/")[0]

@@ -45,7 +45,8 @@ def _suffix() -> str:
 
 async def debug(session: Session, options: DebugOptions) -> int:
     split = len(options.words) if options.before_dash is None else options.before_dash
-    targets, command = options.words[:split], options.words[split:]
+    targets = options.words[:split]
+    command = options.words[split:]
     if not (options.image or options.copy_to):
         raise CliError("you must specify --image when not using --copy-to.")
     if not targets:
@@ -118,7 +119,8 @@ async def _debug_by_ephemeral_container(
 
 async def _debug_by_copy(session: Session, options: DebugOptions, pod: Object, command: list[str]) -> Object:
     """Create a copy of the pod with changed images or an added debug container, for ``--copy-to``."""
-    meta, spec = pod["metadata"], copy.deepcopy(pod["spec"])
+    meta = pod["metadata"]
+    spec = copy.deepcopy(pod["spec"])
     for field in ("nodeName", "ephemeralContainers"):
         spec.pop(field, None)
     if options.same_node:
@@ -173,7 +175,8 @@ async def _debug_node(session: Session, options: DebugOptions, node: Object, com
 
 async def _attach_when_started(session: Session, options: DebugOptions, pod: Object) -> int:
     """Wait until the debug container has started, then attach to it."""
-    client, meta = session.client.resource("v1", "pods"), pod["metadata"]
+    client = session.client.resource("v1", "pods")
+    meta = pod["metadata"]
     field = f"metadata.name={meta['name']}"
     while True:
         statuses = pod.get("status") or {}

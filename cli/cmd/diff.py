@@ -92,7 +92,8 @@ async def _live_and_merged(session: Session, options: DiffOptions, item: Info) -
 
 def _masked(now: Object, then: Object) -> tuple[Object, Object]:
     """Replace the values in two versions of a Secret with asterisks, marking those that differ."""
-    one, other = dict(now.get("data") or {}), dict(then.get("data") or {})
+    one = dict(now.get("data") or {})
+    other = dict(then.get("data") or {})
     masked: list[dict[str, str]] = [{}, {}]
     for key in {**one, **other}:
         same = one.get(key) == other.get(key)

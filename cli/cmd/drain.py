@@ -44,7 +44,8 @@ async def _nodes(session: Session, options: SelectorFlags) -> list[Object]:
 
 
 async def _cordon(session: Session, options: DryRunFlags, node: Object, unschedulable: bool) -> None:
-    name, verb = node["metadata"]["name"], "cordoned" if unschedulable else "uncordoned"
+    name = node["metadata"]["name"]
+    verb = "cordoned" if unschedulable else "uncordoned"
     if bool(node["spec"].get("unschedulable")) == unschedulable:
         print(f"node/{name} already {verb}")
         return
@@ -87,7 +88,8 @@ def _overdue(options: DrainOptions, meta: Object) -> bool:
 async def _pods_to_evict(session: Session, options: DrainOptions, node: str) -> list[Object]:
     """Return the node's pods to evict. Raises CliError listing the pods that cannot be evicted without another flag."""
     kind = await session.mapper.resolve("pods")
-    fields, selector = f"spec.nodeName={node}", options.pod_selector
+    fields = f"spec.nodeName={node}"
+    selector = options.pod_selector
     listed = await builder.list_all(session, options, kind, None, field_selector=fields, label_selector=selector)
     chosen: list[Object] = []
     refused: dict[str, list[str]] = {}

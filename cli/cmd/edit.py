@@ -55,7 +55,8 @@ async def edit_text(options: EditorFlags, item: Info, text: str, send: Callable[
     ``send`` writes the change to the server and returns the object to print. If it fails, the editor reopens, until
     ``send`` succeeds or the user cancels.
     """
-    comment, refused = "", ""
+    comment = ""
+    refused = ""
     while True:
         with environment_with_context(options) as variables:
             written = launch_editor(
@@ -103,10 +104,12 @@ async def _send_edited(
     schema = schema_of_kind(item.resource.group, item.resource.version, item.resource.kind)
     how: dict[str, Any] = {"subresource": options.subresource or None}
     if schema is None:
-        patch, how["content_type"] = json_merge.diff(original, modified), MERGE_PATCH
+        patch = json_merge.diff(original, modified)
+        how["content_type"] = MERGE_PATCH
     else:
         try:
-            patch, how["content_type"] = strategic_diff.two_way(original, modified, schema), STRATEGIC_MERGE_PATCH
+            patch = strategic_diff.two_way(original, modified, schema)
+            how["content_type"] = STRATEGIC_MERGE_PATCH
         except PatchError as error:
             raise CliError(str(error)) from None
     if options.output_patch:

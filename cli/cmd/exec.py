@@ -36,7 +36,8 @@ _CHUNK = 1 << 15
 async def execute(session: Session, options: ExecOptions) -> int:
     """Run a command in a container and return its exit code."""
     split = len(options.words) if options.before_dash is None else options.before_dash
-    target, command = options.words[:split], options.words[split:]
+    target = options.words[:split]
+    command = options.words[split:]
     if options.filename:
         [(_, named), *_] = manifests.named(options)
         target = [f"{named['kind']}/{named['metadata']['name']}", *target]

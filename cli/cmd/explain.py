@@ -115,7 +115,8 @@ class SchemaRenderer:
         if reference in seen:
             return []
         seen = seen | {reference} if reference else seen
-        resolved, lines = self._resolved(schema), list[str]()
+        resolved = self._resolved(schema)
+        lines = list[str]()
         for name, field in sorted((resolved.get("properties") or {}).items()):
             required = " -required-" if name in (resolved.get("required") or []) else ""
             lines.append(f"{'  ' * level}{name}\t<{self._type(field)}>{required}\n")

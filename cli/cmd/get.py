@@ -194,7 +194,8 @@ async def _print_objects(
     if options.sort_by and len(objects) > 1:
         rows = list(zip(objects, names, strict=True))
         _sort(rows, options.sort_by, lambda row: row[0])
-        objects, names = [obj for obj, _ in rows], [name for _, name in rows]
+        objects = [obj for obj, _ in rows]
+        names = [name for _, name in rows]
     printing.print_with_flags(options, objects, names, as_list=not single)
     return failures.report()
 
@@ -246,7 +247,10 @@ class _EventPrinter:
     def __init__(
         self, options: GetOptions, printer: printing.TablePrinter, resource: ApiResource, definitions: list[Any]
     ) -> None:
-        self.options, self.printer, self.resource, self.definitions = options, printer, resource, definitions
+        self.options = options
+        self.printer = printer
+        self.resource = resource
+        self.definitions = definitions
 
     def show(self, type_: str, piece: dict[str, Any]) -> None:
         if self.options.output in ("", "wide"):

@@ -110,7 +110,8 @@ def distance(one: str, other: str) -> int:
     """Return the Levenshtein edit distance between two strings."""
     row = list(range(len(other) + 1))
     for i, letter in enumerate(one, 1):
-        before, row[0] = row[0], i
+        before = row[0]
+        row[0] = i
         for j, wanted in enumerate(other, 1):
             before, row[j] = row[j], min(row[j] + 1, row[j - 1] + 1, before + (letter != wanted))
     return row[-1]

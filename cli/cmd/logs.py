@@ -113,7 +113,8 @@ async def _print(session: Session, options: LogsOptions, pod: Object, container:
         "limitBytes": options.limit_bytes or "",
     }
     prefix = f"[pod/{meta['name']}/{container}] ".encode() if options.prefix else b""
-    out, tail = sys.stdout.buffer, b""
+    out = sys.stdout.buffer
+    tail = b""
     try:
         async for chunk in session.client.stream(path, params=params):
             if prefix:

@@ -22,7 +22,8 @@ if TYPE_CHECKING:
     from minik8s.cli.options.commands import PortForwardOptions
 
 
-_DATA, _ERROR = 0, 1
+_DATA = 0
+_ERROR = 1
 _CHUNK = 1 << 16
 
 

@@ -71,15 +71,19 @@ def progress(obj: Object) -> tuple[str, bool]:
 
 
 def _deployment(deployment: Object) -> tuple[str, bool]:
-    meta, spec, status = deployment["metadata"], deployment["spec"], deployment.get("status") or {}
+    meta = deployment["metadata"]
+    spec = deployment["spec"]
+    status = deployment.get("status") or {}
     name = meta["name"]
     if meta.get("generation", 0) > status.get("observedGeneration", 0):
         return "Waiting for deployment spec update to be observed...", False
     for condition in status.get("conditions") or []:
         if condition["type"] == "Progressing" and condition.get("reason") == "ProgressDeadlineExceeded":
             raise CliError(f'deployment "{name}" exceeded its progress deadline')
-    wanted, updated = spec.get("replicas", 1), status.get("updatedReplicas", 0)
-    total, available = status.get("replicas", 0), status.get("availableReplicas", 0)
+    wanted = spec.get("replicas", 1)
+    updated = status.get("updatedReplicas", 0)
+    total = status.get("replicas", 0)
+    available = status.get("availableReplicas", 0)
     waiting = f'Waiting for deployment "{name}" rollout to finish: '
     if updated < wanted:
         return f"{waiting}{updated} out of {wanted} new replicas have been updated...", False
@@ -91,12 +95,14 @@ def _deployment(deployment: Object) -> tuple[str, bool]:
 
 
 def _daemon_set(daemon_set: Object) -> tuple[str, bool]:
-    meta, status = daemon_set["metadata"], daemon_set.get("status") or {}
+    meta = daemon_set["metadata"]
+    status = daemon_set.get("status") or {}
     if (daemon_set["spec"].get("updateStrategy") or {}).get("type", "RollingUpdate") != "RollingUpdate":
         raise CliError("rollout status is only available for RollingUpdate strategy type")
     if meta.get("generation", 0) > status.get("observedGeneration", 0):
         return "Waiting for daemon set spec update to be observed...", False
-    wanted, updated = status.get("desiredNumberScheduled", 0), status.get("updatedNumberScheduled", 0)
+    wanted = status.get("desiredNumberScheduled", 0)
+    updated = status.get("updatedNumberScheduled", 0)
     available = status.get("numberAvailable", 0)
     waiting = f'Waiting for daemon set "{meta["name"]}" rollout to finish: '
     if updated < wanted:
@@ -107,13 +113,17 @@ def _daemon_set(daemon_set: Object) -> tuple[str, bool]:
 
 
 def _stateful_set(stateful_set: Object) -> tuple[str, bool]:
-    meta, spec, status = stateful_set["metadata"], stateful_set["spec"], stateful_set.get("status") or {}
+    meta = stateful_set["metadata"]
+    spec = stateful_set["spec"]
+    status = stateful_set.get("status") or {}
     strategy = spec.get("updateStrategy") or {}
     if strategy.get("type", "RollingUpdate") != "RollingUpdate":
         raise CliError("rollout status is only available for RollingUpdate strategy type")
     if not status.get("observedGeneration") or meta.get("generation", 0) > status["observedGeneration"]:
         return "Waiting for statefulset spec update to be observed...", False
-    wanted, ready, updated = spec.get("replicas", 1), status.get("readyReplicas", 0), status.get("updatedReplicas", 0)
+    wanted = spec.get("replicas", 1)
+    ready = status.get("readyReplicas", 0)
+    updated = status.get("updatedReplicas", 0)
     if ready < wanted:
         return f"Waiting for {wanted - ready} pods to be ready...", False
     partition = (strategy.get("rollingUpdate") or {}).get("partition")
@@ -141,7 +151,8 @@ async def status(session: Session, options: RolloutStatusOptions) -> int:
 
 
 async def _follow(session: Session, item: Info, watch: bool) -> None:
-    obj, said = item.found, ""
+    obj = item.found
+    said = ""
     client = item.resource.at(session.client)
     field = f"metadata.name={item.name}"
     while True:

@@ -70,9 +70,11 @@ async def _update(
             continue
         schema = schema_of_kind(item.resource.group, item.resource.version, item.resource.kind)
         if schema is None:
-            patch, media_type = json_merge.diff(item.found, modified), MERGE_PATCH
+            patch = json_merge.diff(item.found, modified)
+            media_type = MERGE_PATCH
         else:
-            patch, media_type = strategic_diff.two_way(item.found, modified, schema), STRATEGIC_MERGE_PATCH
+            patch = strategic_diff.two_way(item.found, modified, schema)
+            media_type = STRATEGIC_MERGE_PATCH
         if not patch:
             continue
         if version := getattr(options, "resource_version", ""):
@@ -96,7 +98,8 @@ def pod_spec(item: Info, obj: Object) -> Object:
             found = found.get(step) if isinstance(found, dict) else None
         if isinstance(found, dict) and "containers" in found:
             return found
-    version, kind = item.resource.version, item.resource.kind
+    version = item.resource.version
+    kind = item.resource.kind
     raise CliError(
         f"{item.resource.plural}/{item.name} the object is not a pod or does not have a pod template: *{version}.{kind}"
     )

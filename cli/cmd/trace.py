@@ -86,10 +86,12 @@ class _TracedApply:
     closed = False
 
     def __init__(self, session: Session) -> None:
-        self.trace_id, self.failures = new_trace_id(), Failures()
+        self.trace_id = new_trace_id()
+        self.failures = Failures()
         self.pending: list[builder.Info] = []
         self.failed: list[builder.Info] = []
-        self._session, self._spans = session, list[Document]()
+        self._session = session
+        self._spans = list[Document]()
         self._renewed = 0.0
         #: What is known about the failure of an object in ``failed``.
         self.causes: dict[builder.Info, str] = {}
@@ -216,7 +218,8 @@ class _TracedApply:
 
     async def _settle(self) -> None:
         """Wait, within a limit, until the trace stops growing and the pods that are meant to exit have done so."""
-        count = errors = 0
+        count = 0
+        errors = 0
         began = time.monotonic()
         running = any(item.resource.kind == "Pod" or item.resource.group == "apps" for item in self._ready)
         until = began + (_HOLD_SECONDS if running and not self.failed else _QUIET_SECONDS)
@@ -266,7 +269,8 @@ async def trace(session: Session, options: TraceOptions) -> int:
     if unnamed := [item for item in items if not item.name]:
         raise CliError(f'a {unnamed[0].resource.kind} in "{unnamed[0].source}" has no metadata.name')
     exporter = await _exporter(session, options)
-    run, interrupted = _TracedApply(session), False
+    run = _TracedApply(session)
+    interrupted = False
     async with run.tracing():
         named = [f"-f {name}" for name in options.filename] or [f"-k {options.kustomize}"]
         try:

@@ -43,7 +43,8 @@ class Calls:
     """Runs the calls of any number of browser tabs against one session's API server."""
 
     def __init__(self, session: Session) -> None:
-        self._session, self._client = session, session.client
+        self._session = session
+        self._client = session.client
         #: The calls that have one JSON result.
         self._unary: dict[str, Callable[..., Awaitable[Any]]] = {
             "session": self._describe_session,
@@ -93,7 +94,8 @@ class Calls:
             with contextlib.suppress(WebSocketDisconnect, RuntimeError):  # the tab was closed: serve() will cancel us
                 await socket.send_bytes(b"%d %b\n%b" % (message["id"], kind, payload))
 
-        call, arguments = message["call"], message.get("arguments", {})
+        call = message["call"]
+        arguments = message.get("arguments", {})
         streaming: dict[str, Callable[..., AsyncGenerator[bytes, None]]] = {
             "stream": self._stream,
             "exec": partial(self._exec, typed),

@@ -30,7 +30,8 @@ async def dashboard(session: Session, options: DashboardOptions) -> int:
     """Serve the dashboard on a loopback port until SIGINT or SIGTERM."""
     if options.words:
         raise UsageError(f"unexpected argument {options.words[0]!r}")
-    files, guard = libraries.locate(), Guard()
+    files = libraries.locate()
+    guard = Guard()
     with _listen(options.port) as listener:
         await _require_page(session)
         origin = f"http://127.0.0.1:{listener.getsockname()[1]}"

@@ -45,7 +45,9 @@ class Gateway:
     """Serves one user's dashboard below ``/SECRET/``. ``libraries`` maps paths in the page to local files."""
 
     def __init__(self, session: Session, guard: Guard, libraries: dict[str, Path]) -> None:
-        self._session, self._guard, self._libraries = session, guard, libraries
+        self._session = session
+        self._guard = guard
+        self._libraries = libraries
         self._calls = Calls(session)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:

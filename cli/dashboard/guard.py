@@ -21,7 +21,8 @@ class Guard:
     """Holds the secret and the one-time ticket of one run, and checks requests against them."""
 
     def __init__(self) -> None:
-        self.secret, self.ticket = secrets.token_urlsafe(18), secrets.token_urlsafe(18)
+        self.secret = secrets.token_urlsafe(18)
+        self.ticket = secrets.token_urlsafe(18)
         self._redeemed = False
 
     def admits(self, connection: HTTPConnection, token: str) -> bool:

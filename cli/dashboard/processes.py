@@ -66,12 +66,14 @@ class LocalProcesses:
 async def _describe(
     row: dict[str, Any], process: Process, health: HealthClient | None, paused: list[str]
 ) -> dict[str, Any]:
-    state, detail = "Running", ""
+    state = "Running"
+    detail = ""
     if not row["pid"]:
         state = "Down"
     elif row["name"] in paused:
         state = "Paused"
     elif health and (answer := await health.ask(process, _TIMEOUT)) != "ok":
-        state, detail = "Not ready", answer
+        state = "Not ready"
+        detail = answer
     kept = {key: row[key] for key in ("name", "pid", "restarts", "age")}
     return {**kept, "state": state, "detail": detail, "lastExit": row["last_exit"], "memory": memory(row["pid"])}

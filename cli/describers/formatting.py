@@ -11,7 +11,8 @@ def selector_text(selector: Object | None) -> str:
         return "<none>"
     parts = [f"{k}={v}" for k, v in sorted((selector.get("matchLabels") or {}).items())]
     for expression in selector.get("matchExpressions") or []:
-        key, values = expression["key"], ",".join(sorted(expression.get("values") or []))
+        key = expression["key"]
+        values = ",".join(sorted(expression.get("values") or []))
         parts.append(
             {
                 "In": f"{key} in ({values})",

@@ -8,7 +8,8 @@ from minik8s.kubeclient.rest import ApiError
 
 
 async def describe_ingress(session: Session, ingress: Object, prose: PrefixWriter) -> None:
-    meta, spec = ingress["metadata"], ingress["spec"]
+    meta = ingress["metadata"]
+    spec = ingress["spec"]
     points = ((ingress.get("status") or {}).get("loadBalancer") or {}).get("ingress") or []
     default = spec.get("defaultBackend")
     shown = await _backend(session, meta["namespace"], default) if default else "<default>"
@@ -42,7 +43,8 @@ async def _backend(session: Session, namespace: str, backend: Object) -> str:
     if resource := backend.get("resource"):
         group = resource.get("apiGroup") or "<none>"
         return f"APIGroup: {group}, Kind: {resource['kind']}, Name: {resource['name']}"
-    name, port = backend["service"]["name"], backend["service"].get("port") or {}
+    name = backend["service"]["name"]
+    port = backend["service"].get("port") or {}
     wanted = port.get("name") or port.get("number")
     try:
         service = await session.client.resource("v1", "services").get(name, namespace)

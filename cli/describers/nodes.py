@@ -7,7 +7,9 @@ from minik8s.cli.util.session import Session
 
 
 async def describe_node(session: Session, node: Object, prose: PrefixWriter) -> None:
-    meta, spec, status = node["metadata"], node.get("spec") or {}, node.get("status") or {}
+    meta = node["metadata"]
+    spec = node.get("spec") or {}
+    status = node.get("status") or {}
     listed = await session.client.resource("v1", "pods").list(
         field_selector=f"spec.nodeName={meta['name']},status.phase!=Succeeded,status.phase!=Failed"
     )

@@ -7,7 +7,9 @@ from minik8s.cli.util.session import Session
 
 
 async def describe_pod(session: Session, pod: Object, prose: PrefixWriter) -> None:
-    meta, spec, status = pod["metadata"], pod["spec"], pod.get("status") or {}
+    meta = pod["metadata"]
+    spec = pod["spec"]
+    status = pod.get("status") or {}
     prose.heading(pod)
     prose.line(0, "Priority:", spec.get("priority") or 0)
     if spec.get("priorityClassName"):
@@ -267,7 +269,8 @@ def _projected(prose: PrefixWriter, level: int, projected: Object) -> None:
 
 def pod_template(prose: PrefixWriter, template: Object) -> None:
     prose.line(0, "Pod Template:")
-    meta, spec = template.get("metadata") or {}, template["spec"]
+    meta = template.get("metadata") or {}
+    spec = template["spec"]
     prose.mapping(1, "Labels:", meta.get("labels"))
     if meta.get("annotations"):
         prose.mapping(1, "Annotations:", meta["annotations"])

@@ -7,7 +7,8 @@ from minik8s.cli.util.session import Session
 
 
 async def describe_service(session: Session, service: Object, prose: PrefixWriter) -> None:
-    meta, spec = service["metadata"], service["spec"]
+    meta = service["metadata"]
+    spec = service["spec"]
     prose.heading(service)
     prose.mapping(0, "Labels:", meta.get("labels"))
     prose.annotations(meta.get("annotations"))

@@ -9,7 +9,9 @@ from minik8s.cli.util.session import Session
 
 
 async def describe_deployment(session: Session, deployment: Object, prose: PrefixWriter) -> None:
-    meta, spec, status = deployment["metadata"], deployment["spec"], deployment.get("status") or {}
+    meta = deployment["metadata"]
+    spec = deployment["spec"]
+    status = deployment.get("status") or {}
     prose.heading(deployment)
     prose.line(0, "CreationTimestamp:", long_time(meta.get("creationTimestamp")))
     prose.mapping(0, "Labels:", meta.get("labels"))
@@ -52,7 +54,9 @@ async def describe_deployment(session: Session, deployment: Object, prose: Prefi
 
 
 async def describe_replica_set(session: Session, rs: Object, prose: PrefixWriter) -> None:
-    meta, spec, status = rs["metadata"], rs["spec"], rs.get("status") or {}
+    meta = rs["metadata"]
+    spec = rs["spec"]
+    status = rs.get("status") or {}
     prose.heading(rs)
     prose.line(0, "Selector:", selector_text(spec["selector"]))
     prose.mapping(0, "Labels:", meta.get("labels"))

@@ -12,7 +12,8 @@ from minik8s.kubeclient.rest import ApiError, Client
 from minik8s.kubeclient.wire import TransportError
 
 #: Seconds to wait for the member's token controller, and if it seems to have no controller manager at all.
-_TOKEN_TIMEOUT, _SHORT_TIMEOUT = 20.0, 2.0
+_TOKEN_TIMEOUT = 20.0
+_SHORT_TIMEOUT = 2.0
 _ONE_YEAR = 365 * 86_400
 
 
@@ -36,7 +37,8 @@ async def grant(member: Client, hub_id: str) -> None:
 
 async def token(member: Client, hub_id: str) -> bytes:
     """Return a token of the hub's account: the Secret's, which does not expire, or else a requested one."""
-    name, began = account_name(hub_id), time.monotonic()
+    name = account_name(hub_id)
+    began = time.monotonic()
     while time.monotonic() < began + _TOKEN_TIMEOUT:
         secret = await member.resource("v1", "secrets").get(name, NAMESPACE)
         if found := (secret.get("data") or {}).get("token"):

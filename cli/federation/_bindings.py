@@ -37,7 +37,8 @@ def stranded(name: str, bindings: Iterable[Object], clusters: Mapping[str, Objec
         if other != name and meta.condition_is_true(cluster, "Ready") and not meta.is_deleting(cluster)
     ]
     for binding in bindings:
-        spec, resource = binding["spec"], binding["spec"]["resource"]
+        spec = binding["spec"]
+        resource = binding["spec"]["resource"]
         target = next((one for one in spec.get("clusters", ()) if one["name"] == name), None)
         if target is None or not may_run_pods(resource["apiVersion"].rpartition("/")[0], resource["kind"]):
             continue

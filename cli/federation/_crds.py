@@ -31,7 +31,8 @@ def _unvalidated(schema: Object) -> Object:
 
 
 _VALIDATIONS = "x-kubernetes-validations"
-_STRING, _NAME = _typed("string"), _typed("string", minLength=1)
+_STRING = _typed("string")
+_NAME = _typed("string", minLength=1)
 _STRINGS = _typed("object", additionalProperties=_STRING)
 _ANY = {"x-kubernetes-preserve-unknown-fields": True}
 _OPERATOR = _enum("", "add remove replace")

@@ -90,7 +90,8 @@ async def _query_member(
 ) -> list[_Found] | str:
     """Return what one member has, or why it gave no answer. Each member resolves type names with its own discovery."""
     member = Session(hub.options, concurrent=True)
-    member.namespace, member.warned = hub.namespace, hub.warned
+    member.namespace = hub.namespace
+    member.warned = hub.warned
     try:
         member.config = await load_member_config(hub.client, cluster)
     except ConfigError as error:
@@ -169,7 +170,8 @@ def _merge(parts: list[_Found]) -> Object:
 
 
 def _print_objects(options: FederationGetOptions, found: list[_Found]) -> bool:
-    objects, names = [], []
+    objects = []
+    names = []
     for cluster, resource, document in found:
         is_list = document["kind"] == f"{resource.kind}List"
         for obj in (document["items"] or ()) if is_list else [document]:

@@ -26,7 +26,8 @@ from minik8s.kubeclient.federation import (
 )
 from minik8s.kubeclient.rest import APPLY_PATCH, ApiError, Client
 
-RBAC, _ADMISSION = "rbac.authorization.k8s.io/v1", "admissionregistration.k8s.io/v1"
+RBAC = "rbac.authorization.k8s.io/v1"
+_ADMISSION = "admissionregistration.k8s.io/v1"
 _WORKLOADS = {"apps": ["deployments", "statefulsets", "daemonsets"], "batch": ["cronjobs"]}
 
 #: Whether the PropagationPolicy ``params`` selects ``object``. It mirrors the add-on's ``_selection.precision``.
@@ -52,7 +53,9 @@ _PROPAGATABLE = (
 
 async def apply(client: Client, plural: str, obj: Object) -> Object:
     """Create or update an object by server-side apply, and return it."""
-    api, name, namespace = client.resource(obj["apiVersion"], plural), meta.name(obj), meta.namespace(obj)
+    api = client.resource(obj["apiVersion"], plural)
+    name = meta.name(obj)
+    namespace = meta.namespace(obj)
     return await api.patch(name, obj, namespace, content_type=APPLY_PATCH, field_manager="mk8s-federation", force=True)
 
 

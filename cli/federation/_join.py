@@ -43,10 +43,12 @@ async def join(session: Session, options: FederationJoinOptions) -> int:
 
 @concurrent  # for the member's discovery
 async def _join(session: Session, options: FederationJoinOptions) -> int:
-    name, hub = one_name(options), session.client
+    name = one_name(options)
+    hub = session.client
     if problems := names.dns1123_label(name):
         raise CliError(f"{name!r} cannot name a member: {problems[0]}")
-    config, hub_id = _member_config(name, options), await cluster_id(hub)
+    config = _member_config(name, options)
+    hub_id = await cluster_id(hub)
     async with Client(config, user_agent="mk8s", timeout=15.0) as member:
         with _MemberErrors(name, config):
             member_id = await cluster_id(member)
@@ -90,7 +92,8 @@ async def _former_hub(member: Client, given: str, hub_id: str, others: list[str]
     """Check the value of ``--adopt`` against the member, and return it as a short ID."""
     if not given:
         return ""
-    former, known = given[:8], f"other hubs with an account in the member: {escaped(', '.join(others)) or 'none'}"
+    former = given[:8]
+    known = f"other hubs with an account in the member: {escaped(', '.join(others)) or 'none'}"
     if not re.fullmatch("[0-9a-f]{8}[-0-9a-f]*", given):
         raise CliError(f"--adopt takes the ID of a hub, of which 8 digits are enough, not {given!r} ({known})")
     if hub_id.startswith(former):
@@ -202,7 +205,8 @@ def _addon_hint(session: Session, home: Home | None) -> str:
 
 
 async def _await_ready(session: Session, name: str, home: Home | None, deadline: float) -> None:
-    began, told = time.monotonic(), False
+    began = time.monotonic()
+    told = False
     while True:
         cluster = await session.client.resource(API_VERSION, "clusters").get(name)
         ready = meta.get_condition(cluster, "Ready") or {}
@@ -222,11 +226,14 @@ async def _await_ready(session: Session, name: str, home: Home | None, deadline:
 
 async def unjoin(session: Session, options: FederationUnjoinOptions) -> int:
     """Remove a member, and wait until the add-on has moved its workloads and deleted its copies and the hub's access."""
-    name, hub = one_name(options), session.client
-    known, api = await members(hub), hub.resource(API_VERSION, "clusters")
+    name = one_name(options)
+    hub = session.client
+    known = await members(hub)
+    api = hub.resource(API_VERSION, "clusters")
     if name not in known:
         raise CliError(f"{name!r} is not a member (members: {', '.join(known) or 'none'})")
-    cluster, force = known[name], f"'mk8s federation unjoin {name} --force'"
+    cluster = known[name]
+    force = f"'mk8s federation unjoin {name} --force'"
     reachable = meta.condition_is_true(cluster, "Ready")
     if not reachable and not options.force:
         why = escaped((meta.get_condition(cluster, "Ready") or {}).get("message", "it was never probed"))

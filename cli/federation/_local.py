@@ -48,7 +48,9 @@ def update_hub(home: Home) -> None:
 
 def purge_warning(home: Home) -> str:
     """Return what purging a hub leaves in its members and what to do about it; nothing if it has no members."""
-    who, account, short_id = "its members", "federation-hub-ID", "ID"
+    who = "its members"
+    account = "federation-hub-ID"
+    short_id = "ID"
     with contextlib.suppress(OSError, ValueError, KeyError, TypeError):  # earlier versions left the file empty
         record = json.loads((home.path / MARKER).read_text())
         if not record["members"]:

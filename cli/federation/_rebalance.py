@@ -48,11 +48,9 @@ async def rebalance(session: Session, options: FederationRebalanceOptions) -> in
 
 async def _reschedule(session: Session, label: str, binding: Object, deadline: float) -> Object:
     """Set a binding's trigger, and return the binding once the add-on has decided."""
-    api, name, namespace = (
-        session.client.resource(API_VERSION, "resourcebindings"),
-        meta.name(binding),
-        session.namespace,
-    )
+    api = session.client.resource(API_VERSION, "resourcebindings")
+    name = meta.name(binding)
+    namespace = session.namespace
     patch = {"metadata": {"uid": meta.uid(binding)}, "spec": {_TRIGGER: meta.now_rfc3339()}}
     if _TRIGGER not in (await api.patch(name, patch, namespace))["spec"]:
         raise CliError("the hub has an earlier federation API: run 'mk8s federation join' again for any member")
@@ -67,7 +65,8 @@ async def _reschedule(session: Session, label: str, binding: Object, deadline: f
 
 
 def _report(label: str, before: Object, after: Object) -> None:
-    old, new = _bindings.placement(before), _bindings.destination(after)
+    old = _bindings.placement(before)
+    new = _bindings.destination(after)
     if old == new:
         print(escaped(f"{label} is placed as its policy says: {new}"))
         return

@@ -37,7 +37,8 @@ def namespace(options: CreateNamespaceOptions) -> Object:
 def _data(options: FromFileFlags) -> dict[str, bytes]:
     """Collect the keys and values of ``--from-literal``, ``--from-file`` and ``--from-env-file``."""
     found: dict[str, bytes] = {}
-    literals, env_files = getattr(options, "from_literal", ()), getattr(options, "from_env_file", ())
+    literals = getattr(options, "from_literal", ())
+    env_files = getattr(options, "from_env_file", ())
     if env_files and (options.from_file or literals):
         raise CliError("from-env-file cannot be combined with from-file or from-literal")
 
@@ -102,7 +103,8 @@ def _read(path: str) -> bytes:
 @creates("configmap:")
 def config_map(options: CreateConfigMapOptions) -> Object:
     made = new_object("v1", "ConfigMap", one_name(options))
-    text, binary = {}, {}
+    text = {}
+    binary = {}
     for key, value in _data(options).items():
         if _is_text(value):
             text[key] = value.decode()

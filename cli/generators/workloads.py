@@ -24,7 +24,8 @@ def command_of(options: GlobalOptions) -> list[str]:
 @creates("deployment:")
 def deployment(options: CreateDeploymentOptions) -> Object:
     require(options, "image")
-    name, command = one_name(options), command_of(options)
+    name = one_name(options)
+    command = command_of(options)
     if len(options.image) > 1 and command:
         raise CliError("cannot specify multiple --image options and command")
     if options.replicas < 0:
@@ -59,7 +60,8 @@ def _job_template(name: str, image: str, command: list[str], restart: str) -> Ob
 
 @creates("job:")
 async def job(session: Session, options: CreateJobOptions) -> Object:
-    name, command = one_name(options), command_of(options)
+    name = one_name(options)
+    command = command_of(options)
     if bool(options.image) == bool(options.from_):
         raise CliError("either --image or --from must be specified")
     if options.image:
@@ -90,7 +92,8 @@ async def job(session: Session, options: CreateJobOptions) -> Object:
 @creates("cronjob:")
 def cron_job(options: CreateCronJobOptions) -> Object:
     require(options, "image", "schedule")
-    name, restart = one_name(options), options.restart or "OnFailure"
+    name = one_name(options)
+    restart = options.restart or "OnFailure"
     if restart not in ("OnFailure", "Never"):
         raise UsageError(f"invalid restart policy: {restart}")
     spec = _job_template(name, options.image, command_of(options), restart)

@@ -75,7 +75,8 @@ class _Accumulator:
                     generators.absorb(self.resources, generated, entry["behavior"])
 
     def _transform(self, kustomization: Spec, root: files.Root) -> None:
-        resources, fields = self.resources, self.config.fields
+        resources = self.resources
+        fields = self.config.fields
         with within("patchesStrategicMerge"):
             patches.apply_strategic_merge(resources, kustomization["patchesStrategicMerge"], root)
         for place, entry in _entries(kustomization, "patches"):

@@ -22,7 +22,8 @@ class Config(NamedTuple):
     references: dict[Gvk, list[FieldSpec]]
 
     def merged(self, other: "Config") -> "Config":
-        fields, references = dict(self.fields), dict(self.references)
+        fields = dict(self.fields)
+        references = dict(self.references)
         for name, specs in other.fields.items():
             both = fieldspecs.merged(fields.get(name, ()), _sorted(specs))
             fields[name] = _sorted(both)
@@ -127,7 +128,8 @@ _FIELDS = {
     "replicas": _at("Deployment ReplicationController ReplicaSet StatefulSet", "spec/replicas", create=True),
 }
 
-_RBAC, _ADMISSION = "rbac.authorization.k8s.io", "admissionregistration.k8s.io"
+_RBAC = "rbac.authorization.k8s.io"
+_ADMISSION = "admissionregistration.k8s.io"
 _NGINX = r"metadata/annotations/nginx.ingress.kubernetes.io\/"
 _CONFIGURED = "Pod.v1 PodTemplate Deployment ReplicaSet DaemonSet StatefulSet Job CronJob"
 _RUNNING = "Pod StatefulSet Deployment ReplicationController CronJob Job DaemonSet"

@@ -102,7 +102,8 @@ def absorb(resources: list[Resource], new: Resource, behavior: str) -> None:
     for field in ("data", "binaryData") if behavior == "merge" else ():
         items = [item for one in (old, new) if isinstance(one.obj.get(field), dict) for item in one.obj[field].items()]
         nodes.set_strings(new.obj, field, {nodes.checked_key(key): nodes.text_of(value) for key, value in items})
-    old.obj, old.needs_hash = new.obj, old.needs_hash and new.needs_hash
+    old.obj = new.obj
+    old.needs_hash = old.needs_hash and new.needs_hash
     old.mark_history()
 
 

@@ -43,7 +43,8 @@ class Scalar:
 
     def assign(self, value: "Scalar") -> None:
         """Copy another scalar's text and tag into this one, keeping this one's quoting."""
-        self.text, self.tag = value.text, value.tag
+        self.text = value.text
+        self.tag = value.tag
 
 
 def plain(text: str, in_flow: bool = False) -> Scalar:

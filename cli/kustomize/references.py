@@ -43,7 +43,8 @@ def fields_of(gvk: Gvk, config: Config) -> list[tuple[Gvk, str]]:
 
 def fix_references(resources: list[Resource], config: Config) -> None:
     """Update all name references to renamed objects. Call once at the end of the build, when all names are final."""
-    index, fields = _Index(resources), cache(partial(fields_of, config=config))
+    index = _Index(resources)
+    fields = cache(partial(fields_of, config=config))
     for resource in resources:
         referrer = _Referrer(resource, index)
         for kind, path in fields(resource.ids[0].gvk):
@@ -58,7 +59,9 @@ class _Referrer:
     """Updates the name references in one object."""
 
     def __init__(self, resource: Resource, index: _Index) -> None:
-        self._resource, self._index, self._namespace = resource, index, resource.id.effective_namespace
+        self._resource = resource
+        self._index = index
+        self._namespace = resource.id.effective_namespace
         subjects = resource.obj.get("subjects") if resource.gvk.kind == "RoleBinding" else None
         #: A RoleBinding also sees into the namespaces of its ServiceAccounts.
         self._subject_namespaces = set()

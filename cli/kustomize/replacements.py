@@ -66,7 +66,8 @@ def _source_value(resources: list[Resource], source: Spec) -> Node:
             node = None if is_null(node) else _lookup(node, step)
         if is_null(node) or node in ({}, []):
             raise BuildError("the field of the replacement source is missing or empty")
-        delimiter, index = source["options"]["delimiter"], source["options"]["index"]
+        delimiter = source["options"]["delimiter"]
+        index = source["options"]["index"]
         if not delimiter:
             return node
         parts = expect(node, Scalar).text.split(delimiter)
@@ -90,7 +91,8 @@ def _lookup(node: Node, step: str) -> Node:
 
 def _steps(path: str) -> list[str]:
     """Split a field path at dots, except inside ``[name=a.b]`` and ``[a.b/c]``. The second form is a field name."""
-    steps, parts = [], iter(split_path(path, "."))
+    steps = []
+    parts = iter(split_path(path, "."))
     for step in parts:
         if step.startswith("[") and not step.endswith("]"):
             for part in parts:
@@ -133,7 +135,8 @@ def _copy_to(resource: Resource, path: str, value: Node, options: Spec) -> None:
     for parent, key in places:
         old = parent[key]
         if options["delimiter"]:
-            parts, index = expect(old, Scalar).text.split(options["delimiter"]), options["index"]
+            parts = expect(old, Scalar).text.split(options["delimiter"])
+            index = options["index"]
             parts[slice(0, 0) if index < 0 else slice(index, index + 1)] = [text_of(value)]
             old.text = options["delimiter"].join(parts)
         elif isinstance(old, Scalar):
@@ -151,7 +154,9 @@ def _places(parent: Any, key: str | int, steps: list[str], create: type | None) 
     if not steps:
         yield parent, key
         return
-    node, step, rest = parent[key], steps[0], steps[1:]
+    node = parent[key]
+    step = steps[0]
+    rest = steps[1:]
     if not step or (is_null(node) and create):
         raise Unsupported("a replacement target with an empty step, or one that is created below a null")
     if is_null(node):

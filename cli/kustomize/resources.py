@@ -60,7 +60,8 @@ class ResourceId(NamedTuple):
     @classmethod
     def of(cls, obj: Object) -> "ResourceId":
         """Return the ID of a plain JSON object."""
-        gvk, meta = Gvk.parse(str(obj.get("apiVersion") or ""), str(obj["kind"])), obj.get("metadata") or {}
+        gvk = Gvk.parse(str(obj.get("apiVersion") or ""), str(obj["kind"]))
+        meta = obj.get("metadata") or {}
         return cls(gvk, str(meta.get("name", "")), str(meta.get("namespace") or ""))
 
     @property
@@ -141,7 +142,10 @@ class Resource:
         """Forget the earlier IDs if a change replaced all annotations, as kustomize does. Call after any such change."""
         mark = text_of(child(self.obj, "metadata", "annotations", _HISTORY))
         if not mark:
-            self.previous, self.prefixes, self.suffixes, self.needs_hash = [], [], [], False
+            self.previous = []
+            self.prefixes = []
+            self.suffixes = []
+            self.needs_hash = False
         elif mark != str(id(self)):
             raise Unsupported(f"copying all annotations of a renamed or generated object to {self}")
 

@@ -120,7 +120,8 @@ def load(root: files.Root, name: str) -> Spec:
     written = {key.lower() for key, value in (document.value or {}).items() if value not in (None, "")}
     if not written - {"apiversion", "kind"}:
         raise BuildError("kustomization.yaml is empty")
-    kind = spec["kind"] = spec["kind"] or "Kustomization"
+    kind = spec["kind"] or "Kustomization"
+    spec["kind"] = kind
     if kind not in _API_VERSIONS:
         raise BuildError("kind should be Kustomization or Component")
     if spec["apiVersion"] not in ("", _API_VERSIONS[kind]):

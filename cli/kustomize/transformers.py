@@ -149,7 +149,9 @@ def _changed_image(image: str, entry: Spec) -> str:
     assert parts, "the pattern matches every text"
     name, tag, digest = parts.groups("")
     if entry["newTag"] or entry["digest"]:
-        tag, digest = entry["newTag"], entry["digest"]
+        tag = entry["newTag"]
+        digest = entry["digest"]
     elif entry["tagSuffix"]:
-        tag, digest = tag + entry["tagSuffix"], ""
+        tag = tag + entry["tagSuffix"]
+        digest = ""
     return (entry["newName"] or name) + (f":{tag}" if tag else "") + (f"@{digest}" if digest else "")

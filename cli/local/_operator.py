@@ -35,7 +35,9 @@ if TYPE_CHECKING:
     from minik8s.cli.options.commands import OperatorCheckOptions
     from minik8s.cli.util.session import Session
 
-_FOUND, _NOT_CHECKED, _INTERRUPTED = 1, 2, 130
+_FOUND = 1
+_NOT_CHECKED = 2
+_INTERRUPTED = 130
 #: Each job has a cluster, and a machine has room for 32.
 _MAX_JOBS = 16
 #: Global flags that would suggest that the check uses an existing cluster.

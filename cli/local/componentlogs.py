@@ -33,7 +33,8 @@ async def find(session: Session, options: LogsOptions) -> Path | None:
     A pod wins over a component of the same name, unless the name is written ``component/NAME``.
     """
     word = options.words[0] if len(options.words) == 1 and not options.selector else ""
-    name, explicit = word.removeprefix(_PREFIX), word.startswith(_PREFIX)
+    name = word.removeprefix(_PREFIX)
+    explicit = word.startswith(_PREFIX)
     if not name or ("/" in name and not explicit):
         return None
     home = home_of(session.config)

@@ -72,7 +72,8 @@ def _join(options: JoinFlags) -> None:
     from minik8s.cluster.host import boot
     from minik8s.cluster.machines import joining
 
-    home, progress = Home(options.name), Progress()
+    home = Home(options.name)
+    progress = Progress()
     if options.boot:
         boot.possible()
     if options.server and options.token:
@@ -127,7 +128,8 @@ def _create(options: TokenCreateOptions) -> None:
 
     home = Home(selection.cluster(options.name))
     spec = membership.running(home)
-    server, token = tokens.joinable(spec), options.token or tokens.generate()
+    server = tokens.joinable(spec)
+    token = options.token or tokens.generate()
     credentials.write(spec, home, full_plan(spec, home))  # so that no machine is handed a damaged CA
     ttl = options.ttl if options.ttl is not None else 7200.0 if options.control_plane else 86400.0
     made = tokens.secret(token, ttl, options.description, time.time())
@@ -182,7 +184,8 @@ def _delete(options: TokenDeleteOptions) -> None:
     from minik8s.cluster.lifecycle import membership
     from minik8s.cluster.machines import tokens
 
-    home, identity = Home(selection.cluster(options.name)), options.token.partition(".")[0]
+    home = Home(selection.cluster(options.name))
+    identity = options.token.partition(".")[0]
     membership.running(home)
     asyncio.run(tokens.delete(home, identity))
     print(f"token {identity} deleted")

@@ -9,7 +9,9 @@ from minik8s.componentbase.httprequest import encode_head
 
 #: A forwarder accepts connections before it has a backend. A port that only ever accepts them is taken for a server of
 #: another protocol once it has done so for this many seconds and this many times; a timeout counts for several.
-_SILENT_SECONDS, _SILENT_ATTEMPTS, _TIMEOUT_WEIGHT = 3.0, 40, 10
+_SILENT_SECONDS = 3.0
+_SILENT_ATTEMPTS = 40
+_TIMEOUT_WEIGHT = 10
 
 
 class Outcome(enum.Enum):
@@ -28,11 +30,13 @@ async def wait_for_port(address: str, port: int, deadline: Deadline) -> Outcome:
     That is REPLIED as soon as any byte comes back, or CLOSED or SILENT if the port keeps accepting connections
     without replying, as a non-HTTP server may. Return REFUSED if the deadline expires first.
     """
-    attempts, since = 0, time.monotonic()
+    attempts = 0
+    since = time.monotonic()
     while not deadline.expired:
         outcome = await _probe(address, port, 2 + deadline.stalled / 4)  # a slow machine responds late
         if outcome is Outcome.REFUSED:
-            attempts, since = 0, time.monotonic()
+            attempts = 0
+            since = time.monotonic()
         else:
             attempts += _TIMEOUT_WEIGHT if outcome is Outcome.SILENT else 1
         if outcome is Outcome.REPLIED or (attempts >= _SILENT_ATTEMPTS and time.monotonic() - since > _SILENT_SECONDS):

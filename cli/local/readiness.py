@@ -28,7 +28,9 @@ def wait_and_show(files: list[str], result: "Result", progress: Progress, timeou
 def _workloads(manifests: list[dict[str, Any]], *, has_nodes: bool) -> list[workloads.Workload]:
     found = []
     for manifest in manifests:
-        meta, api_version, kind = manifest.get("metadata") or {}, manifest["apiVersion"], manifest["kind"]
+        meta = manifest.get("metadata") or {}
+        api_version = manifest["apiVersion"]
+        kind = manifest["kind"]
         if (api_version, kind) in workloads.KINDS and meta.get("name") and (has_nodes or kind == "Deployment"):
             found.append(workloads.Workload(api_version, kind, meta.get("namespace") or "default", meta["name"]))
     return found
@@ -45,7 +47,8 @@ async def _wait_and_show(files: list[str], result: "Result", progress: Progress,
             return 1
         for manifest in manifests:
             meta = manifest.get("metadata") or {}
-            name, namespace = meta.get("name", ""), meta.get("namespace") or "default"
+            name = meta.get("name", "")
+            namespace = meta.get("namespace") or "default"
             if manifest.get("kind") == "Service":
                 async with progress.spinning(f"waiting for service {name} to answer"):
                     address, port = await _service_address(client, result, name, namespace, deadline)
@@ -77,11 +80,13 @@ async def _service_address(
     ports = [p for p in spec.get("ports") or [] if p.get("nodePort") and p.get("protocol") == "TCP"]
     if not ports or not result.spec.node_names:
         return "", 0
-    address, port = result.spec.reached_at(result.spec.node_names[0]), ports[0]["nodePort"]
+    address = result.spec.reached_at(result.spec.node_names[0])
+    port = ports[0]["nodePort"]
     if spec["type"] == "LoadBalancer" and not spec.get("loadBalancerClass"):
         point = await _load_balancer_ingress(client, "v1", "services", name, namespace, deadline)
         if point:
-            address, port = point["ip"], ports[0]["port"]
+            address = point["ip"]
+            port = ports[0]["port"]
     return address, port
 
 

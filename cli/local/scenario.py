@@ -79,11 +79,13 @@ class _Display:
     """A scenario run that shows a progress bar for the current step, and a line for each finished one."""
 
     def __init__(self, client: Client, scenario: Scenario) -> None:
-        self.progress, self._steps = Progress(), len(scenario.steps)
+        self.progress = Progress()
+        self._steps = len(scenario.steps)
         self.run = Run(client, scenario, on_progress=self._advance, on_step=self._finish)
 
     def _advance(self, what: str, done: int, total: int) -> None:
-        filled, steps = _BAR_WIDTH * done // max(total, 1), self.run.result.steps
+        filled = _BAR_WIDTH * done // max(total, 1)
+        steps = self.run.result.steps
         running = bool(steps) and steps[-1].ended == float("inf")
         stage = f"step {len(steps)}/{self._steps}, {escaped(steps[-1].title)}" if running else "cleaning up"
         self.progress.update(f"[{'#' * filled}{'.' * (_BAR_WIDTH - filled)}] {done}/{total} {what} ({stage})")

@@ -20,7 +20,8 @@ _SUPERVISORS = (b"minik8s.cluster.supervisor", b"minik8s.cluster.machines.superv
 
 def invoking_user() -> int | None:
     """Return the uid of the user who ran this command through sudo. None without sudo, and in a root shell that sudo opened."""
-    uid, command = os.environ.get("SUDO_UID", ""), os.environ.get("SUDO_COMMAND", "").split()
+    uid = os.environ.get("SUDO_UID", "")
+    command = os.environ.get("SUDO_COMMAND", "").split()
     in_shell = bool(command) and os.path.basename(command[0]) in _SHELLS and set(command[1:]) <= {"-", "-l", "root"}
     return int(uid) if os.geteuid() == 0 and uid.isdecimal() and int(uid) and not in_shell else None
 
@@ -51,7 +52,8 @@ def _default_home(uid: int) -> Path | None:
 
 def kubeconfig_steps(name: str, kubeconfig: Path | str) -> list[str]:
     """Return the shell commands after which the user's kubectl reaches the cluster."""
-    source, uid = shlex.quote(str(kubeconfig)), invoking_user()
+    source = shlex.quote(str(kubeconfig))
+    uid = invoking_user()
     if uid is None:
         return [f"export KUBECONFIG={source}"]
     copy = f"~/.kube/mk8s-{name}"

@@ -65,7 +65,8 @@ def _with_cluster(options: WithFlags, command: list[str], flags: list[str]) -> i
     from minik8s.cluster.lifecycle.up import Result
 
     begin = up_config.read(options)
-    progress, deadline = Progress(sys.stderr), deadline_of(options)
+    progress = Progress(sys.stderr)
+    deadline = deadline_of(options)
     wanted = up_options(options)
     if options.faults is not None:
         wanted.settings["fault-injection"] = True

@@ -93,7 +93,9 @@ async def wait(client: "Client", workloads: list[Workload], progress: Progress, 
 
 class _Waiter:
     def __init__(self, client: "Client", workloads: list[Workload], progress: Progress, deadline: Deadline) -> None:
-        self._client, self._progress, self._deadline = client, progress, deadline
+        self._client = client
+        self._progress = progress
+        self._deadline = deadline
         self._pending: dict[Workload, Object] = {workload: {} for workload in workloads}
         self._reported: set[tuple[Workload, str]] = set()
         self._failing_since: dict[Workload, float] = {}
@@ -101,7 +103,8 @@ class _Waiter:
     async def run(self) -> bool:
         from minik8s.kubeclient import ApiError, TransportError
 
-        began = inspected = time.monotonic()
+        began = time.monotonic()
+        inspected = began
         while True:
             try:
                 await self._refresh()
@@ -120,7 +123,8 @@ class _Waiter:
     async def _refresh(self) -> None:
         for workload in list(self._pending):
             resource = self._client.resource(workload.api_version, KINDS[workload.api_version, workload.kind])
-            live = self._pending[workload] = await resource.get(workload.name, workload.namespace)
+            live = await resource.get(workload.name, workload.namespace)
+            self._pending[workload] = live
             if workload.kind == "Deployment" and is_available(live):
                 self._finish(workload, "is available")
             elif workload.kind == "Pod" and has_started(live):
@@ -198,7 +202,8 @@ class _Waiter:
         return listed["items"]
 
     def _keep_waiting(self, workload: Workload, problems: list[Problem]) -> bool:
-        now, stalled = time.monotonic(), self._deadline.stalled
+        now = time.monotonic()
+        stalled = self._deadline.stalled
         if not any(problem.reason in _GRACE for problem in problems):
             self._failing_since.pop(workload, None)
         elif workload not in self._failing_since:
@@ -225,7 +230,8 @@ class _Waiter:
 
 def is_available(deployment: Object) -> bool:
     """Return whether the Deployment's newest generation is fully available and no older replicas remain."""
-    status, wanted = deployment.get("status") or {}, deployment["spec"].get("replicas", 1)
+    status = deployment.get("status") or {}
+    wanted = deployment["spec"].get("replicas", 1)
     updated = status.get("updatedReplicas", 0)
     rolled_out = updated >= max(wanted, status.get("replicas", 0))
     return workload_rules.is_observed(deployment) and rolled_out and status.get("availableReplicas", 0) >= wanted
@@ -249,7 +255,8 @@ def _pods_have_started(live: Object, pods: list[Object]) -> bool:
 
     One pod is enough, because all of them come from the same template.
     """
-    spec, status = live["spec"], live.get("status") or {}
+    spec = live["spec"]
+    status = live.get("status") or {}
     if spec.get("suspend") or 0 in (spec.get("replicas"), spec.get("parallelism"), spec.get("completions")):
         return True
     if workload_rules.is_observed(live) and status.get("desiredNumberScheduled") == 0:

@@ -133,7 +133,8 @@ def _printf(form: str, *values: Any) -> str:
     rest = iter(values)
 
     def put(match: "re.Match[str]") -> str:
-        flags, verb = match[1], match[2]
+        flags = match[1]
+        verb = match[2]
         if verb == "%":
             return "%"
         try:

@@ -133,10 +133,12 @@ class Template:
             variables.update({name: scope[name] for name in variables})
 
     def _range(self, node: Node, dot: Any, variables: dict[str, Any], output: list[str]) -> None:
-        tokens, names = node[1], list[str]()
+        tokens = node[1]
+        names = list[str]()
         if any(token == ("mark", ":=") for token in tokens):
             split = tokens.index(("mark", ":="))
-            names, tokens = [text for kind, text in tokens[:split] if kind == "variable"], tokens[split + 1 :]
+            names = [text for kind, text in tokens[:split] if kind == "variable"]
+            tokens = tokens[split + 1 :]
         value, _ = self._pipeline(tokens, dot, variables)
         pairs = children(value)
         if pairs is None:
@@ -155,7 +157,8 @@ class Template:
         """Evaluate a pipeline. Return its value and whether it is a variable assignment, which prints nothing."""
         name = ""
         if len(tokens) > 1 and tokens[0][0] == "variable" and tokens[1][1] in (":=", "="):
-            name, tokens = tokens[0][1], tokens[2:]
+            name = tokens[0][1]
+            tokens = tokens[2:]
         value, rest = self._commands(tokens, dot, variables)
         if rest:
             raise TemplateError(f"unexpected {rest[0][1]!r} in command")
@@ -183,7 +186,8 @@ class Template:
                     value, tokens = self._commands(tokens, dot, variables)
                     tokens = tokens[1:]
                     if tokens and tokens[0][0] == "field":
-                        value, tokens = self._walk(value, tokens[0][1]), tokens[1:]
+                        value = self._walk(value, tokens[0][1])
+                        tokens = tokens[1:]
                     arguments.append(value)
                 else:
                     arguments.append(self._operand(token, dot, variables))
@@ -199,7 +203,8 @@ class Template:
                 [value] = arguments
             if not tokens or tokens[0][1] != "|":
                 return value, tokens
-            before, tokens = [value], tokens[1:]
+            before = [value]
+            tokens = tokens[1:]
 
     def _operand(self, token: Token, dot: Any, variables: dict[str, Any]) -> Any:
         kind, text = token
@@ -243,7 +248,8 @@ def _pieces(text: str) -> Iterator[tuple[str, str, int]]:
 
     Trim markers are applied and comments are dropped.
     """
-    position, trim = 0, False
+    position = 0
+    trim = False
     while position < len(text):
         opening = text.find("{{", position)
         literal = text[position:] if opening < 0 else text[position:opening]

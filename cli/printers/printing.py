@@ -78,8 +78,12 @@ class TablePrinter:
         headers: bool = True,
         kind_prefix: str = "",
     ) -> None:
-        self.wide, self.namespace, self.show_labels = wide, namespace, show_labels
-        self.label_columns, self.headers, self.kind_prefix = list(label_columns), headers, kind_prefix
+        self.wide = wide
+        self.namespace = namespace
+        self.show_labels = show_labels
+        self.label_columns = list(label_columns)
+        self.headers = headers
+        self.kind_prefix = kind_prefix
 
     def _header(self, definitions: list[Object], shown: list[int]) -> list[str]:
         names = [definitions[i]["name"].upper() for i in shown]
@@ -245,7 +249,8 @@ def _column_file(path: str) -> list[tuple[str, str]]:
         return _column_spec(lines[0])
     if len(lines) < 2:
         raise CliError(f"{path}: expected one line of space separated headers and one of space separated column specs")
-    headers, paths = lines[0].split(), lines[1].split()
+    headers = lines[0].split()
+    paths = lines[1].split()
     if len(headers) != len(paths):
         raise CliError(
             f"{path}: line 2: number of headers ({len(headers)}) and field specifications ({len(paths)}) don't match"

@@ -12,12 +12,15 @@ from minik8s.cli.printers.tracerows import Row, rows
 from minik8s.componentbase.printable import printable
 
 #: The width of the start and duration columns, and of the process column.
-_TIMES, _PROCESS = 15, 16
+_TIMES = 15
+_PROCESS = 16
 #: From this width on, each row names its process. In a narrower terminal, headings do.
 _WIDE = 100
 #: How many pods have their milestones in the short form.
 _PODS = 3
-_BOLD, _DIM, _RED = "1", "2", "31"
+_BOLD = "1"
+_DIM = "2"
+_RED = "31"
 _SHORT_NAMES = {"kube-controller-manager": "controllers", "kube-scheduler": "scheduler", "kube-proxy": "proxy"}
 _COLOURS = {"apiserver": "34", "etcd": "35", "controllers": "32", "scheduler": "33", "kubelet": "36", "proxy": "95"}
 
@@ -63,7 +66,9 @@ class _Layout:
     """Formats rows in order. The source file is at the right edge, on a line of its own if the text leaves no room."""
 
     def __init__(self, origin: int, width: int, colour: bool) -> None:
-        self.origin, self.width, self._colour = origin, width, colour
+        self.origin = origin
+        self.width = width
+        self._colour = colour
         self._wide = width >= _WIDE
         self._margin = _TIMES + (_PROCESS if self._wide else 1)
         self._heading = ""
@@ -85,7 +90,8 @@ class _Layout:
 
     def row(self, row: Row, with_attributes: bool) -> Iterator[str]:
         """Yield the lines of a row, after a heading if the terminal is narrow and its step is in another process."""
-        span, indent = row.span, " " * (self._margin + min(row.depth, 8) * (2 if self._wide else 1))
+        span = row.span
+        indent = " " * (self._margin + min(row.depth, 8) * (2 if self._wide else 1))
         if not self._wide and (heading := self._process(row.step, self.width - _TIMES).rstrip()) != self._heading:
             self._heading = heading
             yield " " * _TIMES + heading

@@ -39,7 +39,11 @@ class Info:
     def __init__(
         self, resource: ApiResource, name: str, namespace: str | None, object: Object | None = None, source: str = ""
     ) -> None:
-        self.resource, self.name, self.namespace, self.object, self.source = resource, name, namespace, object, source
+        self.resource = resource
+        self.name = name
+        self.namespace = namespace
+        self.object = object
+        self.source = source
 
     @property
     def label(self) -> str:
@@ -132,7 +136,8 @@ async def fetched(session: Session, named: list[Info], failures: Failures | None
 
 
 async def _listed(session: Session, options: GlobalOptions, types: list[ApiResource]) -> list[Info]:
-    selector, fields = getattr(options, "selector", ""), getattr(options, "field_selector", "")
+    selector = getattr(options, "selector", "")
+    fields = getattr(options, "field_selector", "")
     everywhere = getattr(options, "all_namespaces", False)
     if not (selector or fields or everywhere or getattr(options, "all", False)):
         raise CliError("resource(s) were provided, but no name was specified")
@@ -151,7 +156,9 @@ async def list_all(
     session: Session, options: GlobalOptions, resource: ApiResource, namespace: str | None, **selectors: str
 ) -> Object:
     """List a resource in pages of ``--chunk-size`` and return them as one List."""
-    client, found, token = resource.at(session.client), list[Object](), ""
+    client = resource.at(session.client)
+    found = list[Object]()
+    token = ""
     while True:
         page = await client.list(namespace, limit=getattr(options, "chunk_size", 0), continue_=token, **selectors)
         found += page["items"]
@@ -193,7 +200,8 @@ def _local_info(manifest: Object, source: str) -> Info:
     """Wrap a manifest for ``--local``, guessing its resource from its kind instead of using discovery."""
     _check_kind(manifest, source)
     group, _, version = manifest["apiVersion"].rpartition("/")
-    kind, meta = manifest["kind"], manifest.get("metadata") or {}
+    kind = manifest["kind"]
+    meta = manifest.get("metadata") or {}
     manifest["metadata"] = meta
     resource = ApiResource(group, version, f"{kind.lower()}s", kind.lower(), kind, "namespace" in meta)
     return Info(resource, meta.get("name", ""), meta.get("namespace"), manifest, source)

@@ -135,7 +135,8 @@ def format_yaml_error(error: Any) -> str:
 
     if isinstance(error, reader.ReadError):
         return f"yaml: {error.detail}"
-    mark, problem = getattr(error, "problem_mark", None), getattr(error, "problem", None)
+    mark = getattr(error, "problem_mark", None)
+    problem = getattr(error, "problem", None)
     if not problem:
         return "yaml: " + str(getattr(error, "reason", error)).splitlines()[0]
     return f"yaml: line {mark.line + 1}: {problem}" if mark else f"yaml: {problem}"

@@ -8,7 +8,8 @@ def is_ready(obj: Object) -> bool:
 
     Any other object is ready unless it has a Ready condition that is not true.
     """
-    spec, status = obj.get("spec"), obj.get("status")
+    spec = obj.get("spec")
+    status = obj.get("status")
     if not isinstance(spec, dict) or not isinstance(status, dict):
         return True
     match obj["apiVersion"], obj["kind"]:
@@ -30,10 +31,12 @@ def _has_rolled_out(kind: str, spec: Object, status: Object) -> bool:
     strategy = spec.get("updateStrategy") or {}
     manual = strategy.get("type") == "OnDelete" or (strategy.get("rollingUpdate") or {}).get("partition")
     if kind == "DaemonSet":
-        wanted, counts = status.get("desiredNumberScheduled", 0), ["numberAvailable"]
+        wanted = status.get("desiredNumberScheduled", 0)
+        counts = ["numberAvailable"]
         counts += [] if manual else ["updatedNumberScheduled"]
     else:
-        wanted, counts = spec.get("replicas", 1), ["replicas", "availableReplicas"]
+        wanted = spec.get("replicas", 1)
+        counts = ["replicas", "availableReplicas"]
         counts += ["updatedReplicas"] if kind in ("Deployment", "StatefulSet") and not manual else []
     return all(status.get(count, 0) == wanted for count in counts)
 

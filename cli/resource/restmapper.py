@@ -13,7 +13,8 @@ from minik8s.cli.util.errors import CliError
 from minik8s.kubeclient.rest import Client
 
 #: How many times discovery is polled for a newly defined kind, and the interval in seconds.
-_ATTEMPTS, _PAUSE = 100, 0.1
+_ATTEMPTS = 100
+_PAUSE = 0.1
 #: Built-in groups whose names look like those of custom groups.
 _BUILT_IN = {
     f"{name}.k8s.io"
@@ -26,7 +27,8 @@ class RESTMapper:
     """Resolves resource names and kinds to API resources, using cached discovery."""
 
     def __init__(self, client: Client, cache: DiscoveryCache) -> None:
-        self._client, self._cache = client, cache
+        self._client = client
+        self._cache = cache
         self._resources: list[ApiResource] = []
         self._fresh = False
         self._defined: list[ApiResource] = []
@@ -36,7 +38,8 @@ class RESTMapper:
         if not self._resources and not fresh:
             self._resources = self._cache.load()
         if not self._resources or (fresh and not self._fresh):
-            self._resources, self._fresh = await self._discover(), True
+            self._resources = await self._discover()
+            self._fresh = True
             self._cache.save(self._resources)
         return self._resources
 
@@ -119,7 +122,8 @@ class RESTMapper:
             return  # the server will reject the definition and report why
         names = spec.get("names") or {}
         for version in spec.get("versions") or ():
-            plural, kind = names.get("plural") or "", names.get("kind") or ""
+            plural = names.get("plural") or ""
+            kind = names.get("kind") or ""
             self._defined.append(
                 ApiResource(
                     spec.get("group", ""), version.get("name", ""), plural, names.get("singular") or kind.lower(), kind,

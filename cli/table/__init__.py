@@ -73,7 +73,8 @@ def find(arguments: list[str]) -> tuple[str, list[str]]:
     ``-n shop rollout undo x`` gives ``rollout undo`` and ``-n shop x``. The name is empty if no command is
     recognized; an unknown word stays among the arguments.
     """
-    name, others = "", list[str]()
+    name = ""
+    others = list[str]()
     rest = iter(arguments)
     for word in rest:
         longer = f"{name} {word}".lstrip()

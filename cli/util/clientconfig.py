@@ -16,14 +16,16 @@ if TYPE_CHECKING:
 
 
 #: The ``-v`` levels from which requests, and also response bodies, are logged.
-REQUEST_LOG_LEVEL, RESPONSE_LOG_LEVEL = 6, 8
+REQUEST_LOG_LEVEL = 6
+RESPONSE_LOG_LEVEL = 8
 
 
 def load_config(options: ConnectionOptions, path: str | None) -> Config:
     """Load the kubeconfig and apply the connection flags. Raises ConfigError, unless ``--server`` makes a kubeconfig
     unnecessary.
     """
-    cluster, user = options.cluster, options.user
+    cluster = options.cluster
+    user = options.user
     # In `create rolebinding` and similar commands, --user is a list of subjects, not a kubeconfig user.
     user = user if isinstance(user, str) else ""
     try:
@@ -73,13 +75,17 @@ class VerboseClient(Client):
     verbosity = REQUEST_LOG_LEVEL
 
     async def request(self, method: str, path: str, **kwargs: Any) -> Response:
-        began, code, content = time.monotonic(), 0, b""
+        began = time.monotonic()
+        code = 0
+        content = b""
         try:
             response = await super().request(method, path, **kwargs)
-            code, content = response.status_code, response.content
+            code = response.status_code
+            content = response.content
             return response
         except ApiError as error:
-            code, content = error.code, error.message.encode()
+            code = error.code
+            content = error.message.encode()
             raise
         finally:
             took = (time.monotonic() - began) * 1000

@@ -128,7 +128,8 @@ def flags_of(lines: str) -> list[Flag]:
 
 def parse(flags: list[Flag], arguments: list[str]) -> Options:
     """Parse a command's arguments. Flags may appear anywhere before ``--``. Raises FlagError."""
-    names, shorts = {f.name: f for f in flags}, {f.short: f for f in flags if f.short}
+    names = {f.name: f for f in flags}
+    shorts = {f.short: f for f in flags if f.short}
     options = Options(**{f.attribute: f.start() for f in flags})
 
     def put(flag: Flag, text: str) -> None:
@@ -159,7 +160,8 @@ def _shorthands(shorts: dict[str, Flag], word: str, rest: Any, put: Any) -> None
     """Parse a word of short flags: ``-it``, ``-n shop``, ``-nshop`` or ``-n=shop``."""
     letters = word[1:]
     while letters:
-        letter, letters = letters[0], letters[1:]
+        letter = letters[0]
+        letters = letters[1:]
         if letter not in shorts:
             raise FlagError(f"unknown shorthand flag: '{letter}' in {word}")
         flag = shorts[letter]

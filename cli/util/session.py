@@ -82,7 +82,8 @@ class Session:
     """
 
     def __init__(self, options: ConnectionOptions, *, concurrent: bool = False) -> None:
-        self.options, self.concurrent = options, concurrent
+        self.options = options
+        self.concurrent = concurrent
         self.warned: set[str] = set()
 
     @cached_property
@@ -100,7 +101,8 @@ class Session:
         from minik8s.cli.util.clientconfig import REQUEST_LOG_LEVEL, VerboseClient
         from minik8s.kubeclient.rest import Client
 
-        timeout, blocking = _request_timeout(self.options), not self.concurrent
+        timeout = _request_timeout(self.options)
+        blocking = not self.concurrent
         kind = VerboseClient if self.options.v >= REQUEST_LOG_LEVEL else Client
         client = kind(self.config, user_agent="mk8s", timeout=timeout, blocking=blocking)
         if isinstance(client, VerboseClient):

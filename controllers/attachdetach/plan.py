@@ -54,7 +54,8 @@ def plan(
     elif attached:
         found.refused = missing
     else:
-        found.attach, found.refused = missing[:1], missing[1:]
+        found.attach = missing[:1]
+        found.refused = missing[1:]
     return found
 
 

@@ -15,7 +15,8 @@ def signing(secrets: Iterable[Object], now: float) -> dict[str, str]:
     """Return token id -> secret for the unexpired tokens that allow signing."""
     found = {}
     for secret in secrets:
-        data, identity = tokens.data(secret), meta.name(secret).removeprefix(tokens.PREFIX)
+        data = tokens.data(secret)
+        identity = meta.name(secret).removeprefix(tokens.PREFIX)
         if data.get("token-id") != identity or not data.get("token-secret"):
             log.info(
                 "%s: invalid bootstrap token: id does not match the name, or the secret is empty", meta.name(secret)

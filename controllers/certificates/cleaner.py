@@ -10,13 +10,16 @@ from minik8s.controllers.loop import BaseController, Context
 from minik8s.kubeclient import ApiError
 
 log = logging.getLogger(__name__)
-_EVERY_SECONDS, _DECIDED_SECONDS, _PENDING_SECONDS = 3600.0, 3600.0, 24 * 3600.0
+_EVERY_SECONDS = 3600.0
+_DECIDED_SECONDS = 3600.0
+_PENDING_SECONDS = 24 * 3600.0
 
 
 def should_delete(request: Object, now: float) -> bool:
     """Return whether the request is old enough to be deleted, or its certificate has expired."""
     status = request.get("status") or {}
-    certificate, conditions = status.get("certificate"), status.get("conditions") or []
+    certificate = status.get("certificate")
+    conditions = status.get("conditions") or []
     if not certificate and not conditions:
         return parse_time(request["metadata"]["creationTimestamp"]) < now - _PENDING_SECONDS
     for condition in conditions:

@@ -14,13 +14,12 @@ KUBELET_SERVING = "kubernetes.io/kubelet-serving"
 CLIENT = "kubernetes.io/kube-apiserver-client"
 LEGACY = "kubernetes.io/legacy-unknown"
 SIGNERS = (KUBELET_CLIENT, KUBELET_SERVING, CLIENT, LEGACY)
-_SIGNATURE, _ENCIPHERMENT, _CLIENT_AUTH, _SERVER_AUTH = (
-    "digital signature",
-    "key encipherment",
-    "client auth",
-    "server auth",
-)
-_NODES, _NODE = "system:nodes", "system:node:"
+_SIGNATURE = "digital signature"
+_ENCIPHERMENT = "key encipherment"
+_CLIENT_AUTH = "client auth"
+_SERVER_AUTH = "server auth"
+_NODES = "system:nodes"
+_NODE = "system:node:"
 
 
 class NotGranted(Exception):

@@ -28,7 +28,8 @@ class CSRSigningController(BaseController):
             requests as csr,
         )  # cryptography costs 10 MB, and most clusters see no request
 
-        signer, usages = request["spec"]["signerName"], request["spec"].get("usages") or []
+        signer = request["spec"]["signerName"]
+        usages = request["spec"].get("usages") or []
         if signer not in csr.SIGNERS or not csr.condition(request, "Approved") or csr.condition(request, "Failed"):
             return
         asked = csr.parse(request)

@@ -65,7 +65,8 @@ class CronJobController(BaseController):
         A time zone that the API server accepted may still be missing on this machine.
         """
         spec = cronjob["spec"]
-        reason, problem = "UnknownTimeZone", f'invalid timeZone: "{spec.get("timeZone")}"'
+        reason = "UnknownTimeZone"
+        problem = f'invalid timeZone: "{spec.get("timeZone")}"'
         try:
             zone = zone_of(cronjob)
             reason, problem = "UnparseableSchedule", f'unparseable schedule: "{spec["schedule"]}" '

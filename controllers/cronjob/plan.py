@@ -39,7 +39,8 @@ def reconcile(cronjob: Object, jobs: list[Object], schedule: Schedule, now: floa
     """Plan one sync of a CronJob. Only Jobs in ``status.active`` count as running; those absent from ``jobs`` are
     reported missing.
     """
-    spec, before = cronjob["spec"], cronjob.get("status") or {}
+    spec = cronjob["spec"]
+    before = cronjob.get("status") or {}
     plan = Plan(status={k: before[k] for k in ("lastScheduleTime", "lastSuccessfulTime") if before.get(k)})
     active = {reference.get("uid"): reference for reference in before.get("active") or ()}
     unfinished = [job for job in jobs if end_of(job) is None]
@@ -88,7 +89,8 @@ def _clean_up_finished_jobs(plan: Plan, spec: Object, jobs: list[Object]) -> Non
 
 
 def _schedule(plan: Plan, cronjob: Object, running: list[Object], schedule: Schedule, now: float) -> None:
-    spec, before = cronjob["spec"], cronjob.get("status") or {}
+    spec = cronjob["spec"]
+    before = cronjob.get("status") or {}
     earliest = meta.parse_time(before.get("lastScheduleTime") or cronjob["metadata"]["creationTimestamp"])
     upcoming = schedule.upcoming(earliest, now)
     # Wake up slightly late, so that the scheduled time has certainly passed.

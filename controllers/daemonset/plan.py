@@ -123,7 +123,8 @@ def _roll(plan: Plan, owner: Object, places: list[_NodeState], current: str, now
     if surge > 0:
         _roll_with_surge(plan, involved, current, surge, min_ready, now)
         return
-    unavailable, old_available = 0, []
+    unavailable = 0
+    old_available = []
     for place in involved:
         living = [p for p in place.pods if not meta.is_deleting(p)]
         if not living:
@@ -176,7 +177,12 @@ def _roll_with_surge(
 
 def _status(owner: Object, places: list[_NodeState], current: str, now: float) -> Object:
     min_ready = owner["spec"].get("minReadySeconds") or 0
-    desired = scheduled = misscheduled = ready = available = updated = 0
+    desired = 0
+    scheduled = 0
+    misscheduled = 0
+    ready = 0
+    available = 0
+    updated = 0
     for place in places:
         if place.start:
             desired += 1

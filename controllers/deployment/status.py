@@ -9,9 +9,14 @@ from minik8s.apimachinery.meta import Object
 from minik8s.controllers.deployment.strategy import counted, max_unavailable, replicas_of, total
 
 _NO_DEADLINE = 2**31 - 1
-PAUSED, RESUMED, TIMED_OUT = "DeploymentPaused", "DeploymentResumed", "ProgressDeadlineExceeded"
-AVAILABLE, CREATED, FOUND = "NewReplicaSetAvailable", "NewReplicaSetCreated", "FoundNewReplicaSet"
-CREATE_ERROR, UPDATED = "ReplicaSetCreateError", "ReplicaSetUpdated"
+PAUSED = "DeploymentPaused"
+RESUMED = "DeploymentResumed"
+TIMED_OUT = "ProgressDeadlineExceeded"
+AVAILABLE = "NewReplicaSetAvailable"
+CREATED = "NewReplicaSetCreated"
+FOUND = "FoundNewReplicaSet"
+CREATE_ERROR = "ReplicaSetCreateError"
+UPDATED = "ReplicaSetUpdated"
 
 
 def has_deadline(deployment: Object) -> bool:
@@ -126,9 +131,12 @@ def counts(deployment: Object, status: Object, new: Object | None, everyone: Seq
         fresh["collisionCount"] = status["collisionCount"]
     fresh["conditions"] = list(status.get("conditions") or ())
     if available >= replicas_of(deployment) - max_unavailable(deployment):
-        state, reason, message = "True", "MinimumReplicasAvailable", "Deployment has minimum availability."
+        state = "True"
+        reason = "MinimumReplicasAvailable"
+        message = "Deployment has minimum availability."
     else:
-        state, reason = "False", "MinimumReplicasUnavailable"
+        state = "False"
+        reason = "MinimumReplicasUnavailable"
         message = "Deployment does not have minimum availability."
     put(fresh, condition("Available", state, reason, message, now))
     return fresh

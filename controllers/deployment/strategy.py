@@ -48,7 +48,8 @@ def max_unavailable(deployment: Object) -> int:
 
 def new_size(deployment: Object, new: Object, everyone: Iterable[Object]) -> int:
     """Return the size to which the new ReplicaSet may be scaled up now. ``everyone`` is all ReplicaSets, including it."""
-    wanted, size = replicas_of(deployment), replicas_of(new)
+    wanted = replicas_of(deployment)
+    size = replicas_of(new)
     if not is_rolling(deployment):
         return wanted
     room = wanted + max_surge(deployment) - total(everyone)

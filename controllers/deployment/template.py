@@ -49,7 +49,8 @@ def _without_hash(template: Object) -> Object:
 
 def equal(a: Object, b: Object) -> bool:
     """Return whether two pod templates are equal, ignoring the ``pod-template-hash`` label."""
-    a, b = _without_hash(a), _without_hash(b)
+    a = _without_hash(a)
+    b = _without_hash(b)
     return a == b or _significant(a) == _significant(b)
 
 

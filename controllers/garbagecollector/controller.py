@@ -21,10 +21,12 @@ from minik8s.kubeclient.discovery import ApiResource, served
 log = logging.getLogger(__name__)
 
 #: Seconds between discovery refreshes, as upstream; and the delay after a CustomResourceDefinition changes.
-_REDISCOVER, _SOON = 30.0, 0.5
+_REDISCOVER = 30.0
+_SOON = 0.5
 _DEFINITIONS = ("apiextensions.k8s.io", "customresourcedefinitions")
 #: Monitors are opened after a moment, and one after the other: forty TLS handshakes would delay a new cluster's nodes and first pods.
-_HEAD_START, _STAGGER = 1.0, 0.02
+_HEAD_START = 1.0
+_STAGGER = 0.02
 _SYNC_TIMEOUT = 30.0
 _ABSENT_LIMIT = 500
 _PRESENT_LIMIT = 20_000  # more than one object can name

@@ -68,8 +68,11 @@ def normalize_desired_replicas(
     The recommendation is added to ``history``. ``default_window`` is the default scale-down stabilization window in
     seconds.
     """
-    least, most, behavior = spec.get("minReplicas", 1), spec["maxReplicas"], spec.get("behavior")
-    up, down = (behavior or {}).get("scaleUp") or {}, (behavior or {}).get("scaleDown") or {}
+    least = spec.get("minReplicas", 1)
+    most = spec["maxReplicas"]
+    behavior = spec.get("behavior")
+    up = (behavior or {}).get("scaleUp") or {}
+    down = (behavior or {}).get("scaleDown") or {}
     is_up = bool(behavior) and wanted >= current
     window = (
         up.get("stabilizationWindowSeconds", 0) if is_up else down.get("stabilizationWindowSeconds", default_window)

@@ -63,9 +63,13 @@ class Groups(NamedTuple):
 def group(
     pods: Iterable[Object], measured: Mapping[str, PodMetric], resource: str, settings: Settings, now: float
 ) -> Groups:
-    ready, unready, missing, ignored = 0, set[str](), set[str](), set[str]()
+    ready = 0
+    unready = set[str]()
+    missing = set[str]()
+    ignored = set[str]()
     for pod in pods:
-        name, phase = meta.name(pod), (pod.get("status") or {}).get("phase")
+        name = meta.name(pod)
+        phase = (pod.get("status") or {}).get("phase")
         if meta.is_deleting(pod) or phase == "Failed":
             ignored.add(name)
         elif phase == "Pending":
@@ -80,10 +84,12 @@ def group(
 
 
 def _is_starting(pod: Object, sample: PodMetric, settings: Settings, now: float) -> bool:
-    condition, began = meta.get_condition(pod, "Ready"), (pod.get("status") or {}).get("startTime")
+    condition = meta.get_condition(pod, "Ready")
+    began = (pod.get("status") or {}).get("startTime")
     if condition is None or not began or not condition.get("lastTransitionTime"):
         return True
-    is_ready, changed = condition["status"] != "False", meta.parse_time(condition["lastTransitionTime"])
+    is_ready = condition["status"] != "False"
+    changed = meta.parse_time(condition["lastTransitionTime"])
     if meta.parse_time(began) + settings.initialization > now:
         return not is_ready or sample.at < changed + sample.window
     return not is_ready and meta.parse_time(began) + settings.readiness_delay > changed
@@ -225,7 +231,8 @@ def by_share(replicas: int, total: int, target: int, settings: Settings) -> Repl
 
 def requested(pod: Object, resource: str, container: str = "") -> int:
     """Return the resource request, in milli-units, of all regular and sidecar containers, or of the named one."""
-    spec, total = pod["spec"], 0
+    spec = pod["spec"]
+    total = 0
     staying = [c for c in spec.get("initContainers") or () if c.get("restartPolicy") == "Always"]
     for one in (*spec["containers"], *staying):
         if container in ("", one["name"]):

@@ -25,7 +25,9 @@ class StatusBuilder:
     """Accumulates an autoscaler's new status during one sync, and records its events."""
 
     def __init__(self, hpa: Object, tell: Any, now: float) -> None:
-        self.hpa, self._record_event, self._now = hpa, tell, meta.format_time(now)
+        self.hpa = hpa
+        self._record_event = tell
+        self._now = meta.format_time(now)
         before = hpa.get("status") or {}
         self.status: Object = {**before, "conditions": [dict(c) for c in before.get("conditions") or ()]}
         self.has_scaled = False
@@ -40,7 +42,8 @@ class StatusBuilder:
     def replicas(self, current: int, desired: int, *, scaled: bool = False) -> None:
         self.status |= {"currentReplicas": current, "desiredReplicas": desired}
         if scaled:
-            self.status["lastScaleTime"], self.has_scaled = self._now, True
+            self.status["lastScaleTime"] = self._now
+            self.has_scaled = True
 
 
 def _returns_from_zero(hpa: Object) -> bool:
@@ -133,7 +136,8 @@ class HorizontalController(BaseController):
     ) -> tuple[int | None, str]:
         """Return the desired replica count (None if unknown) and the reason for it."""
         spec = draft.hpa["spec"]
-        least, most = spec.get("minReplicas", 1), spec["maxReplicas"]
+        least = spec.get("minReplicas", 1)
+        most = spec["maxReplicas"]
         if not current and not _returns_from_zero(draft.hpa):
             message = "scaling is disabled since the replica count of the target is zero"
             draft.condition("ScalingActive", False, "ScalingDisabled", message)
@@ -195,7 +199,8 @@ class HorizontalController(BaseController):
             return None
         best: Proposal | None = None
         failures: list[MetricError] = []
-        metrics, statuses = draft.hpa["spec"].get("metrics") or [], []
+        metrics = draft.hpa["spec"].get("metrics") or []
+        statuses = []
         for metric in metrics:
             try:
                 proposal = await self.proposals.propose(metric, subject)
@@ -221,24 +226,32 @@ class HorizontalController(BaseController):
 
     def _subject(self, draft: StatusBuilder, scale: Object, current: int) -> ScaleTarget | None:
         """Resolve the scale target's pods. Return None if its selector is missing, invalid or ambiguous."""
-        key, status = key_of(draft.hpa), scale.get("status") or {}
+        key = key_of(draft.hpa)
+        status = scale.get("status") or {}
         text = status.get("selector", "")
         self.selectors.pop(key, None)
-        event = reason = "InvalidSelector"
+        event = "InvalidSelector"
+        reason = "InvalidSelector"
         if not text:
-            event, why, message = "SelectorRequired", "selector is required", _NO_SELECTOR
+            event = "SelectorRequired"
+            why = "selector is required"
+            message = _NO_SELECTOR
         else:
             try:
-                selector = self.selectors[key] = selectors.parse_labels(text)
+                selector = selectors.parse_labels(text)
+                self.selectors[key] = selector
                 pods = self._selected(meta.namespace(draft.hpa), selector)
                 rivals = self._autoscalers_selecting(key, pods)
                 if len(rivals) < 2:
                     existing, settings = status.get("replicas", 0), self.settings.of(draft.hpa["spec"])
                     return ScaleTarget(meta.namespace(draft.hpa), current, existing, text, pods, settings)
-                event = reason = "AmbiguousSelector"
-                why = message = f"pods by selector {text} are controlled by multiple HPAs: [{' '.join(rivals)}]"
+                event = "AmbiguousSelector"
+                reason = "AmbiguousSelector"
+                why = f"pods by selector {text} are controlled by multiple HPAs: [{' '.join(rivals)}]"
+                message = why
             except selectors.SelectorError as error:
-                why = message = f"couldn't convert selector into a corresponding internal selector object: {error}"
+                why = f"couldn't convert selector into a corresponding internal selector object: {error}"
+                message = why
         draft.event("Warning", event, why)
         draft.condition("ScalingActive", False, reason, message)
         draft.event("Warning", "FailedComputeMetricsReplicas", why)

@@ -13,7 +13,8 @@ from minik8s.componentbase.flags import duration
 from minik8s.controllers.horizontalpodautoscaler.calculator import MetricsUnavailable, PodMetric
 from minik8s.kubeclient import ApiError, Client, TransportError
 
-_CUSTOM, _EXTERNAL = "/apis/custom.metrics.k8s.io", "/apis/external.metrics.k8s.io/v1beta1"
+_CUSTOM = "/apis/custom.metrics.k8s.io"
+_EXTERNAL = "/apis/external.metrics.k8s.io/v1beta1"
 #: Default metric window, in seconds.
 _WINDOW = 60.0
 #: A safe path segment: metric names may contain colons, but must not allow path traversal.

@@ -41,12 +41,15 @@ class MetricError(Exception):
 
     def __init__(self, reason: str, why: str, context: str = "") -> None:
         super().__init__(why)
-        self.reason, self.context = reason, context
+        self.reason = reason
+        self.context = context
 
 
 class Proposals:
     def __init__(self, sources: MetricsClient, targets: ScaleClient, clock: Callable[[], float]) -> None:
-        self._sources, self._targets, self._clock = sources, targets, clock
+        self._sources = sources
+        self._targets = targets
+        self._clock = clock
         self._types: dict[str, Callable[[Object, ScaleTarget], Awaitable[Proposal]]] = {
             "Resource": self._resource,
             "ContainerResource": self._container_resource,
@@ -70,7 +73,9 @@ class Proposals:
             raise MetricError(f"FailedGet{kind}Metric", str(error), f"failed to get {named} metric value: ") from None
 
     async def _resource(self, source: Object, subject: ScaleTarget, container: str = "") -> Proposal:
-        name, target, now = source["name"], source["target"], self._clock()
+        name = source["name"]
+        target = source["target"]
+        now = self._clock()
         percent = target.get("averageUtilization")
         what = f"failed to get {name} {'usage' if percent is None else 'utilization'}: "
         try:
@@ -100,7 +105,8 @@ class Proposals:
         return await self._resource(source, subject, source["container"])
 
     async def _pods(self, source: Object, subject: ScaleTarget) -> Proposal:
-        metric, target = Metric.of(source["metric"]), quantity.milli(source["target"]["averageValue"])
+        metric = Metric.of(source["metric"])
+        target = quantity.milli(source["target"]["averageValue"])
         measured = await self._sources.pods(metric, subject.namespace, subject.selector)
         use = calculator.by_average(
             subject.replicas, target, subject.pods, measured, "", subject.settings, self._clock()
@@ -109,7 +115,8 @@ class Proposals:
         return Proposal(use.replicas, f"pods metric {metric.name}", _status("Pods", status))
 
     async def _object(self, source: Object, subject: ScaleTarget) -> Proposal:
-        metric, described = Metric.of(source["metric"]), source["describedObject"]
+        metric = Metric.of(source["metric"])
+        described = source["describedObject"]
         (resource, *_) = await self._targets.resources(described.get("apiVersion", ""), described["kind"])
         plural = f"{resource.plural}.{resource.group}" if resource.group else resource.plural
         total = await self._sources.object(metric, subject.namespace, plural, described["name"])

@@ -17,7 +17,8 @@ class ScaleClient:
     """Client for scale subresources. ``resources`` is the initial discovery result."""
 
     def __init__(self, client: Client, resources: list[ApiResource]) -> None:
-        self._client, self._resources = client, resources
+        self._client = client
+        self._resources = resources
         self._asked = 0.0
 
     async def resources(self, api_version: str, kind: str) -> list[ApiResource]:

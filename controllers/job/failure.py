@@ -3,7 +3,10 @@
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 
-FAIL_JOB, FAIL_INDEX, IGNORE, COUNT = "FailJob", "FailIndex", "Ignore", "Count"
+FAIL_JOB = "FailJob"
+FAIL_INDEX = "FailIndex"
+IGNORE = "Ignore"
+COUNT = "Count"
 
 
 def match_pod_failure_policy(job: Object, pod: Object) -> tuple[str, str]:

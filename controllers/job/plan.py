@@ -58,7 +58,10 @@ def reconcile(job: Object, own: list[Object], now: float, failures: BackoffRecor
 
 class _Step:
     def __init__(self, job: Object, own: list[Object], now: float, failures: BackoffRecord) -> None:
-        self.job, self.spec, self.now, self.failures = job, job["spec"], now, failures
+        self.job = job
+        self.spec = job["spec"]
+        self.now = now
+        self.failures = failures
         self.plan = Plan()
         self.own = own
         self.active = [p for p in own if pods.is_active(p)]
@@ -109,7 +112,8 @@ class _Step:
             return _condition("FailureTarget", "BackoffLimitExceeded", "Job has reached the specified backoff limit")
         if self._is_late():
             return _condition("FailureTarget", "DeadlineExceeded", "Job was active longer than specified deadline")
-        completions, most = self.spec.get("completions"), self.spec.get("maxFailedIndexes")
+        completions = self.spec.get("completions")
+        most = self.spec.get("maxFailedIndexes")
         if most is not None and len(found.failed_indexes) > most:
             message = "Job has exceeded the specified maximal number of failed indexes"
             return _condition("FailureTarget", "MaxFailedIndexesExceeded", message)
@@ -186,7 +190,8 @@ class _Step:
             self.status["startTime"] = meta.format_time(self.now)
 
     def _set_suspended(self, state: str, change: str) -> None:
-        stamp, message = meta.format_time(self.now), f"Job {change.lower()}"
+        stamp = meta.format_time(self.now)
+        message = f"Job {change.lower()}"
         condition = {**_condition("Suspended", f"Job{change}", message), "status": state, "lastProbeTime": stamp}
         meta.set_condition(self.status, condition, stamp)
         self.plan.events.append(("Normal", change, message))

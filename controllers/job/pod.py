@@ -56,7 +56,8 @@ def has_failed(job: Object, pod: Object) -> bool:
 
 def finished_at(pod: Object) -> float | None:
     """Return when the pod's last container exited; failing that, when it became unready, was deleted, or was created."""
-    status, metadata = pod.get("status") or {}, pod["metadata"]
+    status = pod.get("status") or {}
+    metadata = pod["metadata"]
     sidecars = {c["name"] for c in pod["spec"].get("initContainers") or () if c.get("restartPolicy") == "Always"}
     containers = [c for c in status.get("initContainerStatuses") or () if c["name"] in sidecars]
     containers += status.get("containerStatuses") or ()

@@ -7,7 +7,8 @@ from minik8s.controllers.job import indexes
 def matched_rule(job: Object, completed: set[int]) -> int | None:
     """Return the position of the first success policy rule that the ``completed`` indexes satisfy, or None."""
     for number, rule in enumerate((job["spec"].get("successPolicy") or {}).get("rules") or ()):
-        needed, counted = rule.get("succeededCount"), completed
+        needed = rule.get("succeededCount")
+        counted = completed
         if rule.get("succeededIndexes") is not None:
             named = indexes.parse(rule["succeededIndexes"], job["spec"]["completions"])
             counted = completed & named

@@ -35,7 +35,8 @@ PROVISIONER_ANNOTATIONS = (
 #: Resync period of pending claims, as upstream: their class may have been created meanwhile.
 _AGAIN = 15.0
 #: The queue key that requeues all pending claims, and its delay: volumes arrive in batches.
-_WAITING, _SOON = "", 0.1
+_WAITING = ""
+_SOON = 0.1
 
 
 class PersistentVolumeController(BaseController):
@@ -48,10 +49,12 @@ class PersistentVolumeController(BaseController):
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        claims, known = self.watch("v1", "persistentvolumeclaims"), self.watch("v1", "persistentvolumes")
+        claims = self.watch("v1", "persistentvolumeclaims")
+        known = self.watch("v1", "persistentvolumes")
         self.pods = self.watch("v1", "pods")
         index_claims(self.pods)
-        self.claims, self.volumes = MutationCache(claims), MutationCache(known)
+        self.claims = MutationCache(claims)
+        self.volumes = MutationCache(known)
         self.claims_api = self.client.resource("v1", "persistentvolumeclaims")
         self.volumes_api = self.client.resource("v1", "persistentvolumes")
         self.classes_api = self.client.resource("storage.k8s.io/v1", "storageclasses")

@@ -19,7 +19,8 @@ class MutationCache:
         return obj
 
     def get(self, key: str) -> Object | None:
-        shown, written = self._informer.get(key), self._newer.get(key)
+        shown = self._informer.get(key)
+        written = self._newer.get(key)
         if written is None:
             return shown
         if shown is None or _revision(shown) >= _revision(written):

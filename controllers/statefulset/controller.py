@@ -117,7 +117,8 @@ class StatefulSetController(BaseController):
         """
         pod = identity.pod_name(owner, ordinal)
         for claim in identity.make_claims(owner, ordinal):
-            name, existing = meta.name(claim), self.claims.get(key_of(claim))
+            name = meta.name(claim)
+            existing = self.claims.get(key_of(claim))
             if existing is not None:
                 if meta.is_deleting(existing):
                     self._record_event(owner, "create", f"Pod {pod}", ValueError(f"pvc {name} is being deleted"))

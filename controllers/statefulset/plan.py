@@ -74,7 +74,8 @@ def status(owner: Object, own: list[Object], current: str, update: str, now: flo
     }
     available = sum(_is_running_and_ready(p) and pods.is_available(p, min_ready, now) for p in own)
     if _is_rolling(owner) and counts["updatedReplicas"] == counts["readyReplicas"] == len(own) >= len(ordinals(owner)):
-        counts["currentReplicas"], current = counts["updatedReplicas"], update
+        counts["currentReplicas"] = counts["updatedReplicas"]
+        current = update
     found: Object = {
         "observedGeneration": owner["metadata"].get("generation", 0),
         "replicas": len(own),
@@ -99,7 +100,11 @@ def reconcile(owner: Object, own: list[Object], current: str, update: str, now: 
 
 class _Step:
     def __init__(self, owner: Object, own: list[Object], current: str, update: str, now: float, plan: Plan) -> None:
-        self.owner, self.current, self.update, self.now, self.plan = owner, current, update, now, plan
+        self.owner = owner
+        self.current = current
+        self.update = update
+        self.now = now
+        self.plan = plan
         self.min_ready = owner["spec"].get("minReadySeconds") or 0
         self.monotonic = not _is_burst(owner)
         self.ordinals = ordinals(owner)

@@ -204,7 +204,8 @@ class EtcdClient:
 
     async def status(self, endpoint: str | None = None, *, timeout: float | None = None) -> Status:
         """Return the status of the member at ``endpoint``, by default the one in use."""
-        path, request = "/etcdserverpb.Maintenance/Status", pb.StatusRequest().SerializeToString()
+        path = "/etcdserverpb.Maintenance/Status"
+        request = pb.StatusRequest().SerializeToString()
         if endpoint is None:
             return Status(await self._call("Maintenance", "Status", pb.StatusRequest(), pb.StatusResponse, timeout))
         for connection in self._connections:

@@ -46,7 +46,8 @@ class Connection:
     def __init__(self, endpoint: str, ca: str | None, cert: str | None, key: str | None) -> None:
         scheme, separator, address = endpoint.partition("://")
         if not separator:
-            scheme, address = "http", endpoint
+            scheme = "http"
+            address = endpoint
         if scheme not in ("http", "https"):
             raise ValueError(f"endpoint {endpoint!r}: the scheme has to be http or https")
         self.endpoint = endpoint

@@ -159,7 +159,8 @@ class WatchStream:
         self._outbox.put_nowait(request)
 
     def cancel_on_server(self, watcher: Watcher) -> None:
-        watch_id, watcher.watch_id = watcher.watch_id, None
+        watch_id = watcher.watch_id
+        watcher.watch_id = None
         if watch_id is not None and self._by_id.pop(watch_id, None) is not None:
             self._outbox.put_nowait(pb.WatchRequest(cancel_request=pb.WatchCancelRequest(watch_id=watch_id)))
 
@@ -168,7 +169,8 @@ class WatchStream:
             self._outbox.put_nowait(request)
 
     async def close(self) -> None:
-        task, self._task = self._task, None
+        task = self._task
+        self._task = None
         for watcher in self._watchers:
             watcher.fail(EtcdError("CANCELLED", "the client was closed"))
         self._watchers.clear()

@@ -224,9 +224,11 @@ class ClientConnection(Connection):
         self._next += 2
         if self._next > frames.MAX_WINDOW:
             self.draining = True
-        stream = self.streams[id] = ClientStream(self, id, answer)
+        stream = ClientStream(self, id, answer)
+        self.streams[id] = stream
         if self.prefix:
-            block, self.prefix = self.prefix + block, b""
+            block = self.prefix + block
+            self.prefix = b""
         head = frames.head(len(block), frames.HEADERS, frames.END_HEADERS, id) + block
         if len(self.streams) == 1:
             self._start_keepalive()
@@ -322,7 +324,8 @@ class ClientConnection(Connection):
         super().fail(error)
 
     def _release_waiting(self) -> None:
-        waiting, self._waiting = self._waiting, deque()
+        waiting = self._waiting
+        self._waiting = deque()
         for waiter in waiting:
             if not waiter.done():
                 waiter.set_result(None)
@@ -449,14 +452,16 @@ class Channel:
                 ("user-agent", self._user_agent),
                 *key[1],
             ]
-            block = self._blocks[key] = encode(head)
+            block = encode(head)
+            self._blocks[key] = block
         if timeout is None:
             return block
         field = self._timeouts.get(timeout)
         if field is None:
             if len(self._timeouts) >= _MAX_TIMEOUTS:
                 self._timeouts.clear()
-            field = self._timeouts[timeout] = encode([("grpc-timeout", format_timeout(timeout))])
+            field = encode([("grpc-timeout", format_timeout(timeout))])
+            self._timeouts[timeout] = field
         return block + field
 
     # ---- the connection

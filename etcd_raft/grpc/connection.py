@@ -59,7 +59,8 @@ class Stream:
 
     def write(self, data: bytes) -> None:
         """Send data, buffering whatever flow control does not allow yet."""
-        connection, size = self.connection, len(data)
+        connection = self.connection
+        size = len(data)
         if (
             not self._pending
             and size <= connection.peer_frame
@@ -90,7 +91,8 @@ class Stream:
 
     def flush(self) -> None:
         """Send as much buffered data as the flow-control windows and the socket allow."""
-        connection, pending = self.connection, self._pending
+        connection = self.connection
+        pending = self._pending
         while pending and connection.writable:
             parts: list[Any] = []
             burst = 0
@@ -124,7 +126,8 @@ class Stream:
             self._drained = None
 
     def _finished(self) -> None:
-        final, self._final = self._final, b""
+        final = self._final
+        self._final = b""
         self.local_closed = True
         self.connection.write(final)
         self.connection.after_final(self)
@@ -142,7 +145,9 @@ class Stream:
         connection = self.connection
         connection.unsent -= self.pending_size
         connection.blocked.pop(self, None)
-        self._pending, self.pending_size, self._final = None, 0, b""
+        self._pending = None
+        self.pending_size = 0
+        self._final = b""
         if self._drained is not None and not self._drained.done():
             self._drained.set_result(None)
 
@@ -228,7 +233,8 @@ class Connection(asyncio.Protocol):
         transport.write(self.first_bytes + frames.settings(self._settings) + widen)
 
     def connection_lost(self, error: Exception | None) -> None:
-        self.closed, self.writable = True, False
+        self.closed = True
+        self.writable = False
         if self._abort is not None:
             self._abort.cancel()
         reason = str(error) if error is not None else "the connection was closed"
@@ -266,7 +272,8 @@ class Connection(asyncio.Protocol):
         """Flush pending writes and close the connection without a GOAWAY."""
         if not self.closed:
             self._send_outgoing()
-            self.closed, self.writable = True, False
+            self.closed = True
+            self.writable = False
             self._transport.close()
             # A peer that does not read would keep the socket open for ever.
             self._abort = self.loop.call_later(_LINGER_SECONDS, self._transport.abort)
@@ -343,7 +350,8 @@ class Connection(asyncio.Protocol):
         if flags & frames.END_HEADERS:
             self.on_headers(id, self._decoder.decode(payload), bool(flags & frames.END_STREAM))
         else:
-            self._block, self._block_frames = (id, flags, bytearray(payload)), 0
+            self._block = (id, flags, bytearray(payload))
+            self._block_frames = 0
 
     def _on_continuation(self, flags: int, id: int, payload: bytes) -> None:
         if self._block is None:
@@ -390,7 +398,8 @@ class Connection(asyncio.Protocol):
                 self.peer_frame = value
             elif name == frames.MAX_CONCURRENT_STREAMS:
                 self.peer_streams = value
-        first, self._settled = not self._settled, True
+        first = not self._settled
+        self._settled = True
         self.write(frames.frame(frames.SETTINGS, frames.ACK, 0))
         self._flush_blocked()
         if first:

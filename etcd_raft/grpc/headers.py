@@ -72,7 +72,8 @@ class HeaderDecoder(Generic[Meaning]):
 
     def _stateless(self, block: bytes) -> Meaning:
         headers: list[tuple[str, str]] = []
-        size, known = 0, True
+        size = 0
+        known = True
         for raw in _split(block):
             field = self._fields.get(raw)
             if field is None:
@@ -105,9 +106,11 @@ def _texts(headers: Iterable[tuple[bytes, bytes]]) -> Headers:
 def _split(block: bytes) -> list[bytes]:
     """Split a header block that uses no dynamic table into its encoded fields."""
     fields: list[bytes] = []
-    at, end = 0, len(block)
+    at = 0
+    end = len(block)
     while at < end:
-        start, first = at, block[at]
+        start = at
+        first = block[at]
         if first & 0x80:  # an indexed field from the static table
             _, used = decode_integer(block[at : at + 8], 7)
             at += used

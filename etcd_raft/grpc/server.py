@@ -43,8 +43,10 @@ _MAX_HELD = 256 << 20
 _MAX_UNSENT = 64 << 20
 _PREFACE_SECONDS = 30.0
 # etcd's keepalive enforcement: a client that pings more often, with no response sent in between, is disconnected.
-_PING_SECONDS, _PING_STRIKES = 5.0, 2
-_KEEPALIVE_SECONDS, _KEEPALIVE_TIMEOUT = 7200.0, 20.0
+_PING_SECONDS = 5.0
+_PING_STRIKES = 2
+_KEEPALIVE_SECONDS = 7200.0
+_KEEPALIVE_TIMEOUT = 20.0
 _MAX_LEFT = 1024
 
 
@@ -122,7 +124,8 @@ class ServerStream(Stream):
 
     def reply(self, message: bytes) -> None:
         """Send the response and trailers of a unary call, usually in a single write."""
-        connection, size = self.connection, len(message) + PREFIX.size
+        connection = self.connection
+        size = len(message) + PREFIX.size
         if self.over:
             return
         if (
@@ -159,7 +162,8 @@ class ServerStream(Stream):
     def _send_head(self) -> None:
         self._head_sent = True
         connection = self.connection
-        block, connection.prefix = connection.prefix + _HEAD, b""
+        block = connection.prefix + _HEAD
+        connection.prefix = b""
         connection.write(frames.frame(frames.HEADERS, frames.END_HEADERS, self.id, block))
 
     def _trailers(self, code: Code = Code.OK, text: str = "") -> bytes:
@@ -168,7 +172,8 @@ class ServerStream(Stream):
         block = encode([("grpc-status", str(int(code))), ("grpc-message", encode_text(text)[:8192])])
         if not self._head_sent:
             connection = self.connection
-            block, connection.prefix = connection.prefix + _HEAD + block, b""
+            block = connection.prefix + _HEAD + block
+            connection.prefix = b""
         return frames.frame(frames.HEADERS, frames.END_HEADERS | frames.END_STREAM, self.id, block)
 
     # ---- frames
@@ -177,8 +182,11 @@ class ServerStream(Stream):
         server = self.connection.server
         messages = self._messages
         if messages is None:
-            messages = self._messages = MessageReader(server.max_message, self.head.encoding)
-        held, wrong, found = messages.held, None, []
+            messages = MessageReader(server.max_message, self.head.encoding)
+            self._messages = messages
+        held = messages.held
+        wrong = None
+        found = []
         try:
             found = messages.feed(payload)
         except RpcError as error:
@@ -346,7 +354,8 @@ class ServerConnection(Connection):
         super().data_received(data)
 
     def _accept_preface(self) -> None:
-        self._greeted, self._preface = True, b""
+        self._greeted = True
+        self._preface = b""
         assert self._keepalive is not None
         self._keepalive.cancel()
         certificate = self.extra("peercert")
@@ -396,7 +405,8 @@ class ServerConnection(Connection):
         if method is None or not head.is_grpc or head.http_method != "POST":
             self._refuse(id, head, end)
             return
-        stream = self.streams[id] = ServerStream(self, id, head, method)
+        stream = ServerStream(self, id, head, method)
+        self.streams[id] = stream
         stream.remote_closed = end
         if head.timeout_text is not None:
             if head.timeout is None:
@@ -412,7 +422,8 @@ class ServerConnection(Connection):
         """Reject a request that matches no method: with an HTTP status if it is not gRPC, else with a gRPC status."""
         if head.http_method != "POST" or not head.is_grpc:
             status = "405" if head.http_method != "POST" else "415"
-            block, self.prefix = self.prefix + encode([(":status", status)]), b""
+            block = self.prefix + encode([(":status", status)])
+            self.prefix = b""
             self.write(frames.frame(frames.HEADERS, frames.END_HEADERS | frames.END_STREAM, id, block))
             if not end:
                 self._leave(id)
@@ -424,7 +435,8 @@ class ServerConnection(Connection):
             text = f"unknown method {name} for service {service}"
         else:
             text = f"unknown service {service}"
-        stream = self.streams[id] = ServerStream(self, id, head, _NOTHING)
+        stream = ServerStream(self, id, head, _NOTHING)
+        self.streams[id] = stream
         stream.remote_closed = end
         stream.end(Code.UNIMPLEMENTED, text)
 

@@ -70,7 +70,8 @@ def decode_text(value: str) -> str:
 
 def parse_timeout(value: str) -> float | None:
     """Parse a ``grpc-timeout`` (up to 8 digits and a unit) into seconds. Return None if it is malformed."""
-    number, unit = value[:-1], _UNITS.get(value[-1:])
+    number = value[:-1]
+    unit = _UNITS.get(value[-1:])
     if unit is None or not number.isascii() or not number.isdigit() or len(number) > 8:
         return None
     return int(number) * unit

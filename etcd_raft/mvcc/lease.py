@@ -39,7 +39,9 @@ class Lessor:
         self.leases: dict[int, Lease] = {}
         self.primary = False
         self._heap: list[tuple[float, int]] = []
-        self.granted = self.revoked = self.renewed = 0
+        self.granted = 0
+        self.revoked = 0
+        self.renewed = 0
 
     def load(self, store: Store) -> None:
         """Load the leases from the backend and reattach their keys."""

@@ -34,7 +34,10 @@ class KVExecutor:
         self.store = store
         self.lessor = lessor
         # Counters of requests and of operations inside transactions.
-        self.ranges = self.puts = self.deletes = self.txns = 0
+        self.ranges = 0
+        self.puts = 0
+        self.deletes = 0
+        self.txns = 0
 
     # ---- single requests
 
@@ -98,7 +101,8 @@ class KVExecutor:
     def _put(self, request: Any, write: WriteTxn) -> bytes:
         store = self.store
         self.puts += 1
-        value, lease = request.value, request.lease
+        value = request.value
+        lease = request.lease
         previous: bytes | None = None
         if request.prev_kv or request.ignore_value or request.ignore_lease:
             previous = store.newest(request.key)

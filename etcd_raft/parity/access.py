@@ -91,7 +91,8 @@ class Auth(Services):
         return self._reply(pb.AuthUserListResponse, users=sorted(self.state.auth.users))
 
     async def role_get(self, request: Any) -> bytes:
-        auth, user = self.state.auth, current_user.get()
+        auth = self.state.auth
+        user = current_user.get()
         if not (user in auth.users and request.role in auth.users[user].roles):
             auth.require_admin(user)
         await self.node.linearizable()

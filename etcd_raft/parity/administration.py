@@ -112,7 +112,8 @@ class Maintenance(Services):
 
     def __init__(self, member: Member) -> None:
         super().__init__(member)
-        self.defrag_times, self.snapshot_times = Histogram(), Histogram()
+        self.defrag_times = Histogram()
+        self.snapshot_times = Histogram()
 
     async def alarm(self, request: Any) -> bytes:
         if request.action == pb.AlarmRequest.GET:
@@ -126,7 +127,9 @@ class Maintenance(Services):
         return pb.AlarmResponse(header=self.header_message(), alarms=alarms).SerializeToString()
 
     async def status(self, request: Any) -> bytes:
-        raft, backend, node = self.node.raft, self.state.backend, self.node
+        raft = self.node.raft
+        backend = self.state.backend
+        node = self.node
         mine = self.state.membership.members.get(node.id)
         failures = [f"memberID:{member} alarm:{pb.AlarmType.Name(kind)} " for member, kind in sorted(self.state.alarms)]
         if not node.leader:
@@ -204,7 +207,8 @@ class Maintenance(Services):
         """Transfer leadership to the most up-to-date voter before shutdown, as etcd does, so that no election is
         needed.
         """
-        members, progress = self.state.membership.members, self.node.raft.progress
+        members = self.state.membership.members
+        progress = self.node.raft.progress
         others = [id for id in progress if id != self.node.id and id in members and not members[id].isLearner]
         if self.node.is_leader and others:
             target = max(others, key=lambda id: progress[id].match)

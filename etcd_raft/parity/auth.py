@@ -20,7 +20,8 @@ from minik8s.etcd_raft.proto.internal_pb2 import UserTable
 
 ROOT = "root"
 _TOKEN_SECONDS = 300
-READ, WRITE = 1, 2
+READ = 1
+WRITE = 2
 _NO_END = b"\0"
 
 
@@ -174,7 +175,8 @@ class AuthStore:
             raise errors.ROOT_USER_MISSING
         if ROOT not in root.roles:
             raise errors.ROOT_ROLE_MISSING
-        self.enabled, self._secret = True, request.secret
+        self.enabled = True
+        self._secret = request.secret
         self._save()  # no permission changed, so the revision stays, as in etcd
 
     def disable(self, request: Any) -> None:

@@ -11,7 +11,8 @@ from pathlib import Path
 from typing import BinaryIO
 
 PAGE = 4096
-_MAGIC, _VERSION = 0xED0CDAED, 2
+_MAGIC = 0xED0CDAED
+_VERSION = 2
 _HEADER = struct.Struct("<QHHI")  # id, flags, count, overflow
 _META = struct.Struct(
     "<IIIIQQQQQ"
@@ -20,7 +21,10 @@ _CHECKSUM = struct.Struct("<Q")
 _LEAF_ITEM = struct.Struct("<IIII")  # flags, position, key size, value size
 _BRANCH_ITEM = struct.Struct("<IIQ")  # position, key size, page
 _BUCKET = struct.Struct("<QQ")  # root page (0: the tree's one page follows inline), sequence
-_BRANCH, _LEAF, _METAPAGE, _FREELIST = 0x01, 0x02, 0x04, 0x10
+_BRANCH = 0x01
+_LEAF = 0x02
+_METAPAGE = 0x04
+_FREELIST = 0x10
 _IS_BUCKET = 0x01
 _MAX_ITEMS = 0xFFFF
 
@@ -76,7 +80,8 @@ class Writer:
             cost = _LEAF_ITEM.size + len(item[0]) + len(item[1])
             if batch and (size + cost > PAGE or len(batch) == _MAX_ITEMS):
                 level.append((batch[0][0], self._leaf(batch)))
-                batch, size = [], _HEADER.size
+                batch = []
+                size = _HEADER.size
             batch.append(item)
             size += cost
         level.append((batch[0][0] if batch else b"", self._leaf(batch)))
@@ -93,14 +98,16 @@ class Writer:
             # At least two in each, so that every level is shorter than the one below, however long the keys are.
             if len(batch) >= 2 and (size + cost > PAGE or len(batch) == _MAX_ITEMS):
                 level.append((batch[0][0], self._branch(batch)))
-                batch, size = [], _HEADER.size
+                batch = []
+                size = _HEADER.size
             batch.append((key, page))
             size += cost
         level.append((batch[0][0], self._branch(batch)))
         return level
 
     def _leaf(self, items: list[tuple[bytes, bytes, int]]) -> int:
-        heads, data = bytearray(), bytearray()
+        heads = bytearray()
+        data = bytearray()
         for number, (key, value, flags) in enumerate(items):
             # Positions are relative to the item's header.
             position = (len(items) - number) * _LEAF_ITEM.size + len(data)
@@ -109,7 +116,8 @@ class Writer:
         return self._page(_LEAF, len(items), heads + data)
 
     def _branch(self, items: list[tuple[bytes, int]]) -> int:
-        heads, data = bytearray(), bytearray()
+        heads = bytearray()
+        data = bytearray()
         for number, (key, page) in enumerate(items):
             position = (len(items) - number) * _BRANCH_ITEM.size + len(data)
             heads += _BRANCH_ITEM.pack(position, len(key), page)
@@ -118,7 +126,8 @@ class Writer:
 
     def _page(self, kind: int, count: int, content: bytearray) -> int:
         pages = -(-(_HEADER.size + len(content)) // PAGE)
-        id, self._next = self._next, self._next + pages
+        id = self._next
+        self._next = self._next + pages
         self._file.write((_HEADER.pack(id, kind, count, pages - 1) + content).ljust(pages * PAGE, b"\0"))
         return id
 

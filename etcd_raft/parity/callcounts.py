@@ -20,7 +20,9 @@ class CallCount:
 
     def __init__(self, kind: str) -> None:
         self.kind = kind
-        self.started = self.received = self.sent = 0
+        self.started = 0
+        self.received = 0
+        self.sent = 0
         self.handled: dict[str, int] = {}
 
     def end(self, code: str) -> None:

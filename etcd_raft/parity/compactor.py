@@ -57,7 +57,8 @@ class Periodic:
         return oldest
 
     def done(self, now: float, at: int) -> None:
-        self._next, self._last = now + self._interval, at
+        self._next = now + self._interval
+        self._last = at
 
 
 class Revisions:
@@ -79,7 +80,8 @@ class Revisions:
 
 async def compact_automatically(kv: Any, plan: CompactionPolicy) -> None:
     """Compact through the KV service ``kv`` whenever the auto-compaction policy is due, until cancelled."""
-    node, store = kv.node, kv.state.store
+    node = kv.node
+    store = kv.state.store
     while True:
         await asyncio.sleep(plan.pause)
         at = plan.look(time.monotonic(), store.revision, node.is_leader)

@@ -36,7 +36,8 @@ class ConcurrencyService(Services):
 
     def __init__(self, member: Any) -> None:
         super().__init__(member)
-        self._kv, self._leases = KV(member), Leases(member)
+        self._kv = KV(member)
+        self._leases = Leases(member)
         self._cleaning: set[asyncio.Task[Any]] = set()
 
     async def session(self, lease: int) -> int:
@@ -179,7 +180,8 @@ class Election(ConcurrencyService):
         put = pb.RequestOp(request_put=pb.PutRequest(key=mine, value=request.value, lease=lease))
         get = pb.RequestOp(request_range=pb.RangeRequest(key=mine))
         reply = await self.when_created(mine, 0, put, get)
-        revision, header = reply.header.revision, reply.header
+        revision = reply.header.revision
+        header = reply.header
         if not reply.succeeded:
             standing = reply.responses[0].response_range.kvs[0]
             revision = standing.create_revision

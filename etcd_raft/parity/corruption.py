@@ -19,7 +19,8 @@ log = logging.getLogger(__name__)
 async def check(member: Member) -> None:
     """Compare key hashes with all reachable peers. Raises ``Fatal`` on a mismatch."""
     store = member.state.store
-    revision, compacted = store.revision, store.compacted
+    revision = store.revision
+    compacted = store.compacted
     mine = await hash_keys(store, revision)
     for id, other in member.state.membership.members.items():
         if id == member.id:

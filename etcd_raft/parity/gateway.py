@@ -21,13 +21,13 @@ from minik8s.etcd_raft.proto import election_pb2, lock_pb2, rpc_pb2
 from minik8s.etcd_raft.server.endpoints import Api, Call
 from minik8s.etcd_raft.server.web import JSON, Exchange
 
-_KV, _LEASE, _CLUSTER = "etcdserverpb.KV", "etcdserverpb.Lease", "etcdserverpb.Cluster"
-_MAINTENANCE, _AUTH, _LOCK, _ELECTION = (
-    "etcdserverpb.Maintenance",
-    "etcdserverpb.Auth",
-    "v3lockpb.Lock",
-    "v3electionpb.Election",
-)
+_KV = "etcdserverpb.KV"
+_LEASE = "etcdserverpb.Lease"
+_CLUSTER = "etcdserverpb.Cluster"
+_MAINTENANCE = "etcdserverpb.Maintenance"
+_AUTH = "etcdserverpb.Auth"
+_LOCK = "v3lockpb.Lock"
+_ELECTION = "v3electionpb.Election"
 _PATHS = {
     "kv/range": (_KV, "Range"),
     "kv/put": (_KV, "Put"),
@@ -133,7 +133,8 @@ class Gateway:
         """
         if verb not in ("Lock", "Campaign"):
             return await calling
-        working, leaving = asyncio.ensure_future(calling), asyncio.ensure_future(exchange.gone())
+        working = asyncio.ensure_future(calling)
+        leaving = asyncio.ensure_future(exchange.gone())
         exchange.keep_alive = False  # waiting for EOF consumes any pipelined request
         try:
             await asyncio.wait((working, leaving), return_when=asyncio.FIRST_COMPLETED)

@@ -17,15 +17,18 @@ async def hash_keys(store: Store, revision: int) -> int:
     compacted = store.compacted
     value = zlib.crc32(compacted.to_bytes(8, "big", signed=True))
     last_of: dict[bytes, tuple[int, bool, bytes]] = {}
-    start = last = 0
+    start = 0
+    last = 0
     while start <= revision:
         # Work in slices and hold no cursor across an await: another task may commit, which invalidates cursors.
-        seen, stop = 0, revision + 1
+        seen = 0
+        stop = revision + 1
         for at, change in store.changes(start, revision + 1):
             if seen >= _SLICE and at > last:
                 stop = at
                 break
-            seen, last = seen + 1, at
+            seen = seen + 1
+            last = at
             if at < compacted:
                 last_of[change.key] = (at, change.deleted, change.kv)
                 continue

@@ -62,7 +62,9 @@ def _server(api: Api) -> Iterable[_Row]:
 
 def _store(api: Api) -> Iterable[_Row]:
     state = api.member.state
-    keys, lessor, backend = state.keys, state.lessor, state.backend
+    keys = state.keys
+    lessor = state.lessor
+    backend = state.backend
     size = backend.size()
     yield "etcd_mvcc_db_total_size_in_bytes", "gauge", size
     yield "etcd_mvcc_db_total_size_in_use_in_bytes", "gauge", min(size, backend.size_in_use())

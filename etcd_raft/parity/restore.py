@@ -121,7 +121,9 @@ def status(snapshot: Path) -> dict[str, int]:
             state.backend.close()
         with _content(file, skip_check=True) as content:
             reader = Reader(content)
-            value, revision, count = 0, 0, 0
+            value = 0
+            revision = 0
+            count = 0
             for name in reader.names:
                 value = _crc32c(name, value)
                 for key, data in reader.bucket(name):
@@ -174,9 +176,11 @@ def _show(found: dict[str, int], form: str) -> None:
 
 def _human(size: int) -> str:
     units = ("B", "kB", "MB", "GB", "TB")
-    value, unit = float(size), 0
+    value = float(size)
+    unit = 0
     while value >= 1000 and unit < len(units) - 1:
-        value, unit = value / 1000, unit + 1
+        value = value / 1000
+        unit = unit + 1
     return f"{value:.0f} {units[unit]}" if unit == 0 or value >= 10 else f"{value:.1f} {units[unit]}"
 
 
@@ -218,12 +222,14 @@ def _make(flags: argparse.Namespace, data_dir: Path, cluster: dict[str, list[str
 def reset_membership(state: State, cluster: dict[str, list[str]], token: str) -> Snapshot:
     """Make ``state`` the first state of a new cluster, commit it, and return where that cluster's log starts."""
     membership = state.membership
-    membership.members, membership.removed = {}, set()
+    membership.members = {}
+    membership.removed = set()
     membership.bootstrap(cluster, token)
     state.alarms = set()
     state.save_alarms()
     # Deterministic on all members, and past the old log, so that none of its entries can be mistaken for ours.
-    state.applied, state.applied_term = state.applied + 1, state.applied_term + 1
+    state.applied = state.applied + 1
+    state.applied_term = state.applied_term + 1
     state.commit()
     return Snapshot(state.applied, state.applied_term, membership.conf_state())
 

@@ -127,14 +127,13 @@ def load(snapshot: memoryview, to: Path) -> State:
 
 
 def _load_keys(state: State, reader: Reader, facts: dict[bytes, bytes]) -> None:
-    store, backend = state.store, state.backend
+    store = state.store
+    backend = state.backend
     revision = 1
     for name, value in reader.bucket(b"key"):
-        revision, sub, deleted = (
-            int.from_bytes(name[:8], "big"),
-            int.from_bytes(name[9:17], "big"),
-            name[17:] == _TOMBSTONE,
-        )
+        revision = int.from_bytes(name[:8], "big")
+        sub = int.from_bytes(name[9:17], "big")
+        deleted = name[17:] == _TOMBSTONE
         kv = KeyValue.FromString(value)
         if deleted:
             kv.mod_revision = revision

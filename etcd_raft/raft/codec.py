@@ -44,7 +44,8 @@ def decode_hard_state(data: bytes) -> HardState:
 
 
 def encode_snapshot(snapshot: Snapshot) -> bytes:
-    voters, learners = snapshot.conf.voters, snapshot.conf.learners
+    voters = snapshot.conf.voters
+    learners = snapshot.conf.learners
     head = _SNAPSHOT.pack(snapshot.index, snapshot.term, len(voters), len(learners))
     return head + struct.pack(f"<{len(voters) + len(learners)}Q", *voters, *learners)
 

@@ -69,7 +69,8 @@ def from_flags(argv: list[str]) -> ServerConfig:
         raise ConfigError(f"--initial-cluster has a duplicate URL: {flags.initial_cluster}")
     if flags.election_timeout < 5 * flags.heartbeat_interval:
         raise ConfigError("--election-timeout should be at least 5 times --heartbeat-interval")
-    ciphers, versions = _ciphers(flags.cipher_suites), (flags.tls_min_version, flags.tls_max_version)
+    ciphers = _ciphers(flags.cipher_suites)
+    versions = (flags.tls_min_version, flags.tls_max_version)
     if all(versions) and versions[0] > versions[1]:
         raise ConfigError(f"--tls-min-version={versions[0]} is above --tls-max-version={versions[1]}")
     config = ServerConfig(

@@ -70,22 +70,28 @@ class Api:
         self.maintenance = administration.Maintenance(member)
         self.watch = WatchService(member)
         self.auth = Auth(member)
-        self.locks, self.elections = Lock(member), Election(member)
+        self.locks = Lock(member)
+        self.elections = Election(member)
         self.calls = {
             **{
                 f"{service}/{method}": CallCount("unary") for service, table in self.unary().items() for method in table
             },
             **{name: CallCount(kind) for name, kind in _STREAMS.items()},
         }
-        self.health_successes = self.health_failures = 0
+        self.health_successes = 0
+        self.health_failures = 0
         # Protocol factory for connections to a client port that do not speak HTTP/2.
         self.http1: Callable[[], asyncio.BaseProtocol] | None = None
         self._server: Server | None = None
 
     def unary(self) -> dict[str, dict[str, tuple[Any, Callable[[Any], Any]]]]:
         """Return the unary methods as service -> method -> (request type, handler)."""
-        kv, leases, cluster, maintenance = self.kv, self.leases, self.cluster, self.maintenance
-        locks, elections = self.locks, self.elections
+        kv = self.kv
+        leases = self.leases
+        cluster = self.cluster
+        maintenance = self.maintenance
+        locks = self.locks
+        elections = self.elections
         return {
             "etcdserverpb.KV": {
                 "Range": (pb.RangeRequest, kv.range),
@@ -148,9 +154,10 @@ class Api:
         }
 
     async def start(self, config: ServerConfig) -> None:
-        server = self._server = Server(
+        server = Server(
             self._methods(), max_message=config.max_request_bytes + _OVERHEAD, refusal=StoreError, http1=self.http1
         )
+        self._server = server
         for url in config.listen_client_urls:
             context = server_context(config.client_tls, *PROTOCOLS) if url.startswith("https") else None
             await server.listen(*address(url), context)
@@ -252,7 +259,8 @@ class Api:
         return timed(self.member.node, run(data, caller))
 
     def _unary(self, name: str, request_type: Any, run: Callable[[Any], Any]) -> Callable[[bytes, Caller], Any]:
-        decode, call = request_type.FromString, self.unary_call
+        decode = request_type.FromString
+        call = self.unary_call
 
         async def handle(data: bytes, caller: Caller) -> bytes:
             try:

@@ -153,7 +153,8 @@ def parse(argv: list[str], environment: Mapping[str, str] | None = None) -> tupl
     variables = {name: value for name, value in environment.items() if name.startswith("ETCD_") and value}
     path = _flag_value(argv, "--config-file") or variables.get("ETCD_CONFIG_FILE", "")
     if path:
-        argv, variables = _from_file(Path(path)), {}
+        argv = _from_file(Path(path))
+        variables = {}
         notes.append(f"using only the flags in {path}")
     given = {argument[2:].partition("=")[0] for argument in argv if argument.startswith("--")}
     p = parser(_OTHERS & (given | {variable[5:].lower().replace("_", "-") for variable in variables}))

@@ -116,7 +116,8 @@ class HealthServer:
         """Serve /livez or /readyz as etcd does: "ok", or one line per check. Supports ``?verbose`` and
         ``?exclude=NAME``.
         """
-        lines, failed = [], False
+        lines = []
+        failed = False
         for name in names:
             if name in exchange.query.get("exclude", "").split(","):
                 lines.append(f"[+]{name} excluded: ok")

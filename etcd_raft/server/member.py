@@ -135,7 +135,8 @@ class Member:
             self.id = member_id(config.initial_cluster[config.name], config.token)
             self._open_state()
             self.state.membership.bootstrap(config.initial_cluster, config.token)
-            self.state.applied, self.state.applied_term = _BOOTSTRAP_INDEX, _BOOTSTRAP_TERM
+            self.state.applied = _BOOTSTRAP_INDEX
+            self.state.applied_term = _BOOTSTRAP_TERM
             self.state.commit()
             start = Snapshot(_BOOTSTRAP_INDEX, _BOOTSTRAP_TERM, self.state.membership.conf_state())
         else:
@@ -186,7 +187,8 @@ class Member:
         if recovered.repaired:
             log.warning("%s", recovered.repaired)
         self._open_state()
-        state, snapshot = self.state, recovered.snapshot
+        state = self.state
+        snapshot = recovered.snapshot
         if state.applied < snapshot.index:
             self._finish_install(snapshot)
         for leftover in (self.folder / "snap").glob("*.snap.db"):
@@ -235,7 +237,8 @@ class Member:
         membership = self.state.membership
         for id in [id for id in membership.members if id != self.id]:
             membership.remove(id)
-        raw.raft.voters, raw.raft.learners = {self.id}, set()
+        raw.raft.voters = {self.id}
+        raw.raft.learners = set()
         raw.raft.become_follower(raw.raft.term, 0)
         if self.id in membership.members:
             membership.promote(self.id)
@@ -243,13 +246,15 @@ class Member:
     # ---- wiring
 
     def _connect(self) -> None:
-        node, state = self.node, self.state
-        transport = self.transport = Transport(
+        node = self.node
+        state = self.state
+        transport = Transport(
             id=self.id,
             cluster=lambda: state.membership.cluster_id,
             tls=self.config.peer_tls,
             folder=self.folder / "snap",
         )
+        self.transport = transport
         node.transport = transport
         node.on_membership = self._update_peers
         transport.deliver = node.step
@@ -271,7 +276,8 @@ class Member:
 
     async def _copy_state(self, path: Path) -> Message:
         """Copy the state to ``path``. Return a snapshot message with the copy's index, term and membership."""
-        state, node = self.state, self.node
+        state = self.state
+        node = self.node
         with node.storage_errors_are_fatal():
             state.commit()
         await asyncio.to_thread(state.backend.copy_to, path)
@@ -280,7 +286,8 @@ class Member:
 
     async def _handle_rpc(self, method: str, body: Any) -> Any:
         """Handle an RPC from another member."""
-        membership, node = self.state.membership, self.node
+        membership = self.state.membership
+        node = self.node
         if method == "members":
             members = [{"id": m.ID, "peer_urls": list(m.peerURLs)} for m in membership.sorted()]
             return {"cluster": membership.cluster_id, "members": members}

@@ -77,7 +77,9 @@ class Peer:
         self.id = id
         self.urls = urls
         self.connected = False
-        self.sent_bytes = self.received_bytes = self.send_failures = 0
+        self.sent_bytes = 0
+        self.received_bytes = 0
+        self.send_failures = 0
         self.round_trips = Histogram(NETWORK)
         self._writer: asyncio.StreamWriter | None = None
         self._calls: dict[int, asyncio.Future[bytes]] = {}
@@ -134,13 +136,15 @@ class Peer:
                 await asyncio.sleep(next(pauses))
                 continue
             pauses = _BACKOFF.delays()
-            self._writer, self.connected = writer, True
+            self._writer = writer
+            self.connected = True
             try:
                 await self._read_responses(reader)
             except (OSError, asyncio.IncompleteReadError, PeerError) as error:
                 log.debug("lost member %x: %s", self.id, error)
             finally:
-                self._writer, self.connected = None, False
+                self._writer = None
+                self.connected = False
                 writer.close()
                 for future in self._calls.values():
                     if not future.done():
@@ -301,7 +305,8 @@ class Transport:
     async def _send_snapshot(self, message: Message) -> None:
         """Copy the current state and stream it to a peer, updating the message's metadata to match the copy."""
         path = self.folder / f"outgoing-{message.to:x}-{self.snapshots_in_flight}.tmp"
-        copied = delivered = False
+        copied = False
+        delivered = False
         try:
             assert self.copy_state is not None
             about = await self.copy_state(path)

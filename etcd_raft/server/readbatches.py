@@ -18,7 +18,9 @@ class ReadBatches:
     """
 
     def __init__(self, ask: Callable[[bytes], None], leader: Callable[[], int], seconds: float) -> None:
-        self._ask_leader, self._leader, self._seconds = ask, leader, seconds
+        self._ask_leader = ask
+        self._leader = leader
+        self._seconds = seconds
         self._next: list[asyncio.Future[None]] = []
         self._flying: list[asyncio.Future[None]] = []
         self._context = b""
@@ -38,7 +40,8 @@ class ReadBatches:
             raise errors.TIMEOUT if self._leader() else errors.NO_LEADER from None
 
     def _launch(self) -> None:
-        self._flying, self._next = self._next, []
+        self._flying = self._next
+        self._next = []
         self._index = None
         self._send_read_index()
 
@@ -70,7 +73,8 @@ class ReadBatches:
         for future in self._flying:
             if not future.done():
                 future.set_result(None)
-        self._flying, self._index = [], None
+        self._flying = []
+        self._index = None
         if self._retry_at is not None:
             self._retry_at.cancel()
             self._retry_at = None
@@ -81,4 +85,5 @@ class ReadBatches:
         for future in (*self._flying, *self._next):
             if not future.done():
                 future.set_exception(error)
-        self._flying, self._next = [], []
+        self._flying = []
+        self._next = []

@@ -11,7 +11,8 @@ _PERIOD_SECONDS = 20.0
 #: A smaller database stays mapped.
 _SMALL = 4 << 20
 #: Unmapping blocks the event loop, so a large database is unmapped in steps, with pauses for requests.
-_STEP_BYTES, _PAUSE_SECONDS = 16 << 20, 0.01
+_STEP_BYTES = 16 << 20
+_PAUSE_SECONDS = 0.01
 
 
 async def release_periodically(database: Path) -> None:

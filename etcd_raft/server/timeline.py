@@ -38,12 +38,14 @@ class _Timeline:
         self._mark = _now()
 
     def persisted(self, entries: Sequence[Entry]) -> None:
-        start, self._mark = self._mark, _now()
+        start = self._mark
+        self._mark = _now()
         if entries:
             self._writes.append((entries[0].index, entries[-1].index, start, self._mark))
 
     def applied(self, id: int, entry: Entry) -> None:
-        start, self._mark = self._mark, _now()
+        start = self._mark
+        self._mark = _now()
         times = self._proposals.get(id)
         if times is None:
             return
@@ -60,7 +62,8 @@ async def timed(node: Node, call: Awaitable[bytes]) -> bytes:
     """Await a call that may propose an entry, and return its reply after a line of JSON with the entry's times."""
     timeline = node.observer if isinstance(node.observer, _Timeline) else _Timeline()
     node.observer, task = timeline, asyncio.current_task()
-    times = timeline.calls[task] = {}
+    times = {}
+    timeline.calls[task] = times
     try:
         reply = await call
     finally:

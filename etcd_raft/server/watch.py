@@ -124,7 +124,8 @@ class WatchStream:
         while True:
             while self._outbox:
                 was_full = self.full
-                messages, size = [], 0
+                messages = []
+                size = 0
                 while self._outbox and size < _SEND_BYTES:  # batch messages into one write
                     messages.append(self._outbox.popleft())
                     size += len(messages[-1])
@@ -153,7 +154,8 @@ class WatchStream:
 
     def _create(self, request: Any) -> None:
         store = self._service.state.store
-        key, end = request.key or b"\0", request.range_end
+        key = request.key or b"\0"
+        end = request.range_end
         if not request.key and not end:
             end = b""
         id = request.watch_id

@@ -49,7 +49,8 @@ def kernel_hostname(pod: Object, cluster_domain: str, node_name: str) -> str:
     """Return the hostname that the pod's containers see."""
     if spec.is_host_network(pod):
         return node_name
-    name, its_domain = hostname(pod), domain(pod, cluster_domain)
+    name = hostname(pod)
+    its_domain = domain(pod, cluster_domain)
     if pod["spec"].get("setHostnameAsFQDN") and its_domain:
         return f"{name}.{its_domain}"
     return name
@@ -57,7 +58,8 @@ def kernel_hostname(pod: Object, cluster_domain: str, node_name: str) -> str:
 
 def hosts_file(pod: Object, ips: list[str], cluster_domain: str) -> str:
     text = _HOSTS
-    name, its_domain = hostname(pod), domain(pod, cluster_domain)
+    name = hostname(pod)
+    its_domain = domain(pod, cluster_domain)
     for ip in ips:
         text += f"{ip}\t{name}.{its_domain}\t{name}\n" if its_domain else f"{ip}\t{name}\n"
     aliases = pod["spec"].get("hostAliases") or []

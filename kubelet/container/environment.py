@@ -37,7 +37,8 @@ def service_variables(services: Iterable[Object]) -> dict[str, str]:
             if port.get("name"):
                 found[f"{prefix}_SERVICE_PORT_{port['name'].upper().replace('-', '_')}"] = str(port["port"])
         for i, port in enumerate(ports):
-            protocol, number = port.get("protocol") or "TCP", port["port"]
+            protocol = port.get("protocol") or "TCP"
+            number = port["port"]
             url = f"{protocol.lower()}://{f'[{ip}]' if ':' in ip else ip}:{number}"
             if i == 0:
                 found[f"{prefix}_PORT"] = url
@@ -155,7 +156,8 @@ def _value_from(
         reference = source.get(field)
         if reference is None:
             continue
-        name, key = reference["name"], reference["key"]
+        name = reference["name"]
+        key = reference["key"]
         obj = lookup(kind, name)
         if obj is None:
             if reference.get("optional"):
@@ -180,7 +182,8 @@ def _from_file(reference: Object, look: Callable[[Object], str | None]) -> str |
 
 def field_value(pod: Object, path: str, pod_ips: Sequence[str] = (), host_ips: Sequence[str] = ()) -> str:
     """Return the value of a downward API field path as text."""
-    meta, pod_spec = pod["metadata"], pod["spec"]
+    meta = pod["metadata"]
+    pod_spec = pod["spec"]
     simple: dict[str, Callable[[], str]] = {
         "metadata.name": lambda: meta["name"],
         "metadata.namespace": lambda: meta["namespace"],

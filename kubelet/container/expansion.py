@@ -11,7 +11,8 @@ from collections.abc import Callable, Iterator, Mapping
 from minik8s.kubelet.container.failures import CREATE, ContainerFailure
 
 #: execve's limits for one argument or variable (MAX_ARG_STRLEN) and for all of them (three quarters of _STK_LIM).
-_MAX_ARG_SIZE, _MAX_TOTAL_SIZE = 128 * 1024, 6 * 1024 * 1024
+_MAX_ARG_SIZE = 128 * 1024
+_MAX_TOTAL_SIZE = 6 * 1024 * 1024
 
 
 class SizeBudget:
@@ -59,7 +60,8 @@ def _referenced(text: str) -> set[str]:
 
 
 def _parts(text: str, value_of: Callable[[str], str]) -> Iterator[str]:
-    position, last_end = 0, text.rfind(")")
+    position = 0
+    last_end = text.rfind(")")
     while True:
         dollar = text.find("$", position)
         if dollar < 0 or dollar + 1 >= len(text):

@@ -6,8 +6,11 @@ from minik8s.kubelet.container import spec
 from minik8s.kubelet.cri.api import LinuxResources
 
 PERIOD = 100_000  # microseconds: CFS' and upstream's default
-_MIN_SHARES, _MAX_SHARES, _MIN_QUOTA = 2, 262144, 1000
-GUARANTEED_OOM, BEST_EFFORT_OOM = -997, 1000
+_MIN_SHARES = 2
+_MAX_SHARES = 262144
+_MIN_QUOTA = 1000
+GUARANTEED_OOM = -997
+BEST_EFFORT_OOM = 1000
 _NODE_CRITICAL_PRIORITY = 2_000_001_000
 
 

@@ -42,7 +42,8 @@ def security_context(
     context = effective(pod, container)
     seccomp = context.get("seccompProfile") or {"type": "RuntimeDefault" if seccomp_default else "Unconfined"}
     unmasked = context.get("procMount") == "Unmasked"
-    shared, group = pod["spec"].get("securityContext") or {}, fs_group(pod)
+    shared = pod["spec"].get("securityContext") or {}
+    group = fs_group(pod)
     capabilities = context.get("capabilities") or {}
     groups = list(shared.get("supplementalGroups") or [])
     if group is not None:

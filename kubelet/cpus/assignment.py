@@ -49,7 +49,8 @@ def assign(pod: Object, free: CpuSet, where: Cores) -> dict[str, CpuSet]:
     for container in (*spec.init_containers(pod), *spec.containers(pod)):
         count = exclusive_cpu_count(pod, container)
         if count:
-            taken = found[container["name"]] = take(again, free, count, where)
+            taken = take(again, free, count, where)
+            found[container["name"]] = taken
             free -= taken
             ends = container in spec.init_containers(pod) and not spec.is_sidecar(container)
             again = again | taken if ends else again - taken

@@ -10,7 +10,8 @@ from minik8s.componentbase import statefile
 from minik8s.kubelet.cpus import cpuset
 from minik8s.kubelet.cpus.cpuset import CpuSet
 
-NAME, POLICY = "cpu_manager_state", "static"
+NAME = "cpu_manager_state"
+POLICY = "static"
 
 #: Pod UID -> container name -> its exclusive CPUs.
 Assigned = dict[str, dict[str, CpuSet]]
@@ -53,7 +54,8 @@ def load(folder: Path, cpus: CpuSet, reserved: CpuSet) -> Assigned:
 
 
 def _validate(content: Any, cpus: CpuSet, reserved: CpuSet) -> Assigned:
-    policy, entries = content["policyName"], content.get("entries") or {}
+    policy = content["policyName"]
+    entries = content.get("entries") or {}
     if policy != POLICY:
         raise ValueError(f'configured policy "{POLICY}" differs from state checkpoint policy "{policy}"')
     if content["checksum"] not in (0, checksum(policy, content["defaultCpuSet"], entries)):

@@ -13,7 +13,8 @@ def parse(text: str) -> CpuSet:
         first, dash, last = part.partition("-")
         if not (first.isdecimal() and (last.isdecimal() if dash else True)):
             raise ValueError(f"{text!r}: want CPUs such as 0-3,7")
-        start, end = int(first), int(last or first)
+        start = int(first)
+        end = int(last or first)
         if not start <= end < _MAX_CPUS:
             raise ValueError(f"{text!r}: {part} is not a valid range of CPUs")
         found.update(range(start, end + 1))

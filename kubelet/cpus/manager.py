@@ -33,8 +33,11 @@ class CPUManager:
         reserved: CpuSet,
         active: Callable[[], set[str] | None],
     ) -> None:
-        self._runtime, self._cache, self._folder = runtime, cache, folder
-        self._reserved, self._active = reserved, active
+        self._runtime = runtime
+        self._cache = cache
+        self._folder = folder
+        self._reserved = reserved
+        self._active = active
         self._cores = assignment.cores()
         if missing := reserved - self._cores.keys():
             raise ValueError(f"--reserved-cpus: there is no CPU {cpuset.write(missing)} here")

@@ -40,7 +40,10 @@ class RegistrationHandler:
     ) -> None:
         self._csi_nodes = client.resource("storage.k8s.io/v1", "csinodes")
         self._nodes = client.resource("v1", "nodes")
-        self._layout, self._host, self._node, self._on_registered = layout, host, node, on_registered
+        self._layout = layout
+        self._host = host
+        self._node = node
+        self._on_registered = on_registered
         self._registered: dict[str, Registered] = {}
 
     def has(self, name: str) -> bool:

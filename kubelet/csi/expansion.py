@@ -20,7 +20,8 @@ class VolumeExpander:
     def __init__(self, client: Client, csi: CsiVolumes, record_event: RecordEvent) -> None:
         self._claims = client.resource("v1", "persistentvolumeclaims")
         self._volumes = client.resource("v1", "persistentvolumes")
-        self._csi, self._record_event = csi, record_event
+        self._csi = csi
+        self._record_event = record_event
         #: (pod UID, volume name) -> (claim name, time of the next check)
         self._followed: dict[tuple[str, str], tuple[str, float]] = {}
 

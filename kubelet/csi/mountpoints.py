@@ -40,7 +40,8 @@ class MountPoint:
     """The directory of one mount. The driver creates ``target``; the volume data file is stored next to it."""
 
     def __init__(self, folder: Path, target: str) -> None:
-        self.folder, self.target = folder, folder / target
+        self.folder = folder
+        self.target = folder / target
 
     def read(self) -> VolumeData | None:
         try:

@@ -42,7 +42,10 @@ class CSIPlugin:
         on_registered: Callable[[], None],
         record_event: Callable[..., None],
     ) -> None:
-        self._client, self._layout, self._node, self._record_event = client, layout, node, record_event
+        self._client = client
+        self._layout = layout
+        self._node = node
+        self._record_event = record_event
         self._more = host, tokens, node, use_changed, on_registered
 
     @cached_property

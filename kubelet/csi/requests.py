@@ -44,7 +44,8 @@ def persistent(volume: Object, about: Object | None, node: str, *, readonly: boo
     """
     spec = volume["spec"]
     source = spec["csi"]
-    driver, handle = source["driver"], source["volumeHandle"]
+    driver = source["driver"]
+    handle = source["volumeHandle"]
     attached = (about or {"spec": {}})["spec"].get("attachRequired", True)
     return VolumeSpec(
         VolumeData(driver, handle, name_of(driver, handle, node) if attached else ""),
@@ -65,7 +66,8 @@ def persistent(volume: Object, about: Object | None, node: str, *, readonly: boo
 def inline(pod: Object, volume: Object, about: Object | None) -> VolumeSpec:
     """Build the spec of an inline ephemeral volume. Raises VolumeError if the driver does not support that mode."""
     source = volume["csi"]
-    driver, modes = source["driver"], ((about or {}).get("spec") or {}).get("volumeLifecycleModes") or ["Persistent"]
+    driver = source["driver"]
+    modes = ((about or {}).get("spec") or {}).get("volumeLifecycleModes") or ["Persistent"]
     if about is None:
         raise VolumeError(f'volume mode "Ephemeral" not supported by driver {driver} (no CSIDriver object)')
     if "Ephemeral" not in modes:

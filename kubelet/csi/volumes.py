@@ -67,10 +67,13 @@ class CsiVolumes:
     ) -> None:
         self._csi_drivers = client.resource("storage.k8s.io/v1", "csidrivers")
         self._secrets = client.resource("v1", "secrets")
-        self._layout, self._places, self._tokens = layout, MountPoints(layout), tokens
+        self._layout = layout
+        self._places = MountPoints(layout)
+        self._tokens = tokens
         self.drivers = RegistrationHandler(client, layout, host, node, on_registered)
         self.attachments = Attachments(client, node)
-        self._node, self._use_changed = node, use_changed
+        self._node = node
+        self._use_changed = use_changed
         self._locks: WeakValueDictionary[VolumeData, asyncio.Lock] = WeakValueDictionary()
         self._published: dict[tuple[str, str], _Published] = {}
 

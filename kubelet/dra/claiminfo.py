@@ -29,7 +29,8 @@ class DeviceFailure(RuntimeServiceError):
 class PreparedClaims:
     def __init__(self, client: Client, folder: Path, drivers: DeviceDrivers) -> None:
         self._api = client.resource(resourceclaims.API_VERSION, "resourceclaims")
-        self._folder, self.drivers = folder, drivers
+        self._folder = folder
+        self.drivers = drivers
         self._claims = {f"{claim.namespace}/{claim.name}": claim for claim in checkpoint.load(folder)}
         #: Claims that all their drivers have prepared; ``_before`` holds those prepared by an earlier kubelet.
         self._ready: set[str] = set()

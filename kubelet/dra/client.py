@@ -31,7 +31,8 @@ def service_of(versions: tuple[str, ...]) -> str:
 
 class DeviceDriver:
     def __init__(self, name: str, socket: Path, service: str) -> None:
-        self.name, self._service = name, service
+        self.name = name
+        self._service = service
         self._wire = PluginConnection(socket)
 
     async def prepare(self, claim: ClaimInfo) -> list[Device]:

@@ -31,7 +31,9 @@ class DeviceDrivers:
         self, client: Client, host: HostPaths, node: Callable[[], Object], on_registered: Callable[[], None]
     ) -> None:
         self._slices = client.resource(resourceclaims.API_VERSION, "resourceslices")
-        self._host, self._node, self._on_registered = host, node, on_registered
+        self._host = host
+        self._node = node
+        self._on_registered = on_registered
         self._registered: dict[str, DeviceDriver] = {}
         self._watching: dict[str, asyncio.Task[None]] = {}
         self._wipes: dict[str, asyncio.Task[None]] = {}

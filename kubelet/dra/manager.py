@@ -31,13 +31,11 @@ class DRAManager:
         node: Callable[[], Object],
         on_registered: Callable[[], None],
     ) -> None:
-        self._client, self._layout, self._host, self._node, self._on_registered = (
-            client,
-            layout,
-            host,
-            node,
-            on_registered,
-        )
+        self._client = client
+        self._layout = layout
+        self._host = host
+        self._node = node
+        self._on_registered = on_registered
         self._idle = not layout.devices.exists()  # no checkpoint from an earlier kubelet
 
     @cached_property

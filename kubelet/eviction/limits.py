@@ -36,7 +36,8 @@ def exceeded(pod: Object, volumes: Mapping[str, int], containers: Mapping[str, i
     if total is not None and total.value < on_disk + sum(containers.values()):
         return f"Pod ephemeral local storage usage exceeds the total limit of containers {total}. "
     for container in spec.every_container(pod):
-        name, limit = container["name"], limits(container).get(_STORAGE, "0")
+        name = container["name"]
+        limit = limits(container).get(_STORAGE, "0")
         if 0 < quantity.value(limit) < containers.get(name, 0):
             return f'Container {name} exceeded its local ephemeral storage limit "{limit}". '
     return ""

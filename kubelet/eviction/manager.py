@@ -51,9 +51,15 @@ class EvictionManager:
         is_static: Callable[[Object], bool],
         changed: Callable[[], None],
     ) -> None:
-        self._options, self._runtime, self._cache, self._layout = options, runtime, cache, layout
-        self._images, self._collected = images, 0.0
-        self._status_manager, self._is_static, self._changed = status_manager, is_static, changed
+        self._options = options
+        self._runtime = runtime
+        self._cache = cache
+        self._layout = layout
+        self._images = images
+        self._collected = 0.0
+        self._status_manager = status_manager
+        self._is_static = is_static
+        self._changed = changed
         self.observe: Callable[[Path], Observations] = machine.observe  # tests replace it
         self._pressure = PressureTracker(options.thresholds, options.eviction_pressure_transition_period)
         self._last_evicted = ""  # pod UID
@@ -189,7 +195,8 @@ class EvictionManager:
         places = []
         for pod in pods:
             of = pod["metadata"]
-            uid, logs = of["uid"], self._layout.pod_logs(of["namespace"], of["name"], of["uid"])
+            uid = of["uid"]
+            logs = self._layout.pod_logs(of["namespace"], of["name"], of["uid"])
             places += [(uid, 0, name, self._layout.volume(uid, "empty-dir", name)) for name in limits.empty_dirs(pod)]
             places += [(uid, 1, container["name"], logs / container["name"]) for container in spec.every_container(pod)]
         sizes = await du.used([place for *_, place in places if place.exists()], inodes=inodes)

@@ -8,7 +8,8 @@ from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.admission import insufficient
 from minik8s.kubelet.container.resources import pod_requests, qos_class
 
-REASON, MESSAGE = "Preempting", "Preempted in order to admit critical pod"
+REASON = "Preempting"
+MESSAGE = "Preempted in order to admit critical pod"
 
 _ORDER = ("BestEffort", "Burstable", "Guaranteed")
 
@@ -26,7 +27,8 @@ def victims(
     def promised(other: Object) -> tuple[int, int, int]:
         return _ORDER.index(qos_class(other)), other["spec"].get("priority") or 0, -sum(pod_requests(other).values())
 
-    staying, gone = list(others), list[Object]()
+    staying = list(others)
+    gone = list[Object]()
     for other in sorted(filter(may_go, others), key=promised):
         if insufficient(pod, allocatable, staying) is None:
             break

@@ -30,13 +30,12 @@ def ranked(pods: Iterable[Object], resource: str, uses: Mapping[str, Use]) -> li
 
 def message(pod: Object, threshold: Threshold, room: Observations, use: Use) -> str:
     resource = threshold.resource
-    least, available = (
-        format_quantity(threshold.least(room), resource),
-        format_quantity(room.available[threshold.signal], resource),
-    )
+    least = format_quantity(threshold.least(room), resource)
+    available = format_quantity(room.available[threshold.signal], resource)
     text = f"The node was low on resource: {resource}. Threshold quantity: {least}, available: {available}. "
     for container in spec.every_container(pod):
-        name, asked = container["name"], Quantity(0)
+        name = container["name"]
+        asked = Quantity(0)
         if resource in (given := requests(container)):
             asked = Quantity(pod_requests({"spec": {"containers": [container]}})[resource], format=BINARY_SI)
         if use.get(name, 0) > asked.value:

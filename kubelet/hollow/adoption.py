@@ -21,7 +21,8 @@ _STATUSES = ("initContainerStatuses", "containerStatuses", "ephemeralContainerSt
 
 def adopt(runtime: HollowRuntime, pod: Object) -> None:
     """Give the runtime the sandbox and containers that the pod's status reports, if any."""
-    about, status = pod["metadata"], pod.get("status") or {}
+    about = pod["metadata"]
+    status = pod.get("status") or {}
     if not status.get("podIP") or spec.is_terminal(pod):
         return
     sandbox = PodSandboxStatus(
@@ -39,13 +40,15 @@ def adopt(runtime: HollowRuntime, pod: Object) -> None:
 
 def _container(pod: Object, entry: Object, sandbox_id: str) -> ContainerStatus | None:
     """Return the latest instance of the container with the status ``entry``, or None if it never ran."""
-    container, state = spec.container_named(pod, entry["name"]), entry.get("state") or {}
+    container = spec.container_named(pod, entry["name"])
+    state = entry.get("state") or {}
     if container is None or not entry.get("containerID"):
         return None
     run = state.get("running") or state.get("terminated") or (entry.get("lastState") or {}).get("terminated") or {}
     # What it was started with, which differs from the spec if the pod changed meanwhile.
     container = {**container, "image": entry["image"], "resources": entry.get("resources")}
-    attempt, started = entry.get("restartCount", 0), _nanoseconds(run.get("startedAt"))
+    attempt = entry.get("restartCount", 0)
+    started = _nanoseconds(run.get("startedAt"))
     return ContainerStatus(
         entry["containerID"].rpartition("//")[2],
         sandbox_id,

@@ -74,7 +74,8 @@ class HollowNodes:
                 self._tasks[name].cancel()
         elif name not in self.kubelets:
             self._stopped.discard(name)
-            kubelet = self.kubelets[name] = HollowKubelet(self.shared, self.shared.numbers[name])
+            kubelet = HollowKubelet(self.shared, self.shared.numbers[name])
+            self.kubelets[name] = kubelet
             self._tasks[name] = self._group.create_task(_run_after(self._tasks.get(name), kubelet), name=name)
 
     def _retry(self, pod: Object) -> None:

@@ -15,13 +15,15 @@ _NO_PORT = 1
 _DISK = 1 << 40
 #: Nothing changes on a hollow node by itself, so its status is computed only when a report is due, after five
 #: minutes. Nodes differ by up to a minute, which spreads their reports.
-_STATUS_SECONDS, _STATUS_SPREAD = 301, 60
+_STATUS_SECONDS = 301
+_STATUS_SPREAD = 60
 
 
 def kubelet_options(options: Options, number: int) -> KubeletOptions:
     """Return the kubelet options of one hollow node."""
     high, low = divmod(number, 256)
-    ips, cidrs = [f"{hollow.NODE_ADDRESSES}{high}.{low}"], [f"240.{high}.{low}.0/24"]
+    ips = [f"{hollow.NODE_ADDRESSES}{high}.{low}"]
+    cidrs = [f"240.{high}.{low}.0/24"]
     if options.dual_stack:
         ips.append(f"fd00:241::{number:x}")
         cidrs.append(f"fd00:240:{number:x}::/64")

@@ -54,9 +54,12 @@ class HollowKubelet:
     """One hollow node, from its start until it fails or is deleted. ``synced`` says whether it runs its pods yet."""
 
     def __init__(self, shared: Shared, number: int) -> None:
-        self._shared, self._number = shared, number
-        self._options = options = identity.kubelet_options(shared.options, number)
-        self.name, self.synced = options.node_name, False
+        self._shared = shared
+        self._number = number
+        options = identity.kubelet_options(shared.options, number)
+        self._options = options
+        self.name = options.node_name
+        self.synced = False
         self._machine = identity.machine(shared.options, number)
         self._state = NodeState(node=shared.nodes.get(self.name) or {})
         self._events = EventRecorder(shared.client, "kubelet", self.name)
@@ -85,14 +88,21 @@ class HollowKubelet:
         )
 
     def _new_dispatcher(self) -> PodDispatcher:
-        shared, cache, workers, record = self._shared, self.cache, self.workers, self._record_event
-        layout, results, ips = shared.layout, self._prober.results, self._options.node_ips
+        shared = self._shared
+        cache = self.cache
+        workers = self.workers
+        record = self._record_event
+        layout = shared.layout
+        results = self._prober.results
+        ips = self._options.node_ips
         allocatable = status.allocatable(self._machine, self._options.max_pods)
         settings = NodeSettings(self.name, ips, layout, ClusterDns(resolv_conf=""), self._machine.memory, allocatable)
-        volumes, hooks = fakes.FakeVolumes(shared.references), fakes.FakeHooks(self.runtime, cache)
+        volumes = fakes.FakeVolumes(shared.references)
+        hooks = fakes.FakeHooks(self.runtime, cache)
         configs = ConfigBuilder(settings, cache, shared.references, volumes, list, record)
         stopper = ContainerStopper(self.runtime, cache, hooks, layout, record)
-        images, classes = ImageManager(self._images), RuntimeClasses(shared.client)
+        images = ImageManager(self._images)
+        classes = RuntimeClasses(shared.client)
         starter = ContainerStarter(self.runtime, cache, layout, images, configs, hooks, stopper, record)
         resizer = Resizer(self.runtime, cache, layout, settings, workers.pods, workers.wake)
         network_error = self._state.get_network_error
@@ -174,7 +184,8 @@ class HollowKubelet:
         await self.cache.relist()
         self._new_dispatcher().follow(pods)
         self.runtime.resume()
-        self._shared.subscribers[self.name], self.synced = pods, True
+        self._shared.subscribers[self.name] = pods
+        self.synced = True
 
     def node_changed(self, node: Object) -> None:
         """Store the informer's copy of the Node. If the node controller has marked it as not ready, correct that."""

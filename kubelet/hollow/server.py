@@ -32,7 +32,9 @@ _METRICS = "text/plain; version=0.0.4; charset=utf-8"
 
 class _Handlers:
     def __init__(self, shared: Shared, kubelets: Mapping[str, HollowKubelet], synced: Callable[[], int]) -> None:
-        self._shared, self._kubelets, self._synced = shared, kubelets, synced
+        self._shared = shared
+        self._kubelets = kubelets
+        self._synced = synced
         self._slis = HealthMetrics()
 
     def routes(self) -> list[Route]:
@@ -66,7 +68,8 @@ class _Handlers:
         return PlainTextResponse("ok")
 
     async def _ready(self, request: Request) -> Response:
-        synced, total = self._synced(), self._shared.options.nodes
+        synced = self._synced()
+        total = self._shared.options.nodes
         self._slis.observe("nodes", "readyz", healthy=synced >= total)
         if synced < total:
             return PlainTextResponse(f"[-]{synced} of {total} nodes have started\nreadyz check failed\n", 500)
@@ -77,7 +80,8 @@ class _Handlers:
         return Response(orjson.dumps(listed), media_type="application/json")
 
     async def _logs(self, request: Request) -> Response:
-        kubelet, path = self._kubelet(request), request.path_params
+        kubelet = self._kubelet(request)
+        path = request.path_params
         try:
             options = LogOptions.parse(request.query_params, current_world().time())
         except BadOptions as error:

@@ -16,7 +16,8 @@ from minik8s.kubelet.references import ReferenceManager
 from minik8s.kubelet.status.manager import StatusManager
 
 #: Concurrent registrations and status updates. Together they leave half of the client's connections to the leases.
-_REGISTRATIONS, _STATUS_WORKERS = 16, 16
+_REGISTRATIONS = 16
+_STATUS_WORKERS = 16
 _MAX_TEMPLATES = 4096
 _IDENTITY = ("name", "namespace", "uid", "resourceVersion")
 
@@ -25,7 +26,8 @@ class NodePods:
     """One node's part of the shared pod informer, as a ``PodSource`` for that node's dispatcher."""
 
     def __init__(self, informer: Informer, node: str) -> None:
-        self._informer, self._node = informer, node
+        self._informer = informer
+        self._node = node
         self.add: AddHandler
         self.update: UpdateHandler
         self.delete: DeleteHandler
@@ -36,7 +38,9 @@ class NodePods:
 
     def on(self, *, add: AddHandler, update: UpdateHandler, delete: DeleteHandler) -> None:
         """Set the handlers of the node's pod changes."""
-        self.add, self.update, self.delete = add, update, delete
+        self.add = add
+        self.update = update
+        self.delete = delete
 
 
 class Shared:
@@ -47,13 +51,16 @@ class Shared:
     """
 
     def __init__(self, client: Client, options: Options, retry: Callable[[Object], None]) -> None:
-        self.client, self.options, self.behavior = client, options, options.behavior
+        self.client = client
+        self.options = options
+        self.behavior = options.behavior
         self.numbers = {hollow.node_name(number): number for number in options.numbers}
         self.layout = Layout(PUBLIC_ROOT, on_disk=False)
         self.statuses = StatusManager(client, workers=_STATUS_WORKERS)
         self.references = ReferenceManager(client, self._reference_changed)
         self.event_limiter = EventLimiter(options.event_qps)
-        self.registering, self.adopting = asyncio.Semaphore(_REGISTRATIONS), asyncio.Lock()
+        self.registering = asyncio.Semaphore(_REGISTRATIONS)
+        self.adopting = asyncio.Lock()
         self.subscribers: dict[str, NodePods] = {}
         self._retry = retry
         self._by_uid: dict[str, Object] = {}
@@ -99,7 +106,8 @@ class Shared:
 
     def _slim_pod(self, pod: Object) -> Object:
         """Return the pod to cache. It shares all that it can with its last version, or else with a sibling."""
-        about, node = pod["metadata"], pod["spec"]["nodeName"]
+        about = pod["metadata"]
+        node = pod["spec"]["nodeName"]
         if node not in self.numbers:
             return {"metadata": {field: about[field] for field in _IDENTITY}, "spec": {"nodeName": node}}
         about.pop("managedFields", None)

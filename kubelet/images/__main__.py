@@ -54,7 +54,8 @@ class _NativeBackend:
         from minik8s.kubelet.images.store import ImageStore
 
         os.makedirs(directory, exist_ok=True)
-        self._store, self._mode = ImageStore(directory, repairs=True), RuntimeMode()
+        self._store = ImageStore(directory, repairs=True)
+        self._mode = RuntimeMode()
         self.service: ImageService = NativeImages(self._store, self._mode)
 
     async def start(self) -> None:
@@ -185,7 +186,9 @@ async def _build(images: ImageBackend, options: argparse.Namespace) -> None:
         write = hostimage.build if on_host and options.engine else folder.write
         write(Path(options.folder), options.tag, settings, archive, options.to)
         archive.flush()
-        options.archive, options.tag, options.on_host = archive.name, "", on_host
+        options.archive = archive.name
+        options.tag = ""
+        options.on_host = on_host
         await _load(images, options)
 
 

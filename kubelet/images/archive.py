@@ -261,7 +261,8 @@ def _copy(source: int, offset: int, size: int, file: Path, *, hashed: bool) -> s
             if hashed:
                 hasher.update(data)
             target.write(data)
-            offset, size = offset + len(data), size - len(data)
+            offset = offset + len(data)
+            size = size - len(data)
     return "sha256:" + hasher.hexdigest() if hashed else ""
 
 

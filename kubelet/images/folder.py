@@ -37,7 +37,9 @@ class _Hashing:
     """A writer that hashes and counts the bytes that it passes through."""
 
     def __init__(self, target: IO[bytes]) -> None:
-        self._target, self.hasher, self.size = target, hashlib.sha256(), 0
+        self._target = target
+        self.hasher = hashlib.sha256()
+        self.size = 0
 
     def write(self, data: bytes) -> int:
         self.hasher.update(data)
@@ -87,8 +89,10 @@ def write(folder: Path, name: str, settings: Settings, target: IO[bytes], place:
 
 
 def _as_root(entry: tarfile.TarInfo) -> tarfile.TarInfo:
-    entry.uid = entry.gid = 0
-    entry.uname = entry.gname = ""
+    entry.uid = 0
+    entry.gid = 0
+    entry.uname = ""
+    entry.gname = ""
     return entry
 
 

@@ -41,8 +41,12 @@ class ImageGCManager:
         low: int,
         youngest: float,
     ) -> None:
-        self._runtime, self._images, self._room = runtime, images, room
-        self._high, self._low, self._youngest = high, low, youngest
+        self._runtime = runtime
+        self._images = images
+        self._room = room
+        self._high = high
+        self._low = low
+        self._youngest = youngest
         self._first: dict[str, float] = {}
         self._last: dict[str, float] = {}
 
@@ -52,7 +56,8 @@ class ImageGCManager:
         """
         images, used = await self._detect_images()
         room = self._room()
-        capacity, available = room.capacity["nodefs.available"], room.available["nodefs.available"]
+        capacity = room.capacity["nodefs.available"]
+        available = room.available["nodefs.available"]
         if self._high >= 100 or not capacity or (capacity - available) * 100 < self._high * capacity:
             return 0
         return await self._free(images, used, capacity * (100 - self._low) // 100 - available)
@@ -62,7 +67,8 @@ class ImageGCManager:
         return await self._free(*await self._detect_images(), None)
 
     async def _detect_images(self) -> tuple[list[Image], set[str]]:
-        images, now = await self._images.list_images(), current_world().monotonic()
+        images = await self._images.list_images()
+        now = current_world().monotonic()
         used = {container.image_ref for container in await self._runtime.list_containers()}
         self._first = {image.id: self._first.get(image.id, now) for image in images}
         self._last = {id: now if id in used else self._last[id] for id in self._first if id in used or id in self._last}

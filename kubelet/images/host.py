@@ -120,7 +120,8 @@ class HostLayer:
     """
 
     def __init__(self, directory: Path, prefix: str = "") -> None:
-        self.directory, self._prefix = directory, prefix
+        self.directory = directory
+        self._prefix = prefix
 
     @cached_property
     def name(self) -> str:

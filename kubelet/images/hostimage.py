@@ -105,7 +105,9 @@ def _host_layer() -> IO[bytes]:
     with tarfile.open(fileobj=layer, mode="w", format=tarfile.PAX_FORMAT) as archive:
         for name, entry in host.contents().items():
             info = tarfile.TarInfo(name)
-            info.mode, info.linkname, info.size = entry.mode or 0o777, entry.link, len(entry.data or b"")
+            info.mode = entry.mode or 0o777
+            info.linkname = entry.link
+            info.size = len(entry.data or b"")
             info.type = tarfile.SYMTYPE if entry.link else tarfile.DIRTYPE if entry.data is None else tarfile.REGTYPE
             archive.addfile(info, io.BytesIO(entry.data or b""))
     layer.seek(0)
@@ -140,7 +142,8 @@ def program_mounts(volumes: Iterable[Mount], excluded: Iterable[str], *, recursi
     path (the image's own files, the cluster's state) or lacks the mount point of a volume. ``recursive``: the runtime supports
     recursive read-only mounts.
     """
-    programs, hidden = host.programs(), list(excluded)
+    programs = host.programs()
+    hidden = list(excluded)
     targets = [_resolve(posixpath.join("/", volume.container_path.lstrip("/"))) for volume in volumes]
     holes = [*hidden, *(target for target in targets if not os.path.exists(target))]
 

@@ -47,7 +47,8 @@ class Endpoint:
         except OSError as error:
             raise RuntimeServiceError(str(error)) from None
         if not self.verify:
-            context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+            context.check_hostname = False
+            context.verify_mode = ssl.CERT_NONE
         try:
             for file in self.authorities:
                 context.load_verify_locations(file)
@@ -103,7 +104,8 @@ def _endpoint(url: str, about: dict[str, Any], folder: Path, *, mirror: bool) ->
     url = url.rstrip("/") if url.startswith("http") else f"https://{url.rstrip('/')}"
     if not url.endswith("/v2") and not about.get("override_path"):
         url += "/v2"
-    authorities, client = about.get("ca", []), about.get("client", [])
+    authorities = about.get("ca", [])
+    client = about.get("client", [])
     pairs = [[pair] if isinstance(pair, str) else pair for pair in ([client] if isinstance(client, str) else client)]
     headers = {
         name: value if isinstance(value, str) else ", ".join(value) for name, value in about.get("header", {}).items()

@@ -66,7 +66,8 @@ def _credential(entry: Any) -> Credential | None:
     """Decode one entry; ``auth`` overrides ``username`` and ``password``, as upstream."""
     if not isinstance(entry, dict):
         return None
-    user, password = entry.get("username"), entry.get("password") or ""
+    user = entry.get("username")
+    password = entry.get("password") or ""
     if auth := entry.get("auth"):
         try:
             user, colon, password = base64.b64decode(auth.strip() + "==").decode().partition(":")  # padding is optional

@@ -20,7 +20,9 @@ class LoopbackRegistryImages:
     """
 
     def __init__(self, images: ImageService, registries: tuple[str, ...], network: int) -> None:
-        self._images, self._registries, self._network = images, registries, network
+        self._images = images
+        self._registries = registries
+        self._network = network
 
     async def list_images(self) -> list[Image]:
         return await self._images.list_images()

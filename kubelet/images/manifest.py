@@ -80,7 +80,8 @@ def configuration(data: bytes, layers: int) -> tuple[dict[str, Any], list[str]]:
     (Entrypoint, Env, User and so on) and the layers' diff ids. Raises :class:`InvalidImage`.
     """
     found = document(data, "the image's configuration")
-    settings, rootfs = found.get("config") or {}, found.get("rootfs") or {}
+    settings = found.get("config") or {}
+    rootfs = found.get("rootfs") or {}
     if not isinstance(settings, dict) or not isinstance(rootfs, dict):
         raise InvalidImage("the image's configuration does not match the OCI image specification")
     for name in _TEXTS:

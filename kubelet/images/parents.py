@@ -47,7 +47,8 @@ def write(directory: Path, corrected: dict[str, Path]) -> None:
     for path in sorted(corrected):
         os.mkdir(f"{directory}{path}")
     for path in sorted(corrected, reverse=True):  # children first: a parent may be read-only
-        target, source = f"{directory}{path}", corrected[path]
+        target = f"{directory}{path}"
+        source = corrected[path]
         info = source.lstat()
         os.chown(target, info.st_uid, info.st_gid)
         for name, value in _xattrs(source).items():

@@ -28,7 +28,8 @@ class PullProgress:
     def __str__(self) -> str:
         """For example ``12.0 of 48.0 MB (25%)``; empty until a size is known."""
         layers = list(self._layers.values())  # another thread may add one
-        done, total = sum(done for done, _ in layers), sum(size for _, size in layers)
+        done = sum(done for done, _ in layers)
+        total = sum(size for _, size in layers)
         if not total:
             return ""
         if done == total:

@@ -57,14 +57,17 @@ def parse(text: str) -> Reference:
         raise InvalidReference(f"couldn't parse image name {text!r}: invalid digest")
     path, colon, tag = rest.rpartition(":")
     if not colon or "/" in tag:
-        path, tag = rest, ""
+        path = rest
+        tag = ""
     elif not _TAG.fullmatch(tag):
         raise InvalidReference(f"couldn't parse image name {text!r}: invalid tag")
     first, slash, remainder = path.partition("/")
     if slash and ("." in first or ":" in first or first == "localhost" or first != first.lower()):
-        registry, repository = first, remainder
+        registry = first
+        repository = remainder
     else:
-        registry, repository = "docker.io", path
+        registry = "docker.io"
+        repository = path
     if registry in ("index.docker.io", "registry-1.docker.io"):
         registry = "docker.io"
     if registry == "docker.io" and "/" not in repository:

@@ -35,7 +35,8 @@ _MAX_REDIRECTS = 10
 _ATTEMPTS = 5
 _BACKOFF = Backoff(0.25)
 _MAX_RETRY_AFTER = 60.0  # a longer wait is left to the kubelet's back-off, and the pod shows the reason meanwhile
-_THROTTLED, _SERVER_ERRORS = (408, 429), (500, 502, 503, 504)
+_THROTTLED = (408, 429)
+_SERVER_ERRORS = (500, 502, 503, 504)
 _PLAIN = {"Accept-Encoding": "identity"}  # a small response must not decompress into a large one
 _ACCEPT = {"Accept": ", ".join((*INDEXES, *MANIFESTS, "*/*"))}
 _NO_SUCH_ENDPOINT = (404, 405)
@@ -74,12 +75,14 @@ class Registry:
 
     def __init__(self, reference: Reference, auth: dict[str, str] | None, endpoint: "Endpoint | None" = None) -> None:
         """``endpoint``: a configured server to use instead of the reference's host."""
-        self._reference, self._endpoint = reference, endpoint
+        self._reference = reference
+        self._endpoint = endpoint
         self._auth = auth or {}
         self._credentials: dict[_Origin, dict[str, str]] = {}  # the headers that each origin alone may see
         self._client: httpx.AsyncClient | None = None
         self._origin: httpx.URL | None = None
-        self._base, self._query = "", ""
+        self._base = ""
+        self._query = ""
 
     async def __aenter__(self) -> "Registry":
         import httpx  # 60 ms, paid only by nodes that pull
@@ -182,7 +185,8 @@ class Registry:
         from minik8s.componentbase import egress
 
         partial.touch()
-        furthest, stalled = 0, 0
+        furthest = 0
+        stalled = 0
         while True:
             have = partial.stat().st_size
             headers = {"Range": f"bytes={have}-"} if have else {}
@@ -209,7 +213,8 @@ class Registry:
     async def _save(self, response: "httpx.Response", blob: Blob, partial: Path) -> bool:
         """Write the body to ``partial``; return whether the download is complete."""
         resumed = response.status_code == 206
-        size, tracker = partial.stat().st_size if resumed else 0, progress.current()
+        size = partial.stat().st_size if resumed else 0
+        tracker = progress.current()
         with open(partial, "ab" if resumed else "wb") as target:
             async for chunk in response.aiter_raw():
                 size += len(chunk)

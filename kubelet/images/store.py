@@ -133,8 +133,10 @@ class ImageStore:
         self._seals = Seals(self._root / "seals")
         self._read_at: tuple[int, int] | None = None
         self._known: dict[str, dict[str, Any]] = {}
-        self._used_at, self._used = 0, set[str]()
-        self.host_layers, self.layers = self._root / "host", self._root / "layers"
+        self._used_at = 0
+        self._used = set[str]()
+        self.host_layers = self._root / "host"
+        self.layers = self._root / "layers"
 
     # Lookups
 
@@ -242,7 +244,8 @@ class ImageStore:
         directory = self._root / "in-use"
         changed = directory.stat().st_mtime_ns if directory.exists() else 0
         if changed != self._used_at:
-            self._used, self._used_at = self._held(), changed
+            self._used = self._held()
+            self._used_at = changed
         return self._used
 
     def release(self, container: str) -> None:
@@ -401,14 +404,16 @@ class ImageStore:
         if lacks_platform:
             _platforms.check_configuration(config)
         settings, diff_ids = configuration(config, len(described.layers))
-        layers, tracker = list(zip(described.layers, diff_ids, strict=True)), progress.current()
+        layers = list(zip(described.layers, diff_ids, strict=True))
+        tracker = progress.current()
         for layer, diff_id in layers:
             if not (self.layers / layer_name(diff_id)).exists():
                 tracker.expect(layer.digest, layer.size)
         for layer, diff_id in layers:
             await self._layer(source, layer, diff_id, reserve)
             tracker.advance(layer.digest)  # also if another node has downloaded it
-        id, size = described.config.digest, sum(layer.size for layer in described.layers)
+        id = described.config.digest
+        size = sum(layer.size for layer in described.layers)
         parents = await self._parents_layer(diff_ids, on_host or self._images().get(id, {}).get("on_host", False))
         fields = {"size": size, "config": settings, "diff_ids": diff_ids, "parents": parents}
         self._record(id, reference, top if registered else "", fields)

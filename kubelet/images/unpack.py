@@ -67,7 +67,8 @@ class Hashing:
     """A reader that hashes what goes through it."""
 
     def __init__(self, source: IO[bytes], budget: Budget) -> None:
-        self._source, self._budget = source, budget
+        self._source = source
+        self._budget = budget
         self.hasher = hashlib.sha256()
 
     def read(self, size: int = -1) -> bytes:
@@ -132,9 +133,11 @@ class _ZstdReader(io.RawIOBase):
 
 def _import_zstd() -> Any:
     if sys.version_info >= (3, 14):
-        name, remedy = "compression.zstd", "use a Python that was built with libzstd"
+        name = "compression.zstd"
+        remedy = "use a Python that was built with libzstd"
     else:
-        name, remedy = "backports.zstd", f"run {sys.executable} -m pip install backports.zstd"
+        name = "backports.zstd"
+        remedy = f"run {sys.executable} -m pip install backports.zstd"
     try:
         return importlib.import_module(name)
     except ImportError as error:

@@ -8,7 +8,8 @@ from dataclasses import dataclass
 
 from minik8s.componentbase import backoff
 
-INITIAL, MAXIMUM = 10.0, 300.0
+INITIAL = 10.0
+MAXIMUM = 300.0
 
 
 @dataclass(slots=True)
@@ -39,7 +40,8 @@ class KeyedBackoff:
         if entry is None or self._expired(entry, failed_at):
             self._entries[key] = _Entry(0, now)
         else:
-            entry.retries, entry.updated = entry.retries + 1, now
+            entry.retries = entry.retries + 1
+            entry.updated = now
 
     def forget(self, prefix: str) -> None:
         for key in [k for k in self._entries if k.startswith(prefix)]:

@@ -35,8 +35,12 @@ class ConfigBuilder:
         services: Callable[[], list[Object]],
         record_event: RecordEvent,
     ) -> None:
-        self._node, self._cache, self._references, self._volumes = node, cache, references, volumes
-        self._services, self._record_event = services, record_event
+        self._node = node
+        self._cache = cache
+        self._references = references
+        self._volumes = volumes
+        self._services = services
+        self._record_event = record_event
 
     def container(self, pod: Object, container: Object, image: Image, attempt: int) -> ContainerConfig:
         """Build a container's CRI configuration. Raises ContainerFailure if a reference is missing or not allowed."""

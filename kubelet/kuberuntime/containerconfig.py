@@ -47,7 +47,8 @@ class NodeSettings:
 
 
 def sandbox_config(pod: Object, node: NodeSettings, attempt: int) -> PodSandboxConfig:
-    meta, pod_spec = pod["metadata"], pod["spec"]
+    meta = pod["metadata"]
+    pod_spec = pod["spec"]
     security = pod_spec.get("securityContext") or {}
     limits = pod_level_limits(pod)
     config = PodSandboxConfig(
@@ -103,7 +104,9 @@ def container_config(
 ) -> ContainerConfig:
     """Build a container's CRI configuration. Raises ContainerFailure if the image's user is not allowed."""
     check_non_root(pod, container, image)
-    name, uid, room = container["name"], pod["metadata"]["uid"], SizeBudget()
+    name = container["name"]
+    uid = pod["metadata"]["uid"]
+    room = SizeBudget()
     mounts = [*volume_mounts]
     targets = {m.container_path for m in mounts}
     if "/etc/hosts" not in targets and spec.has_managed_hosts_file(pod):

@@ -19,7 +19,8 @@ class HookFailed(Exception):
 
 class HandlerRunner:
     def __init__(self, runtime: RuntimeService, cache: PLEG) -> None:
-        self._runtime, self._cache = runtime, cache
+        self._runtime = runtime
+        self._cache = cache
 
     async def run(self, handler: Object, uid: str, container: Object, container_id: str) -> None:
         """Run one hook of a container in pod ``uid``. Raises HookFailed. The caller must apply a timeout."""

@@ -96,7 +96,8 @@ class ImageManager:
         ``secrets`` are the pod's image pull secrets. ``record_event(type, reason, message)`` records an event about
         the container, and ``on_progress(message)`` receives its waiting message during a slow pull.
         """
-        name, policy = container["image"], policy_of(container)
+        name = container["image"]
+        policy = policy_of(container)
         try:
             check_name(name)
         except ContainerFailure as failure:
@@ -162,7 +163,8 @@ class ImageManager:
             if image is None:
                 raise RuntimeServiceError("image not found after the pull")
         except RuntimeServiceError as error:
-            now, why = current_world().time(), f"{error}{await self._pull_policy_hint(name)}"
+            now = current_world().time()
+            why = f"{error}{await self._pull_policy_hint(name)}"
             self._backoff.next(key, now, now)
             self._failed[key] = now, why
             record_event("Warning", "Failed", f'Failed to pull image "{name}": {why}')

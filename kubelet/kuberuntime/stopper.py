@@ -32,13 +32,11 @@ class ContainerStopper:
     def __init__(
         self, runtime: RuntimeService, cache: PLEG, hooks: HandlerRunner, layout: Layout, record_event: RecordEvent
     ) -> None:
-        self._runtime, self._cache, self._hooks, self._layout, self._record_event = (
-            runtime,
-            cache,
-            hooks,
-            layout,
-            record_event,
-        )
+        self._runtime = runtime
+        self._cache = cache
+        self._hooks = hooks
+        self._layout = layout
+        self._record_event = record_event
 
     async def kill(self, pod: Object, kill: ContainerToKill) -> None:
         grace = float(spec.termination_grace(pod))

@@ -60,7 +60,8 @@ def _pod(value: Object, source: str, place: str, node: str, now: str) -> Object:
     resource = by_kind("v1", "Pod")
     assert resource is not None, "Pod is a built-in kind"
     given = decode_typed(value, resource).obj
-    meta, spec = given["metadata"], given.get("spec") or {}
+    meta = given["metadata"]
+    spec = given.get("spec") or {}
     if not meta.get("name"):
         raise ManifestError("invalid pod: name is needed for the pod")
     # Any change to the manifest gives a new UID, and so a new pod.
@@ -90,7 +91,8 @@ def _pod(value: Object, source: str, place: str, node: str, now: str) -> Object:
 
 
 def _validate(pod: Object) -> Iterator[str]:
-    meta, spec = pod["metadata"], pod["spec"]
+    meta = pod["metadata"]
+    spec = pod["spec"]
     yield from _invalid("metadata.name", meta["name"], names.dns1123_subdomain(meta["name"]))
     yield from _invalid("metadata.namespace", meta["namespace"], names.dns1123_label(meta["namespace"]))
     if not spec.get("containers"):

@@ -32,8 +32,11 @@ class MirrorPodController:
         status_manager: StatusManager,
         node: Callable[[], Object],
     ) -> None:
-        self._api, self._pods, self._static = client.resource("v1", "pods"), pods, static
-        self._status_manager, self._node = status_manager, node
+        self._api = client.resource("v1", "pods")
+        self._pods = pods
+        self._static = static
+        self._status_manager = status_manager
+        self._node = node
         self._loop = Controller("mirror pod", self._sync, workers=1)
         static.changed = self._loop.queue.add
         pods.on_any(self._enqueue_mirror_pod)
@@ -51,7 +54,8 @@ class MirrorPodController:
             self._loop.queue.add(key_of(pod))
 
     async def _sync(self, key: str) -> None:
-        pod, mirror = self._static.get(key), self._pods.get(key)
+        pod = self._static.get(key)
+        mirror = self._pods.get(key)
         if mirror is not None and not is_mirror(mirror):
             mirror = None  # an ordinary pod has that name; creation fails until it is gone
         if mirror is None:
@@ -59,7 +63,8 @@ class MirrorPodController:
                 self._status_manager.set_mirror_pod(pod, None)
                 await self._api.create(_mirror_of(pod, self._node()))
         elif pod is None or not _is_mirror_of(mirror, pod) or meta.is_deleting(mirror):
-            of, uid = mirror["metadata"], meta.uid(mirror)
+            of = mirror["metadata"]
+            uid = meta.uid(mirror)
             await self._api.delete(of["name"], of["namespace"], grace_period_seconds=0, uid=uid)
             if meta.is_deleting(mirror):
                 await asyncio.sleep(_FREE_SECONDS)

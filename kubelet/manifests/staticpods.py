@@ -69,7 +69,8 @@ class StaticPods:
         """Record that a terminating static pod has been fully cleaned up, so that its replacement can start. Does
         nothing for any other pod.
         """
-        key, uid = key_of(pod), pod["metadata"]["uid"]
+        key = key_of(pod)
+        uid = pod["metadata"]["uid"]
         if uid not in self._ending:
             return
         self._ending.discard(uid)
@@ -108,7 +109,8 @@ class StaticPods:
                     if delete:
                         delete(pod)
         for key in wanted.keys() - self._active.keys():
-            pod = self._active[key] = wanted[key]
+            pod = wanted[key]
+            self._active[key] = pod
             for add, _ in self._handlers:
                 if add:
                     add(pod)
@@ -121,7 +123,8 @@ class StaticPods:
         return [loop() for loop in self._loops.values()]
 
     async def _follow_path(self) -> None:
-        path, before = Path(self._options.pod_manifest_path), None
+        path = Path(self._options.pod_manifest_path)
+        before = None
         while True:
             # Watch before reading, so that no change is missed.
             watcher = Watcher(path / "any" if path.is_dir() else path, SETTLED)
@@ -138,7 +141,8 @@ class StaticPods:
                 watcher.close()
 
     async def _follow_url(self) -> None:
-        url, before = self._options.manifest_url, b""
+        url = self._options.manifest_url
+        before = b""
         while True:
             try:
                 text = await sources.from_url(url, self._options.manifest_url_header)

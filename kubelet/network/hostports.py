@@ -72,7 +72,8 @@ class HostPorts:
     """Manages hostPort rules. Mappings are saved in one file per sandbox, so that a restarted kubelet can rewrite them."""
 
     def __init__(self, directory: Path, bridge: str) -> None:
-        self._directory, self._bridge = directory, bridge
+        self._directory = directory
+        self._bridge = bridge
         self._mappings: dict[str, tuple[str, list[PortMapping]]] = {}
         self._hooked = False
         #: A pod's first address -> its second, where pods have two.

@@ -34,7 +34,8 @@ class Ipam:
         for address, holder in self._allocations():
             if holder == owner and IPv4Address(address) in self.network:
                 return IPv4Address(address)
-        first, count = int(self.network.network_address) + 2, self.network.num_addresses - 3
+        first = int(self.network.network_address) + 2
+        count = self.network.num_addresses - 3
         last = self._last()
         start = int(last) - first + 1 if last in self.network else 0
         for step in range(count):

@@ -43,7 +43,8 @@ class IPv6Addresses:
     }
 
     def __init__(self, first: IPv4Network, cidr: str) -> None:
-        self._first, self._network = first, IPv6Network(cidr)
+        self._first = first
+        self._network = IPv6Network(cidr)
         if self._network.num_addresses < first.num_addresses:
             raise ValueError(f"podCIDR {cidr} has no room for as many pods as {first}")
         self._gateway = self._network[1]

@@ -12,7 +12,8 @@ from minik8s.kubeclient import ApiError, Client, TransportError
 log = logging.getLogger(__name__)
 
 NAMESPACE = "kube-node-lease"
-DURATION, RENEW_SECONDS = 40, 10.0
+DURATION = 40
+RENEW_SECONDS = 10.0
 _RETRY = Backoff(0.2, cap=7.0)
 
 
@@ -24,7 +25,8 @@ class NodeLease:
     def __init__(self, client: Client, node_name: str, node_uid: Callable[[], str], *, duration: int = 0) -> None:
         self._duration, self._period = (duration, duration / 4) if duration else (DURATION, RENEW_SECONDS)
         self._leases = client.resource("coordination.k8s.io/v1", "leases")
-        self._name, self._node_uid = node_name, node_uid
+        self._name = node_name
+        self._node_uid = node_uid
         self._lease: Object | None = None
         self.renewed = 0.0  # loop time
 

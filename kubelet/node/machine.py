@@ -76,7 +76,8 @@ def meminfo() -> dict[str, int]:
 
 def observe(root_dir: Path) -> Observations:
     """Measure the available memory, disk space, inodes and PIDs, by eviction signal."""
-    memory, disk = meminfo(), os.statvfs(root_dir)
+    memory = meminfo()
+    disk = os.statvfs(root_dir)
     running = int(Path("/proc/loadavg").read_text().split()[3].partition("/")[2])
     pids = int(_first("/proc/sys/kernel/pid_max") or 32768)
     return Observations(

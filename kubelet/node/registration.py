@@ -21,7 +21,8 @@ from minik8s.kubelet.options import Options
 
 log = logging.getLogger(__name__)
 
-_REPORT_SECONDS, _RETRY_SECONDS = 300.0, 10.0
+_REPORT_SECONDS = 300.0
+_RETRY_SECONDS = 10.0
 _RETRY = Backoff(0.1, cap=5.0)
 
 
@@ -48,13 +49,18 @@ class NodeRegistration:
         volumes_in_use: Callable[[], list[str]] = list,
     ) -> None:
         self._nodes = client.resource("v1", "nodes")
-        self._options, self._machine = options, found
-        self._runtime, self._images = runtime, image_service
-        self._record_event, self._problems, self._pressures = record_event, problems, pressures
+        self._options = options
+        self._machine = found
+        self._runtime = runtime
+        self._images = image_service
+        self._record_event = record_event
+        self._problems = problems
+        self._pressures = pressures
         self._version = ("unknown", "")
         self._sent_at = 0.0
         self._state = state or NodeState()
-        self.on_network_ready, self.volumes_in_use = on_network_ready, volumes_in_use
+        self.on_network_ready = on_network_ready
+        self.volumes_in_use = volumes_in_use
 
     @property
     def node(self) -> Object:
@@ -96,7 +102,8 @@ class NodeRegistration:
         node = await self._nodes.get(name)
         patch = {}
         for field in ("labels", "annotations"):
-            wanted, there = fresh["metadata"][field], node["metadata"].get(field) or {}
+            wanted = fresh["metadata"][field]
+            there = node["metadata"].get(field) or {}
             if missing := {key: value for key, value in wanted.items() if there.get(key) != value}:
                 patch[field] = missing
         if patch:
@@ -127,11 +134,14 @@ class NodeRegistration:
     # --- the status ---------------------------------------------------------------------------------------------
 
     async def _status(self, node: Object) -> Object:
-        options, old = self._options, node.get("status") or {}
+        options = self._options
+        old = node.get("status") or {}
         problems = await self.update_runtime_status()
         conditions = status.pressures(self._pressures())
         conditions.append(status.ready([*problems, *self._problems()]))
-        now, extended, in_use = now_rfc3339(), status.extended(old), self.volumes_in_use()
+        now = now_rfc3339()
+        extended = status.extended(old)
+        in_use = self.volumes_in_use()
         return {
             **old,
             **({"volumesInUse": in_use} if in_use or old.get("volumesInUse") else {}),
@@ -159,7 +169,8 @@ class NodeRegistration:
         if not good:
             problems.append(f"container runtime not ready: RuntimeReady=false reason:{why}")
         good, why = said.get("NetworkReady", (False, "no answer"))
-        before, self._state.network_error = self.network_problem, "" if good else why
+        before = self.network_problem
+        self._state.network_error = "" if good else why
         if not good:
             problems.append(
                 "container runtime network not ready: NetworkReady=false reason:NetworkPluginNotReady message:"

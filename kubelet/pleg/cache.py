@@ -33,7 +33,10 @@ class PLEG:
     def __init__(
         self, runtime: RuntimeService, layout: Layout, node_ips: list[str], on_change: Callable[[str], None]
     ) -> None:
-        self._runtime, self._layout, self._node_ips, self._on_change = runtime, layout, node_ips, on_change
+        self._runtime = runtime
+        self._layout = layout
+        self._node_ips = node_ips
+        self._on_change = on_change
         self._sandboxes: dict[str, PodSandboxStatus] = {}
         self._containers: dict[str, ContainerStatus] = {}
         self._ids: dict[str, set[str]] = {}  # pod uid -> ids of its sandboxes and containers
@@ -129,11 +132,13 @@ class PLEG:
         sandboxes = {s.id: s for s in await self._runtime.list_pod_sandbox()}
         containers = {c.id: c for c in await self._runtime.list_containers()}
         for id in sandboxes | self._sandboxes:
-            known, listed = self._sandboxes.get(id), sandboxes.get(id)
+            known = self._sandboxes.get(id)
+            listed = sandboxes.get(id)
             if known is None or listed is None or known.state is not listed.state:
                 await self._refresh_sandbox(id)
         for id in containers | self._containers:
-            seen, entry = self._containers.get(id), containers.get(id)
+            seen = self._containers.get(id)
+            entry = containers.get(id)
             if seen is None or entry is None or seen.state is not entry.state:
                 await self._refresh_container(id)
         self.relisted = asyncio.get_running_loop().time()

@@ -10,7 +10,8 @@ from minik8s.kubelet.layout import Layout
 log = logging.getLogger(__name__)
 
 _MAX_MESSAGE = 4096
-_MAX_LOG, _MAX_LOG_LINES = 2048, 80
+_MAX_LOG = 2048
+_MAX_LOG_LINES = 80
 
 
 def message(layout: Layout, container: ContainerStatus) -> str:
@@ -19,7 +20,9 @@ def message(layout: Layout, container: ContainerStatus) -> str:
     That is the content of its termination message file. If the file is empty, it is the tail of the log for a failed
     container with ``FallbackToLogsOnError``, and otherwise the runtime's own message.
     """
-    uid, name, attempt = pod_uid(container), container_name(container), restart_count(container)
+    uid = pod_uid(container)
+    name = container_name(container)
+    attempt = restart_count(container)
     if not uid:
         return container.message
     text = _read(layout.termination_message(uid, name, attempt))

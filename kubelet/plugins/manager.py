@@ -13,7 +13,8 @@ from minik8s.kubelet.plugins.handler import PluginError, PluginHandler
 
 log = logging.getLogger(__name__)
 
-_HOUR, _RESYNC_SECONDS = 3600.0, 60.0
+_HOUR = 3600.0
+_RESYNC_SECONDS = 60.0
 _RETRY = Backoff(1.0, cap=30.0)
 
 
@@ -23,7 +24,8 @@ class PluginManager:
     """
 
     def __init__(self, folder: Path, kinds: Mapping[str, Callable[[], PluginHandler]]) -> None:
-        self._folder, self._kinds = folder, kinds
+        self._folder = folder
+        self._kinds = kinds
         #: Registration socket -> (its identity at registration, plugin type, plugin name).
         self._sockets: dict[Path, tuple[object, str, str]] = {}
 

@@ -37,7 +37,11 @@ class Housekeeping:
         layout: Layout,
         known: Collection[str],
     ) -> None:
-        self._cache, self._stopper, self._volumes, self._layout, self._known = cache, stopper, volumes, layout, known
+        self._cache = cache
+        self._stopper = stopper
+        self._volumes = volumes
+        self._layout = layout
+        self._known = known
         self._devices = devices
         self._removing: set[str] = set()
 
@@ -51,7 +55,8 @@ class Housekeeping:
 
     async def clean_up_orphans(self) -> bool:
         """Remove all orphaned pods, and return whether all their volumes and devices were released."""
-        known, cache = self._known, self._cache
+        known = self._known
+        cache = self._cache
         orphans = {uid for uid in cache.pods() if uid and uid not in known} - self._removing
         await asyncio.gather(*(self._remove_orphan(uid, cache.pod(uid)) for uid in orphans))
         left = [path.name for path in self._layout.pods.iterdir() if path.name not in {*known, *cache.pods()}]

@@ -12,7 +12,8 @@ class PodWorkers:
     """Holds the workers by pod UID, so that other managers can list, wake and fail pods. The dispatcher adds and removes them."""
 
     def __init__(self, status_manager: StatusManager, record_event: RecordEvent) -> None:
-        self._status_manager, self._record_event = status_manager, record_event
+        self._status_manager = status_manager
+        self._record_event = record_event
         self._workers: dict[str, PodWorker] = {}
         self.uids = self._workers.keys()
         self._is_frozen = False

@@ -42,8 +42,11 @@ class Prerequisites:
         network_problem: Callable[[], str],
         record_event: RecordEvent,
     ) -> None:
-        self._references, self._volumes, self._devices = references, volumes, devices
-        self._network_problem, self._record_event = network_problem, record_event
+        self._references = references
+        self._volumes = volumes
+        self._devices = devices
+        self._network_problem = network_problem
+        self._record_event = record_event
 
     def watch(self, pod: Object) -> None:
         """Start watching the ConfigMaps and Secrets that the pod refers to."""

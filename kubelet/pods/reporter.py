@@ -35,8 +35,12 @@ class StatusReporter:
         *,
         recursive_read_only_supported: bool = False,
     ) -> None:
-        self._status_manager, self._probes, self._runtime, self._host_ips = status_manager, probes, runtime, host_ips
-        self._resizer, self._has_devices = resizer, has_devices
+        self._status_manager = status_manager
+        self._probes = probes
+        self._runtime = runtime
+        self._host_ips = host_ips
+        self._resizer = resizer
+        self._has_devices = has_devices
         self._recursive_read_only_supported = recursive_read_only_supported
 
     def report(

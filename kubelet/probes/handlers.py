@@ -45,7 +45,8 @@ def http_target(
 ) -> tuple[str, dict[str, str]]:
     """Return the URL and headers of an httpGet action."""
     scheme = (action.get("scheme") or "HTTP").lower()
-    host, port = action.get("host") or pod_ip, resolve_port(action["port"], container)
+    host = action.get("host") or pod_ip
+    port = resolve_port(action["port"], container)
     if ":" in host:
         host = f"[{host}]"
     path = action.get("path") or "/"
@@ -73,7 +74,8 @@ async def http_get(action: Object, container: Object, pod_ip: str, timeout: floa
 
 
 async def tcp_socket(action: Object, container: Object, pod_ip: str, timeout: float) -> ProbeResult:
-    host, port = action.get("host") or pod_ip, resolve_port(action["port"], container)
+    host = action.get("host") or pod_ip
+    port = resolve_port(action["port"], container)
     try:
         async with asyncio.timeout(timeout):
             _, writer = await current_world().open_connection(host, port)

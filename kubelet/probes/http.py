@@ -28,7 +28,8 @@ def _tls() -> ssl.SSLContext:
     global _insecure
     if _insecure is None:
         _insecure = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        _insecure.check_hostname, _insecure.verify_mode = False, ssl.CERT_NONE
+        _insecure.check_hostname = False
+        _insecure.verify_mode = ssl.CERT_NONE
     return _insecure
 
 

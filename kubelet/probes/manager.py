@@ -42,8 +42,12 @@ class _ProbeWorker:
     def __init__(
         self, prober: "ProbeManager", kind: ProbeType, pod: Object, container: Object, status: ContainerStatus
     ) -> None:
-        self.prober, self.kind, self.pod, self.container = prober, kind, pod, container
-        self.id, self.uid = status.id, pod["metadata"]["uid"]
+        self.prober = prober
+        self.kind = kind
+        self.pod = pod
+        self.container = container
+        self.id = status.id
+        self.uid = pod["metadata"]["uid"]
         self.spec: Object = container[kind.field]
         self.timer: asyncio.TimerHandle | None = None
         self.task: asyncio.Task[None] | None = None
@@ -140,7 +144,8 @@ class ProbeManager:
     def __init__(self, runtime: RuntimeService, results: ResultsManager, record_event: RecordProbeEvent) -> None:
         self.results = results
         self.metrics = ProbeMetrics()
-        self._runtime, self._record_event = runtime, record_event
+        self._runtime = runtime
+        self._record_event = record_event
         self._probes: dict[tuple[str, str, ProbeType], _ProbeWorker] = {}  # (pod uid, container id, kind)
         self._ips: dict[str, str] = {}
 
@@ -170,7 +175,8 @@ class ProbeManager:
         if self.results.get(kind, status.id) is None and _was_successful(kind, pod, container, status):
             # Only the kubelet restarted: the container stays ready until a probe fails.
             self.results.set(kind, status.id, True, key[0])
-        probe = self._probes[key] = _ProbeWorker(self, kind, pod, container, status)
+        probe = _ProbeWorker(self, kind, pod, container, status)
+        self._probes[key] = probe
         if kind is ProbeType.STARTUP and self.results.get(kind, status.id):
             probe.resting = True
             return

@@ -40,7 +40,8 @@ class ProbeMetrics:
         probes = self._pods.setdefault(meta["uid"], {})
         if (counts := probes.get((container, kind))) is None:
             labels = {"container": container, "namespace": meta["namespace"], "pod": meta["name"]}
-            counts = probes[container, kind] = ProbeCounts({**labels, "probe_type": kind.value}, meta["uid"])
+            counts = ProbeCounts({**labels, "probe_type": kind.value}, meta["uid"])
+            probes[container, kind] = counts
         if good:
             counts.successes[bisect.bisect_left(BUCKETS, seconds)] += 1
             counts.seconds += seconds

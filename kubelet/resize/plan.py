@@ -11,7 +11,8 @@ from minik8s.kubelet import admission
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.resources import pod_requests
 
-PENDING, IN_PROGRESS = "PodResizePending", "PodResizeInProgress"
+PENDING = "PodResizePending"
+IN_PROGRESS = "PodResizeInProgress"
 _NAMES = ("cpu", "memory")
 Resources = dict[str, Object]  # by the container's name
 

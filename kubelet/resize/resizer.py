@@ -30,8 +30,11 @@ class Resizer:
         pods: Callable[[], list[Object]],
         wake: Callable[[str], None],
     ) -> None:
-        self._runtime, self._cache, self._node = runtime, cache, node
-        self._pods, self._wake = pods, wake
+        self._runtime = runtime
+        self._cache = cache
+        self._node = node
+        self._pods = pods
+        self._wake = wake
         self._allocations = Allocations(layout)
         self._wanted: dict[str, Object] = {}  # UID -> the API's pod, where it differs from the allocation
         self._pending: dict[str, tuple[str, str]] = {}
@@ -72,7 +75,8 @@ class Resizer:
         """Return ``("Infeasible", message)`` if resizing ``pod`` to ``wanted`` changes the CPU of a Guaranteed pod
         under the static CPU manager policy, which assigns CPUs only at admission. Otherwise return None.
         """
-        before, after = plan.resources_of(pod), plan.resources_of(wanted)
+        before = plan.resources_of(pod)
+        after = plan.resources_of(wanted)
         if self._node.cpus is None or qos_class(pod) != "Guaranteed":
             return None
         if not any("cpu" in plan.changed(before[name], after[name]) for name in before):
@@ -91,7 +95,8 @@ class Resizer:
                 await self._resize_container(pod, container, running)
 
     async def _resize_container(self, pod: Object, container: Object, running: ContainerStatus) -> None:
-        uid, resources = pod["metadata"]["uid"], container.get("resources") or {}
+        uid = pod["metadata"]["uid"]
+        resources = container.get("resources") or {}
         changed = plan.changed(self._allocations.actual(uid, running), resources)
         if not changed:
             return

@@ -19,7 +19,9 @@ from minik8s.kubelet.server.lookup import RequestError
 from minik8s.kubelet.stats.kernel import process_file
 
 #: States in ``/proc/net/tcp`` and ``udp``. A UDP socket that is bound and not connected is in TCP_CLOSE.
-_SYN_SENT, _CLOSE, _LISTEN = "02", "07", "0A"
+_SYN_SENT = "02"
+_CLOSE = "07"
+_LISTEN = "0A"
 
 
 def _endpoint(text: str) -> tuple[str, int]:

@@ -14,9 +14,13 @@ from typing import Any
 from minik8s.kubeclient import ApiError, Client, TransportError
 
 log = logging.getLogger(__name__)
-_ANONYMOUS, _UNAUTHENTICATED, _AUTHENTICATED = "system:anonymous", "system:unauthenticated", "system:authenticated"
+_ANONYMOUS = "system:anonymous"
+_UNAUTHENTICATED = "system:unauthenticated"
+_AUTHENTICATED = "system:authenticated"
 _VERBS = {"GET": "get", "POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
-_TOKEN_SECONDS, _ALLOWED_SECONDS, _DENIED_SECONDS = 120.0, 300.0, 30.0
+_TOKEN_SECONDS = 120.0
+_ALLOWED_SECONDS = 300.0
+_DENIED_SECONDS = 30.0
 _MAX_CACHE_ENTRIES = 1024
 #: Path prefix -> a node subresource that grants access; any one of a path's subresources is enough.
 _FINE_GRAINED = {
@@ -50,8 +54,11 @@ class AuthFilter:
     def __init__(
         self, client: Client, node: str, *, anonymous: bool = False, tokens: bool = True, webhook: bool = True
     ) -> None:
-        self._client, self._node = client, node
-        self._anonymous, self._tokens, self._webhook = anonymous, tokens, webhook
+        self._client = client
+        self._node = node
+        self._anonymous = anonymous
+        self._tokens = tokens
+        self._webhook = webhook
         self._users = _TTLCache()
         self._decisions = _TTLCache()
 
@@ -62,7 +69,8 @@ class AuthFilter:
             raise Denied(401, "Unauthorized")
         if not self._webhook:
             return
-        verb, wanted = _VERBS.get(scope["method"], ""), subresources(scope["path"])
+        verb = _VERBS.get(scope["method"], "")
+        wanted = subresources(scope["path"])
         for subresource in wanted:
             try:
                 if await self._authorize(user, verb, subresource):
@@ -96,7 +104,8 @@ class AuthFilter:
         except (ApiError, TransportError) as error:
             log.error("unable to authenticate the request: %s", error or type(error).__name__)
             return None
-        found, status = None, answer.get("status") or {}
+        found = None
+        status = answer.get("status") or {}
         if status.get("authenticated"):
             info = status.get("user") or {}
             groups = tuple(info.get("groups") or ())

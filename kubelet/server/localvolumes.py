@@ -19,7 +19,8 @@ def endpoint(kubelet: Host) -> Callable[[Request], Awaitable[Response]]:
     async def answer(request: Request) -> Response:
         from minik8s.kubelet.volumes.local import LocalVolumes, NotAVolume
 
-        local, name = LocalVolumes(kubelet.layout.root), request.path_params["name"]
+        local = LocalVolumes(kubelet.layout.root)
+        name = request.path_params["name"]
         try:
             path = local.path(name)
             if request.method == "PUT":

@@ -69,10 +69,12 @@ class LogOptions:
 
 def tail_offset(file: BinaryIO, lines: int) -> int:
     """Return the offset at which the file's last ``lines`` lines begin."""
-    end = position = file.seek(0, os.SEEK_END)
+    end = file.seek(0, os.SEEK_END)
+    position = end
     if not lines:
         return end
-    found, block = 0, b""
+    found = 0
+    block = b""
     while position > 0:
         size = min(_CHUNK, position)
         position -= size
@@ -158,7 +160,9 @@ async def read(path: Path, options: LogOptions, running: Callable[[], bool]) -> 
                 continue
             if following is not None:
                 file.close()
-                file, following, rest = following, None, b""
+                file = following
+                following = None
+                rest = b""
                 continue
             following = _next(path, file)
             if following is not None:

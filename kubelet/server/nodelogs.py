@@ -30,7 +30,8 @@ def handler(folder: Path) -> Callable[[Request], Awaitable[Response]]:
         except (OSError, ValueError):  # ValueError: a NUL byte in the name
             return PlainTextResponse("404 page not found\n", status_code=404)
         try:
-            mode, opened = os.fstat(found).st_mode, paths.by_descriptor(found)
+            mode = os.fstat(found).st_mode
+            opened = paths.by_descriptor(found)
             if stat.S_ISDIR(mode):
                 if path and not path.endswith("/"):
                     return RedirectResponse(f"{quote(path.rpartition('/')[2])}/", status_code=301)

@@ -227,8 +227,10 @@ def _logged_run(pod: Object, entry: Object, *, previous: bool) -> str:
     Returns "" if the status has no ID for it because the runtime no longer knew the container
     (ContainerStatusUnknown). Raises RequestError if there is no such instance.
     """
-    pod_name, name = pod["metadata"]["name"], entry["name"]
-    state, last = entry.get("state") or {}, (entry.get("lastState") or {}).get("terminated")
+    pod_name = pod["metadata"]["name"]
+    name = entry["name"]
+    state = entry.get("state") or {}
+    last = (entry.get("lastState") or {}).get("terminated")
     if previous:
         if not last:
             raise RequestError(400, f'previous terminated container "{name}" in pod "{pod_name}" not found')

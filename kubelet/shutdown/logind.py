@@ -21,7 +21,9 @@ from jeepney.fds import FileDescriptor
 from jeepney.io.blocking import DBusConnection, open_dbus_connection
 from jeepney.wrappers import unwrap_msg
 
-_NAME, _PATH, _INTERFACE = "org.freedesktop.login1", "/org/freedesktop/login1", "org.freedesktop.login1.Manager"
+_NAME = "org.freedesktop.login1"
+_PATH = "/org/freedesktop/login1"
+_INTERFACE = "org.freedesktop.login1.Manager"
 _MANAGER = DBusAddress(_PATH, bus_name=_NAME, interface=_INTERFACE)
 _SECONDS = 5.0
 
@@ -31,7 +33,8 @@ ERRORS = (OSError, DBusErrorResponse, RuntimeError, ValueError)
 
 class Logind:
     def __init__(self, bus: DBusConnection) -> None:
-        self._bus, self._signals = bus, deque[Message]()
+        self._bus = bus
+        self._signals = deque[Message]()
         self._lock: FileDescriptor | None = None
         rule = MatchRule(type="signal", interface=_INTERFACE, member="PrepareForShutdown", path=_PATH)
         self._filter = bus.filter(rule, queue=self._signals)
@@ -93,7 +96,8 @@ class Logind:
         return bool(message.header.fields.get(HeaderFields.sender) == owner)
 
     async def _readable(self) -> None:
-        loop, ready = asyncio.get_running_loop(), asyncio.Event()
+        loop = asyncio.get_running_loop()
+        ready = asyncio.Event()
         loop.add_reader(self._bus.sock, ready.set)
         try:
             await ready.wait()

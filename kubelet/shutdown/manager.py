@@ -18,7 +18,8 @@ from minik8s.kubelet.status.manager import StatusManager
 
 log = logging.getLogger(__name__)
 
-REASON, MESSAGE = "Terminated", "Pod was terminated in response to imminent node shutdown."
+REASON = "Terminated"
+MESSAGE = "Pod was terminated in response to imminent node shutdown."
 _REFUSED = "NodeShutdown", "Pod was rejected as the node is shutting down."
 _STATUS_FLUSH_SECONDS = 2.0  # for the final statuses to reach the API server
 _RETRY = Backoff(1.0, cap=60.0)
@@ -37,8 +38,11 @@ class ShutdownManager:
         changed: Callable[[], None],
         record_event: Callable[[str, str, str], None],
     ) -> None:
-        self._periods, self._cache, self._status_manager = periods, cache, status_manager
-        self._changed, self._record_event = changed, record_event
+        self._periods = periods
+        self._cache = cache
+        self._status_manager = status_manager
+        self._changed = changed
+        self._record_event = record_event
         self._shutting_down = False
 
     def problems(self) -> list[str]:
@@ -68,7 +72,8 @@ class ShutdownManager:
                 await asyncio.sleep(wait)
 
     async def _check_delay(self, logind: Logind) -> None:
-        wanted, longest = sum(self._periods.values()), await logind.max_delay()
+        wanted = sum(self._periods.values())
+        longest = await logind.max_delay()
         if wanted > longest:
             log.warning(
                 "logind waits %g s for pods to end, not %d: set InhibitDelayMaxSec=%d in /etc/systemd/logind.conf",

@@ -17,7 +17,9 @@ class Stream:
     """One stream of a connection, opened by the client. ``headers`` identify its purpose."""
 
     def __init__(self, connection: "SpdyConnection", number: int, headers: frames.Headers) -> None:
-        self._connection, self.number, self.headers = connection, number, headers
+        self._connection = connection
+        self.number = number
+        self.headers = headers
         self._received: asyncio.Queue[bytes | None] = asyncio.Queue()
         self._waiting = 0  # unread bytes
         self._room = asyncio.Event()
@@ -65,7 +67,8 @@ class SpdyConnection:
     """Multiplexes streams over a socket or WebSocket. ``source`` yields the peer's bytes, and ``write`` sends ours."""
 
     def __init__(self, source: AsyncIterator[bytes], write: Callable[[bytes], Awaitable[None]]) -> None:
-        self._source, self._write = source, write
+        self._source = source
+        self._write = write
         self.encoder = frames.Encoder()
         self._decoder = frames.Decoder()
         self._streams: dict[int, Stream] = {}
@@ -74,7 +77,8 @@ class SpdyConnection:
 
     async def open(self, headers: frames.Headers) -> Stream:
         """Open a new stream. Only the client side may call this."""
-        stream = self._streams[self._next] = Stream(self, self._next, headers)
+        stream = Stream(self, self._next, headers)
+        self._streams[self._next] = stream
         self._next += 2
         await self.send(self.encoder.syn_stream(stream.number, headers))
         return stream
@@ -112,7 +116,8 @@ class SpdyConnection:
             if len(self._streams) >= _MAX_STREAMS:
                 await self.send(self.encoder.reset(frame.stream, 3))
                 return True
-            stream = self._streams[frame.stream] = Stream(self, frame.stream, frame.headers)
+            stream = Stream(self, frame.stream, frame.headers)
+            self._streams[frame.stream] = stream
             await self.send(self.encoder.syn_reply(frame.stream))
             if frame.fin:
                 stream.feed(b"", fin=True)

@@ -28,7 +28,14 @@ _TAIL = (
 )
 DICTIONARY = b"".join(struct.pack(">I", len(w)) + w.encode() for w in _WORDS.split("|")) + _TAIL.encode()
 
-SYN_STREAM, SYN_REPLY, RST_STREAM, SETTINGS, PING, GOAWAY, HEADERS, WINDOW_UPDATE = 1, 2, 3, 4, 6, 7, 8, 9
+SYN_STREAM = 1
+SYN_REPLY = 2
+RST_STREAM = 3
+SETTINGS = 4
+PING = 6
+GOAWAY = 7
+HEADERS = 8
+WINDOW_UPDATE = 9
 FIN = 0x01
 _VERSION = 0x8003
 MAX_FRAME = 1 << 24
@@ -72,7 +79,8 @@ class Decoder:
         try:
             while len(self._buffer) >= at + 8:
                 first, second = struct.unpack_from(">II", self._buffer, at)
-                length, flags = second & 0xFFFFFF, second >> 24
+                length = second & 0xFFFFFF
+                flags = second >> 24
                 if len(self._buffer) < at + 8 + length:
                     return
                 body = bytes(self._buffer[at + 8 : at + 8 + length])
@@ -105,7 +113,8 @@ class Decoder:
         if self._inflate.unconsumed_tail:
             raise SpdyError(f"the headers of a frame are longer than {_MAX_HEADERS} bytes")
         (count,) = struct.unpack(">I", text[:4])
-        position, found = 4, {}
+        position = 4
+        found = {}
         for _ in range(count):
             pair = []
             for _ in range(2):

@@ -93,7 +93,9 @@ class Collector:
     """Takes the measurements for ``/metrics/cadvisor`` of the node whose state is in ``root``."""
 
     def __init__(self, runtime: object, root: Path, machine: MachineInfo) -> None:
-        self._runtime, self._root, self._machine = runtime, root, machine
+        self._runtime = runtime
+        self._root = root
+        self._machine = machine
         self._hierarchies = cgroups.mounted()
         self._layers = filesystems.FsStatsCache(inodes=False)
         self._pids: dict[str, int] = {}
@@ -102,7 +104,8 @@ class Collector:
     async def scrape(self, reading: Sample, running: list[ContainerStatus]) -> str:
         """Measure the running containers and return the text of the scrape."""
         running = [container for container in running if container.id in reading.containers]
-        self._pids = pids = {c.id: pid for c in running if (pid := self._pids.get(c.id) or await self._pid(c.id))}
+        pids = {c.id: pid for c in running if (pid := self._pids.get(c.id) or await self._pid(c.id))}
+        self._pids = pids
         node, measured = await asyncio.to_thread(self._measure_all, reading, [c for c in running if c.id in pids], pids)
         layers = await self._layers.get([each.layer for each in measured.values() if each.layer])
         for each in measured.values():
@@ -155,7 +158,8 @@ def collect(
 
     For a container that is not in ``measured``, only the runtime's CPU and memory figures in ``reading`` are known.
     """
-    scrape, usage = Scrape(), reading.node
+    scrape = Scrape()
+    usage = reading.node
     pods: dict[str, list[ContainerStatus]] = {}
     for container in running:
         if container.id in reading.containers:  # else it has just started or exited
@@ -170,7 +174,8 @@ def collect(
 def _add_pod(
     scrape: Scrape, uid: str, containers: list[ContainerStatus], reading: Sample, measured: Mapping[str, Measured]
 ) -> None:
-    first, at = containers[0], reading.node.timestamp
+    first = containers[0]
+    at = reading.node.timestamp
     pod = {"namespace": first.labels.get(POD_NAMESPACE, ""), "pod": first.labels.get(POD_NAME, "")}
     parts = [measured.get(container.id) or Measured() for container in containers]
     parent = next((part.pod_cgroup for part in parts if part.pod_cgroup), f"/pod{uid}")

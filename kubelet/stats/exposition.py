@@ -17,7 +17,8 @@ from minik8s.kubelet.stats.sample import Sample
 from minik8s.kubelet.stats.scrape import Family as Family
 from minik8s.kubelet.stats.scrape import Scrape
 
-_CPU, _MEMORY = "Cumulative cpu time consumed by the {} in core-seconds", "Current working set of the {} in bytes"
+_CPU = "Cumulative cpu time consumed by the {} in core-seconds"
+_MEMORY = "Current working set of the {} in bytes"
 CONTAINER_CPU = Family("container_cpu_usage_seconds_total", "counter", _CPU.format("container"))
 CONTAINER_MEMORY = Family("container_memory_working_set_bytes", "gauge", _MEMORY.format("container"))
 CONTAINER_START = Family(
@@ -53,9 +54,12 @@ def exposition(reading: Sample, running: Iterable[ContainerStatus]) -> str:
         stats = reading.containers.get(container.id)
         if stats is None:  # it has just started or exited
             continue
-        namespace, pod = container.labels.get(POD_NAMESPACE, ""), container.labels.get(POD_NAME, "")
+        namespace = container.labels.get(POD_NAMESPACE, "")
+        pod = container.labels.get(POD_NAME, "")
         labels = {"container": container_name(container), "namespace": namespace, "pod": pod}
-        at, cpu, memory = stats.timestamp, stats.cpu_usage_nano_seconds, stats.memory_working_set_bytes
+        at = stats.timestamp
+        cpu = stats.cpu_usage_nano_seconds
+        memory = stats.memory_working_set_bytes
         scrape.add(CONTAINER_CPU, labels, cpu / 1e9, at)
         scrape.add(CONTAINER_MEMORY, labels, memory, at)
         scrape.add(CONTAINER_START, labels, container.started_at / 1e9)

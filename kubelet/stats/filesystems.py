@@ -19,7 +19,8 @@ log = logging.getLogger(__name__)
 #: A scrape waits this long for a measurement, and then reports the previous one.
 _WAIT_SECONDS = 3.0
 #: A measurement is reused for this long, or for this many times as long as it took.
-_MIN_AGE_SECONDS, _AGE_FACTOR = 10.0, 20
+_MIN_AGE_SECONDS = 10.0
+_AGE_FACTOR = 20
 
 
 class FsStats(NamedTuple):
@@ -76,11 +77,13 @@ class FsStatsCache:
             used, inodes = await du.used(shared), await du.used(shared if self._inodes else (), inodes=True)
         except OSError as error:
             log.warning("cannot measure disk usage: %s", str(error) or type(error).__name__)
-            used, inodes = {}, {}
+            used = {}
+            inodes = {}
         for path in shared:
             whole = stats.pop(path)
             if path in used:
                 stats[path] = whole._replace(used=used[path], inodes_used=inodes.get(path, 0))
         now = current_world().monotonic()
-        self._stats, self._measured = stats, paths
+        self._stats = stats
+        self._measured = paths
         self._expires = now + max(_MIN_AGE_SECONDS, _AGE_FACTOR * (now - began))

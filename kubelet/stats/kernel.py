@@ -111,14 +111,16 @@ def locate(membership: str, container_id: str, hierarchies: Hierarchies) -> Cgro
     merely shares with the kubelet.
     """
     mounts = {os.path.basename(place): place for place in hierarchies.others} | hierarchies.mounts
-    name, directories = "", {}
+    name = ""
+    directories = {}
     for line in membership.splitlines():
         _, controllers, path = line.split(":", 2)
         parts = [part for part in PurePosixPath(path).parts[1:] if part != ".."]
         own = next((number for number, part in enumerate(parts, 1) if container_id in part), 0)
         for controller in controllers.split(",") if own else ():
             if controller in mounts and (directory := _directory(mounts[controller], parts[:own])):
-                name, directories[controller] = "/" + "/".join(parts[:own]), directory
+                name = "/" + "/".join(parts[:own])
+                directories[controller] = directory
     return Cgroup(name, directories) if directories else None
 
 

@@ -52,7 +52,8 @@ def _cpu(stat: str, ticks: int) -> int:
 def node_usage() -> NodeUsage:
     memory = machine.meminfo()
     cpu = _cpu(Path("/proc/stat").read_text(), os.sysconf("SC_CLK_TCK"))
-    total, available = memory["MemTotal"], memory["MemAvailable"]
+    total = memory["MemTotal"]
+    available = memory["MemAvailable"]
     return NodeUsage(time.time_ns(), cpu, total - available, available, total - memory["MemFree"], memory["AnonPages"])
 
 

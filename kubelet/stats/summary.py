@@ -28,7 +28,8 @@ def summary(
     the epoch. ``room`` holds the node's capacity and available amounts by eviction signal; if it is None, only CPU
     and memory are reported.
     """
-    at, node = _time(now.node.timestamp), now.node
+    at = _time(now.node.timestamp)
+    node = now.node
     usage = rate(before.node.cpu, node.cpu, before.node.timestamp, node.timestamp)
     stats: Object = {
         "nodeName": name,
@@ -43,7 +44,8 @@ def summary(
         },
     }
     if room is not None:
-        capacity, left = room.capacity, room.available
+        capacity = room.capacity
+        left = room.available
         stats["fs"] = {"time": at, **_disk(room), "usedBytes": capacity["nodefs.available"] - left["nodefs.available"]}
         processes = capacity["pid.available"] - left["pid.available"]
         stats["rlimit"] = {"time": at, "maxpid": capacity["pid.available"], "curproc": processes}
@@ -71,7 +73,8 @@ def _pod(one: Running, before: Sample, now: Sample, room: Observations | None) -
 def _container(container: ContainerStatus, stats: ContainerStats, earlier: ContainerStats | None) -> Object:
     """Build one container's stats. Without an earlier sample, its CPU rate is averaged since its start."""
     spent, since = (earlier.cpu_usage_nano_seconds, earlier.timestamp) if earlier else (0, container.started_at)
-    at, total = _time(stats.timestamp), stats.cpu_usage_nano_seconds
+    at = _time(stats.timestamp)
+    total = stats.cpu_usage_nano_seconds
     memory = {"workingSetBytes": stats.memory_working_set_bytes}
     if stats.memory_usage_bytes:
         memory |= {"usageBytes": stats.memory_usage_bytes, "rssBytes": stats.memory_rss_bytes}
@@ -94,7 +97,8 @@ def _cpu(at: str, usage: int, total: int) -> Object:
 
 def _disk(room: Observations) -> dict[str, int]:
     """Return the statistics of the node's file system, which holds all logs and volumes."""
-    total, free = room.capacity["nodefs.inodesFree"], room.available["nodefs.inodesFree"]
+    total = room.capacity["nodefs.inodesFree"]
+    free = room.available["nodefs.inodesFree"]
     amounts = {"availableBytes": room.available["nodefs.available"], "capacityBytes": room.capacity["nodefs.available"]}
     return {**amounts, "inodes": total, "inodesFree": free}
 

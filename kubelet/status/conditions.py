@@ -101,7 +101,8 @@ def _containers_ready(pod: Object, status: Object) -> Object:
         return {**condition, "reason": "PodFailed"}
     by_name = {s["name"]: s for s in (status.get("initContainerStatuses") or [])}
     by_name.update({s["name"]: s for s in (status.get("containerStatuses") or [])})
-    unready, unknown = [], []
+    unready = []
+    unknown = []
     for container in (*(c for c in spec.init_containers(pod) if spec.is_sidecar(c)), *spec.containers(pod)):
         entry = by_name.get(container["name"])
         if entry is None:

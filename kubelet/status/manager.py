@@ -23,7 +23,8 @@ def status_patch(old: Object, new: Object) -> Object:
     """Return the strategic merge patch from the ``old`` status to the ``new``; empty if they are equal."""
     patch: Object = {}
     for field in old.keys() | new.keys():
-        before, after = old.get(field), new.get(field)
+        before = old.get(field)
+        after = new.get(field)
         if before == after:
             continue
         if field in _KEYED and before:
@@ -157,7 +158,8 @@ class StatusManager:
             subresource="status",
         )
         # The watch may have been faster than this response, and may even have brought somebody's later write.
-        seen, written = self._versions.get(uid, ""), answer["metadata"].get("resourceVersion", "")
+        seen = self._versions.get(uid, "")
+        written = answer["metadata"].get("resourceVersion", "")
         if (uid in self._known or uid in self._wanted) and (not seen or (len(seen), seen) < (len(written), written)):
             self._known[uid] = answer.get("status") or {}
 

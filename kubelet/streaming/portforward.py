@@ -111,7 +111,8 @@ async def serve_websocket(socket: WebSocket, ports: list[int], connect: Connect)
 async def _forward_channel(
     socket: WebSocket, index: int, port: int, source: "asyncio.Queue[bytes | None]", connect: Connect
 ) -> None:
-    data, errors = bytes([2 * index]), bytes([2 * index + 1])
+    data = bytes([2 * index])
+    errors = bytes([2 * index + 1])
     number = struct.pack("<H", port)
     await socket.send(data + number)
     await socket.send(errors + number)

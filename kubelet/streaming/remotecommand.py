@@ -47,8 +47,10 @@ class Streams(Protocol):
 
 class WebSocketStreams:
     def __init__(self, socket: WebSocket, protocol: str, wanted: StreamOptions) -> None:
-        self._socket, self._wanted = socket, wanted
-        self._base64, self._v5 = "base64" in protocol, protocol.startswith("v5")
+        self._socket = socket
+        self._wanted = wanted
+        self._base64 = "base64" in protocol
+        self._v5 = protocol.startswith("v5")
 
     async def open(self) -> None:
         """Send an empty message on each output stream, as upstream does."""

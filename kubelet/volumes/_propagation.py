@@ -34,7 +34,8 @@ def limit(layout: Layout, mount: Mount) -> Mount:
 
 def possible(mount: Mount, mountinfo: str) -> Mount:
     """Return ``mount`` with the most propagation that its source allows, given the text of ``/proc/self/mountinfo``."""
-    source, tags = Path(os.path.realpath(mount.host_path)), {}
+    source = Path(os.path.realpath(mount.host_path))
+    tags = {}
     for line in mountinfo.splitlines():
         words = line.split(" ")
         target = Path(re.sub(r"\\([0-7]{3})", lambda match: chr(int(match[1], 8)), words[4]))

@@ -15,8 +15,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-_DATA, _NEW_DATA = "..data", "..data_tmp"
-_MAX_PATH, _MAX_NAME = 4096, 255
+_DATA = "..data"
+_NEW_DATA = "..data_tmp"
+_MAX_PATH = 4096
+_MAX_NAME = 255
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,7 +140,8 @@ def _link(directory: Path, within: Path = Path()) -> None:
     """Create and remove the visible symlinks in the real directory ``within``: one for each name that the payload has
     there.
     """
-    visible, data = directory / within, directory / _DATA / within
+    visible = directory / within
+    data = directory / _DATA / within
     wanted = set(os.listdir(data)) if data.is_dir() else set()
     present = {name for name in os.listdir(visible) if within.parts or not name.startswith("..")}
     for name in wanted - present:

@@ -80,8 +80,11 @@ class VolumeManager:
         new_certificates: "Callable[[], CertificateProjections] | None" = None,
     ) -> None:
         self.claims = claims
-        self._layout, self._references, self._tokens = layout, references, tokens
-        self._allocatable, self._root = allocatable, root
+        self._layout = layout
+        self._references = references
+        self._tokens = tokens
+        self._allocatable = allocatable
+        self._root = root
         self._written: dict[tuple[str, str], dict[str, atomic.File]] = {}
         self._new_certificates = new_certificates
         self._certificates: CertificateProjections | None = None
@@ -132,7 +135,8 @@ class VolumeManager:
             raise VolumeError(f"no volume plugin matched: {', '.join(kinds) or 'nothing given'}")
 
     def path(self, pod: Object, volume: Object) -> Path:
-        uid, name = pod["metadata"]["uid"], volume["name"]
+        uid = pod["metadata"]["uid"]
+        name = volume["name"]
         if "hostPath" in volume:
             return self.claims.host.find(volume["hostPath"]["path"])
         if _has_source(volume):
@@ -141,7 +145,8 @@ class VolumeManager:
         return self._layout.volume(uid, plugin, name)
 
     def _empty_dir(self, pod: Object, volume: Object) -> None:
-        path, source = self.path(pod, volume), volume["emptyDir"] or {}
+        path = self.path(pod, volume)
+        source = volume["emptyDir"] or {}
         if not path.exists():
             path.mkdir(mode=0o777, parents=True)
             path.chmod(0o777)
@@ -186,11 +191,13 @@ class VolumeManager:
 
         if "configMap" in volume:
             source = volume["configMap"]
-            name, mode = source["name"], source.get("defaultMode", DEFAULT_MODE)
+            name = source["name"]
+            mode = source.get("defaultMode", DEFAULT_MODE)
             return payload.config_map(lookup("ConfigMap", name), source, name, mode)
         if "secret" in volume:
             source = volume["secret"]
-            name, mode = source["secretName"], source.get("defaultMode", DEFAULT_MODE)
+            name = source["secretName"]
+            mode = source.get("defaultMode", DEFAULT_MODE)
             return payload.secret(lookup("Secret", name), source, name, mode)
         if "downwardAPI" in volume:
             source = volume["downwardAPI"]
@@ -228,7 +235,8 @@ class VolumeManager:
         for a subPath that escapes its volume.
         """
         volumes = {v["name"]: v for v in pod["spec"].get("volumes") or []}
-        planned, implicit = [], []
+        planned = []
+        implicit = []
         for mount in container.get("volumeMounts") or []:
             volume = volumes.get(mount["name"])
             if volume is None:
@@ -257,7 +265,8 @@ class VolumeManager:
         target = target if target.startswith("/") else f"/{target}"
         if "image" in volume:
             return Mount(target, "", True, image=volume["image"]["reference"], image_sub_path=sub)
-        source, within = str(self.path(pod, volume)), ""
+        source = str(self.path(pod, volume))
+        within = ""
         written = _backing(volume) is Backing.PAYLOAD
         readonly = bool(mount.get("readOnly")) or written
         readonly = readonly or (_has_source(volume) and self.claims.source(pod, volume).readonly)
@@ -265,7 +274,8 @@ class VolumeManager:
             readonly = readonly or self.claims.host.readonly(volume["hostPath"]["path"])
             for below in self.claims.host.below(volume["hostPath"]["path"]):
                 if Path(sub).is_relative_to(below.inside):
-                    source, sub = below.outside, str(Path(sub).relative_to(below.inside))
+                    source = below.outside
+                    sub = str(Path(sub).relative_to(below.inside))
                     readonly = readonly or below.readonly
                     break
         if sub:

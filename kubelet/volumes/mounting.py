@@ -12,7 +12,8 @@ from minik8s.kubelet.cri.shim import syscalls
 
 log = logging.getLogger(__name__)
 
-_MNT_DETACH, _UMOUNT_NOFOLLOW = 2, 8
+_MNT_DETACH = 2
+_UMOUNT_NOFOLLOW = 8
 _libc = None
 
 

@@ -20,7 +20,8 @@ _SERVER = re.compile(r"[A-Za-z0-9][-A-Za-z0-9._]*|\[?[0-9A-Fa-f:.]+(%[A-Za-z0-9]
 
 def arguments(source: Object, target: Path, options: Sequence[str]) -> list[str]:
     """Return the arguments of ``mount``. Raises VolumeError for an invalid server or path."""
-    server, path = source["server"], source["path"]
+    server = source["server"]
+    path = source["path"]
     if not _SERVER.fullmatch(server) or not path.startswith("/"):
         raise VolumeError(f"{server}:{path} is not a valid NFS export")
     if ":" in server and not server.startswith("["):

@@ -13,7 +13,8 @@ from minik8s.kubelet.volumes.payload import VolumeError
 
 _FOLDER = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 _FILE = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
-_FOLDER_MODE, _FILE_MODE = 0o2770, 0o660
+_FOLDER_MODE = 0o2770
+_FILE_MODE = 0o660
 #: Each level holds one descriptor. Files deeper than this keep their group.
 _MAX_DEPTH = 100
 

@@ -41,7 +41,8 @@ def config_map(obj: Object | None, source: Object, name: str, default_mode: int)
         if source.get("optional"):
             return {}
         raise VolumeError(f'configmap "{name}" not found')
-    texts, binary = obj.get("data") or {}, obj.get("binaryData") or {}
+    texts = obj.get("data") or {}
+    binary = obj.get("binaryData") or {}
 
     def read(key: str) -> bytes:
         return base64.b64decode(binary[key]) if key in binary else texts[key].encode()
@@ -62,7 +63,8 @@ def _select_keys(
     keys: Collection[str], read: Callable[[str], bytes], source: Object, default_mode: int, kind: str, name: str
 ) -> dict[str, File]:
     """Return the files for the keys in the source's ``items``, or for all keys. Only those are decoded."""
-    items, room = source.get("items"), SizeBudget()
+    items = source.get("items")
+    room = SizeBudget()
     if not items:
         return {key: File(room.take(read(key)), default_mode) for key in keys}
     files = {}
@@ -88,7 +90,8 @@ def downward_api(pod: Object, source: Object, default_mode: int, allocatable: di
     def field(path: str) -> str:
         return field_value(pod, path, ips, hosts)
 
-    files, room = {}, SizeBudget()
+    files = {}
+    room = SizeBudget()
     for item in source.get("items") or []:
         if item.get("fieldRef"):
             text = field(item["fieldRef"]["fieldPath"])

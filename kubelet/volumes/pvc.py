@@ -48,7 +48,8 @@ class ClaimVolumes:
     ) -> None:
         self._record_event = record_event
         self.host = host or HostPaths()
-        self.csi, self._layout = csi, layout
+        self.csi = csi
+        self._layout = layout
         self._claims = client.resource("v1", "persistentvolumeclaims")
         self._volumes = client.resource("v1", "persistentvolumes")
         self._sources: dict[tuple[str, str], Source] = {}
@@ -91,7 +92,8 @@ class ClaimVolumes:
             raise ClaimError(f"error processing PVC {where}: {error or type(error).__name__}") from None
         except ClaimError as error:
             raise ClaimError(f"error processing PVC {where}: {error}") from None
-        spec, readonly = found["spec"], bool((volume.get("persistentVolumeClaim") or {}).get("readOnly"))
+        spec = found["spec"]
+        readonly = bool((volume.get("persistentVolumeClaim") or {}).get("readOnly"))
         _check_use(pod, volume["name"], spec.get("volumeMode") or "Filesystem")
         if "csi" in spec:
             return Source(await self.csi.set_up(pod, volume, found, claim=claim, readonly=readonly), readonly)
@@ -120,7 +122,8 @@ class ClaimVolumes:
         return path
 
     async def _from_server(self, pod: Object, name: str, source: Object, options: Sequence[str] = ()) -> Source:
-        path, readonly = self._layout.volume(meta.uid(pod), "nfs", name), bool(source.get("readOnly"))
+        path = self._layout.volume(meta.uid(pod), "nfs", name)
+        readonly = bool(source.get("readOnly"))
         await nfs.set_up(source, path, options, readonly=readonly)
         return Source(path, readonly)
 

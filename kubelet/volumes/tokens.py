@@ -16,7 +16,8 @@ _DAY = 24 * 3600.0
 
 class _Token:
     def __init__(self, value: str, issued: float, expires: float) -> None:
-        self.value, self.expires = value, expires
+        self.value = value
+        self.expires = expires
         self.renew_at = issued + min((expires - issued) * 0.8, _DAY)
 
 
@@ -35,7 +36,8 @@ class TokenManager:
     async def ensure(self, pod: Object, source: Object) -> None:
         """Request a token unless the cached one is fresh. If renewal fails, the old token is kept until it expires."""
         key = self._key(pod, source)
-        token, now = self._tokens.get(key), current_world().time()
+        token = self._tokens.get(key)
+        now = current_world().time()
         if token is not None and now < token.renew_at:
             return
         try:

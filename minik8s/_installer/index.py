@@ -120,7 +120,8 @@ def _tls(config: PipConfig, url: str) -> ssl.SSLContext:
 
 def _credentials(config: PipConfig, url: str) -> str:
     """Return ``user:password`` for this URL's host: those in the index's URL, else in ``~/.netrc``."""
-    index, parts = urlsplit(config.index_url), urlsplit(url)
+    index = urlsplit(config.index_url)
+    parts = urlsplit(url)
     if index.username and (index.scheme, index.hostname, index.port) == (parts.scheme, parts.hostname, parts.port):
         return f"{unquote(index.username)}:{unquote(index.password or '')}"
     with contextlib.suppress(OSError, netrc.NetrcParseError):

@@ -59,5 +59,6 @@ class AddressPool:
     def _hold(self, holder: str, address: Address) -> Address:
         if self._held.get(holder) != address:
             self.release(holder)
-            self._held[holder], self._holders[address] = address, holder
+            self._held[holder] = address
+            self._holders[address] = holder
         return address

@@ -15,9 +15,14 @@ from minik8s.apimachinery.meta import Object
 
 FORM = re.compile(r"([a-z0-9]{6})\.([a-z0-9]{16})")
 GROUP_FORM = re.compile(r"system:bootstrappers:[a-z0-9:-]{0,255}[a-z0-9]")
-TYPE, NAMESPACE, PREFIX = "bootstrap.kubernetes.io/token", "kube-system", "bootstrap-token-"
+TYPE = "bootstrap.kubernetes.io/token"
+NAMESPACE = "kube-system"
+PREFIX = "bootstrap-token-"
 #: The discovery ConfigMap, its namespace, its kubeconfig key, and the prefix of its signature keys.
-INFO, INFO_NAMESPACE, INFO_KUBECONFIG, SIGNATURE = "cluster-info", "kube-public", "kubeconfig", "jws-kubeconfig-"
+INFO = "cluster-info"
+INFO_NAMESPACE = "kube-public"
+INFO_KUBECONFIG = "kubeconfig"
+SIGNATURE = "jws-kubeconfig-"
 
 
 def data(secret: Object) -> dict[str, str]:

@@ -77,7 +77,8 @@ class Schedule:
         self._every = 0
         if text.startswith(("TZ=", "CRON_TZ=")):
             prefix, _, rest = text.partition(" ")
-            name, text = prefix.partition("=")[2], rest.strip()
+            name = prefix.partition("=")[2]
+            text = rest.strip()
             try:
                 self._zone = load_zone(name)
             except ScheduleError as error:
@@ -109,7 +110,8 @@ class Schedule:
         return None
 
     def _matches(self, day: date) -> bool:
-        in_month, in_week = day.day in self._days, day.isoweekday() % 7 in self._weekdays
+        in_month = day.day in self._days
+        in_week = day.isoweekday() % 7 in self._weekdays
         return day.month in self._months and (in_month or in_week if self._either_day else in_month and in_week)
 
     def _first_in(self, day: date, hour: int, after: float) -> float | None:
@@ -138,7 +140,8 @@ class Schedule:
             found = None
             candidate = self.next_after(start)
             while candidate is not None and candidate <= now:
-                found, candidate = candidate, self.next_after(candidate)
+                found = candidate
+                candidate = self.next_after(candidate)
             if found is not None or start == earliest:
                 return found
         return None
@@ -172,7 +175,8 @@ def _range(text: str, bounds: Bounds) -> tuple[range, bool]:
     low, *high = span.split("-")
     star = low in ("*", "?")
     if star:
-        start, end = bounds.low, bounds.high
+        start = bounds.low
+        end = bounds.high
     else:
         start = _number(low, bounds.names)
         if len(high) > 1:

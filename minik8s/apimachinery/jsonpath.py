@@ -197,7 +197,9 @@ def _subscript(text: str) -> list[_Step]:
     bounds = re.fullmatch(r"(-?\d{1,18})?(?:(:)(-?\d{1,18})?(?::(-?\d{1,18})?)?)?", ":" if text == "*" else text)
     if not bounds:
         raise JSONPathError(f"invalid array index {text}")
-    start, stop, step = int(bounds[1] or 0), int(bounds[3]) if bounds[3] else None, int(bounds[4] or 1)
+    start = int(bounds[1] or 0)
+    stop = int(bounds[3]) if bounds[3] else None
+    step = int(bounds[4] or 1)
     return [partial(_slice, start, stop if bounds[2] else (start + 1 or None), step, not bounds[2])]
 
 

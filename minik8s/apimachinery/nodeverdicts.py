@@ -10,7 +10,8 @@ from typing import NamedTuple
 ANNOTATION = "scheduler.minik8s.io/node-verdicts"
 
 #: Bounds on the size of an event: the distinct verdicts, and the characters of all node names together.
-_MAX_VERDICTS, _MAX_NAME_CHARACTERS = 32, 4096
+_MAX_VERDICTS = 32
+_MAX_NAME_CHARACTERS = 4096
 #: The names that are kept of a group that is too large to list.
 _EXAMPLES = 3
 
@@ -32,7 +33,8 @@ def encode(nodes: Mapping[tuple[str, ...], Sequence[str]]) -> str:
     if len(groups) > _MAX_VERDICTS:
         others = [name for _, names in groups[_MAX_VERDICTS - 1 :] for name in names]
         groups[_MAX_VERDICTS - 1 :] = [(("other reasons",), others)]
-    rows, left = [], _MAX_NAME_CHARACTERS
+    rows = []
+    left = _MAX_NAME_CHARACTERS
     for position, (reasons, names) in reversed(list(enumerate(groups, 1))):
         kept = names if sum(map(len, names)) <= left // position else names[:_EXAMPLES]
         left -= sum(map(len, kept))

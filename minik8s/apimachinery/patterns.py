@@ -11,7 +11,8 @@ from minik8s.componentbase import optional
 #: Larger programs use a plain search, which is slower but never runs out of memory. Real patterns are far smaller.
 _LARGE = 10_000
 #: The DFA cache size for small programs; RE2 resets the cache when it is full. Its default is 8 MB.
-_SMALL, _SMALL_MEMORY = 1000, 1 << 20
+_SMALL = 1000
+_SMALL_MEMORY = 1 << 20
 
 #: Maps RE2's error messages to Go's.
 _GO_MESSAGES = {

@@ -45,7 +45,8 @@ def default_pod(pod: Object) -> None:
 
 def _default_own_requests(own: Object, spec: Object) -> None:
     """Default missing pod-level requests to the sum of the containers' requests, else to the pod-level limits."""
-    limits, requests = own.get("limits") or {}, own.get("requests") or {}
+    limits = own.get("limits") or {}
+    requests = own.get("requests") or {}
     if limits or requests:
         asked = podresources.of_containers(spec, "requests")
         by_containers = {name: str(amount) for name, amount in asked.items() if name in ("cpu", "memory")}

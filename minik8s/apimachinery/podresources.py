@@ -136,11 +136,13 @@ def qos_class(spec: Object) -> str:
 
     If pod-level resources are set, only they are considered.
     """
-    guaranteed, anything = True, False
+    guaranteed = True
+    anything = False
     who = [spec] if spec.get("resources") else [*(spec.get("initContainers") or ()), *(spec.get("containers") or ())]
     for one in who:
         resources = one.get("resources") or {}
-        limits, requests = _compute(resources.get("limits")), _compute(resources.get("requests"))
+        limits = _compute(resources.get("limits"))
+        requests = _compute(resources.get("requests"))
         anything = anything or bool(limits or requests)
         if set(limits) != set(_COMPUTE) or {**limits, **requests} != limits:
             guaranteed = False

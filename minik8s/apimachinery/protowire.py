@@ -26,7 +26,8 @@ def wire(data: bytes) -> Iterator[tuple[int, int, Any]]:
             end = position + size
             if end > len(data):
                 raise EOFError("unexpected EOF")
-            value, position = data[position:end], end
+            value = data[position:end]
+            position = end
         yield tag >> 3, wire_type, value
 
 
@@ -39,7 +40,8 @@ def packed(data: bytes) -> Iterator[int]:
 
 def varint(data: bytes, position: int) -> tuple[int, int]:
     """Decode the varint at ``position``. Return its value and the position after it."""
-    number = shift = 0
+    number = 0
+    shift = 0
     while True:
         byte = data[position]
         position += 1

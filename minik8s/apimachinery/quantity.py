@@ -22,7 +22,8 @@ _EXPONENT = re.compile(r"[eE]([+-]?\d+)", re.ASCII)
 _NANO = -9
 _MAX_BINARY = (1 << 63) - 1
 # Bounds the cost of exact arithmetic on 10**exponent for hostile input. Values within it also fit a float.
-_MAX_LENGTH = _MAX_EXPONENT = 100
+_MAX_LENGTH = 100
+_MAX_EXPONENT = 100
 
 FORMAT_WRONG = "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
 _SUFFIX_WRONG = "unable to parse quantity's suffix"
@@ -103,7 +104,8 @@ class Quantity:
                     whole //= 1024
                     power += 1
                 return f"{whole}{_BINARY_SUFFIX[power]}"
-        mantissa, exponent = self.unscaled, self.scale
+        mantissa = self.unscaled
+        exponent = self.scale
         while mantissa % 10 == 0:
             mantissa //= 10
             exponent += 1
@@ -164,7 +166,8 @@ def _binary(text: str, digits: str, fraction: str, unscaled: int, power: int) ->
         return Quantity(amount, 0, BINARY_SI)
     amount, scale = _at_least_nano(amount, -len(fraction))
     if abs(amount) > _MAX_BINARY * 10**-scale:
-        amount, scale = (_MAX_BINARY if amount > 0 else -_MAX_BINARY), 0
+        amount = _MAX_BINARY if amount > 0 else -_MAX_BINARY
+        scale = 0
     small = 0 < abs(amount) < 10**-scale
     return Quantity(amount, scale, DECIMAL_SI if small else BINARY_SI)
 

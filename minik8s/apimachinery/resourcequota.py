@@ -26,7 +26,8 @@ class Evaluator:
     """
 
     def __init__(self, group: str, plural: str, alias: str = "") -> None:
-        self.group, self.plural = group, plural
+        self.group = group
+        self.plural = plural
         self.count = f"count/{plural}.{group}" if group else f"count/{plural}"
         self._names = (self.count, alias) if alias else (self.count,)
 
@@ -124,7 +125,8 @@ class PodEvaluator(Evaluator):
         return "must specify " + "; ".join(f"{name} for: {','.join(sorted(lacking[name]))}" for name in sorted(lacking))
 
     def in_scope(self, selector: Object, obj: Object) -> bool:
-        scope, spec = selector.get("scopeName"), obj["spec"]
+        scope = selector.get("scopeName")
+        spec = obj["spec"]
         if scope in ("Terminating", "NotTerminating"):
             return _is_terminating(obj) == (scope == "Terminating")
         if scope in ("BestEffort", "NotBestEffort"):
@@ -171,7 +173,8 @@ def selects(selector: Object, present: list[str]) -> bool:
     """Report whether a quota scope selector (``Exists``, ``DoesNotExist``, ``In`` or ``NotIn``) matches ``present``, an
     object's values for that scope, such as its priority class name.
     """
-    operator, values = selector.get("operator"), selector.get("values") or ()
+    operator = selector.get("operator")
+    values = selector.get("values") or ()
     if operator == "Exists":
         return bool(present)
     if operator == "DoesNotExist":
@@ -206,7 +209,8 @@ class ServiceEvaluator(Evaluator):
 
     def usage(self, obj: Object) -> Amounts:
         spec = obj.get("spec") or {}
-        ports, kind = spec.get("ports") or [], spec.get("type")
+        ports = spec.get("ports") or []
+        kind = spec.get("type")
         node_ports = len(ports) if kind in ("NodePort", "LoadBalancer") else 0
         if kind == "LoadBalancer" and spec.get("allocateLoadBalancerNodePorts") is False:
             node_ports = sum(bool(port.get("nodePort")) for port in ports)
@@ -219,7 +223,8 @@ class ServiceEvaluator(Evaluator):
 
 _CLASS_ANNOTATION = "volume.beta.kubernetes.io/storage-class"
 _OF_CLASS = ".storageclass.storage.k8s.io/"
-_CLAIMS, _STORAGE = "persistentvolumeclaims", "requests.storage"
+_CLAIMS = "persistentvolumeclaims"
+_STORAGE = "requests.storage"
 
 
 class ClaimEvaluator(Evaluator):

@@ -13,7 +13,14 @@ from typing import Any, NamedTuple
 from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import FieldError, aggregate, forbidden_field, invalid_value, quote, required
 
-IN, NOT_IN, EXISTS, NOT_EXISTS, EQUALS, NOT_EQUALS, GREATER, LESS = "in", "notin", "exists", "!", "=", "!=", "gt", "lt"
+IN = "in"
+NOT_IN = "notin"
+EXISTS = "exists"
+NOT_EXISTS = "!"
+EQUALS = "="
+NOT_EQUALS = "!="
+GREATER = "gt"
+LESS = "lt"
 
 
 class SelectorError(ValueError):
@@ -145,7 +152,8 @@ class _Indexed(Selector):
         if result is None:
             if len(self._results) >= 4096:
                 self._results.clear()
-            result = self._results[key, value] = all(r.matches({key: value}) for r in self._by_key[key])
+            result = all(r.matches({key: value}) for r in self._by_key[key])
+            self._results[key, value] = result
         return result
 
 
@@ -328,7 +336,9 @@ def validate_label_selector(selector: Mapping[str, Any] | None, path: str) -> li
 def _validate_expression(expression: Mapping[str, Any], path: str) -> list[FieldError]:
     """Return the validation errors of a ``LabelSelectorRequirement``."""
     found: list[FieldError] = []
-    operator, values, key = expression.get("operator", ""), expression.get("values") or (), expression.get("key", "")
+    operator = expression.get("operator", "")
+    values = expression.get("values") or ()
+    key = expression.get("key", "")
     if operator in ("In", "NotIn"):
         if not values:
             found.append(required(f"{path}.values", "must be specified when `operator` is 'In' or 'NotIn'"))
@@ -408,7 +418,9 @@ def parse_fields(text: str) -> FieldSelector:
 
 
 def _split_fields(text: str) -> list[str]:
-    parts, start, escaped = [], 0, False
+    parts = []
+    start = 0
+    escaped = False
     for i, c in enumerate(text):
         if escaped:
             escaped = False
@@ -421,7 +433,8 @@ def _split_fields(text: str) -> list[str]:
 
 
 def _unescape(text: str) -> str:
-    out, escaped = [], False
+    out = []
+    escaped = False
     for c in text:
         if escaped:
             if c not in "\\,=":

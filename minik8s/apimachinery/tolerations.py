@@ -19,5 +19,7 @@ def tolerates(toleration: Object, key: str, value: str, effect: str) -> bool:
 
 def matching(tolerations: Iterable[Object], taint: Object) -> list[Object]:
     """Return the tolerations that tolerate a Node's ``taint``."""
-    key, value, effect = taint["key"], taint.get("value") or "", taint["effect"]
+    key = taint["key"]
+    value = taint.get("value") or ""
+    effect = taint["effect"]
     return [toleration for toleration in tolerations if tolerates(toleration, key, value, effect)]

@@ -125,7 +125,8 @@ def find_matching_volume(
     chooses among the others. The scheduler passes ``node_labels``, to check the volumes' node affinity, and
     ``taken``, the names of the volumes that it has already chosen for other claims.
     """
-    wanted, storage_class = size_of(claim["spec"]), class_of(claim)
+    wanted = size_of(claim["spec"])
+    storage_class = class_of(claim)
     selector = claim["spec"].get("selector")
     chosen = from_label_selector(selector) if selector else None
     best: tuple[quantity.Quantity, Object] | None = None

@@ -54,7 +54,8 @@ def initialized(node: Object, provider_id: str, labels: dict[str, str]) -> Objec
     """Return the patch that sets a Node's providerID and missing labels and removes the uninitialized taint, or None if
     it is initialized.
     """
-    spec, has = node.get("spec") or {}, node["metadata"].get("labels") or {}
+    spec = node.get("spec") or {}
+    has = node["metadata"].get("labels") or {}
     taints = spec.get("taints") or []
     left = [taint for taint in taints if taint["key"] != UNINITIALIZED]
     if spec.get("providerID") and left == taints:

@@ -72,7 +72,8 @@ class ServiceController:
     def _updated(self, old: Object, new: Object) -> None:
         if wants_balancer(old) or wants_balancer(new):
             for field, reason in _CHANGE_REASONS.items():
-                before, after = old["spec"].get(field), new["spec"].get(field)
+                before = old["spec"].get(field)
+                after = new["spec"].get(field)
                 if before != after:
                     self.events.event(new, "Normal", reason, f"{_shown(before)} -> {_shown(after)}")
         if wants_balancer(new) and _ingress_entries(old) and not _ingress_entries(new):
@@ -137,7 +138,8 @@ class ServiceController:
     async def _ensure(self, key: str, service: Object) -> None:
         nodes = self.nodes_for(service)
         names = frozenset(meta.name(node) for node in nodes)
-        before, new = self._served.get(key), not _ingress_entries(service)
+        before = self._served.get(key)
+        new = not _ingress_entries(service)
         if new:
             self.events.event(service, "Normal", "EnsuringLoadBalancer", "Ensuring load balancer")
         if not any(map(_serves, self._nodes.list())) and before != names:

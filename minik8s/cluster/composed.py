@@ -261,7 +261,8 @@ def _resume(interrupted: Path) -> None:
     with _engine() as api:
         for entry in _services(api, api.inspect_container(socket.gethostname())):
             details = api.inspect_container(entry["Id"])
-            state, host = details["State"], details["HostConfig"]
+            state = details["State"]
+            host = details["HostConfig"]
             stopped = state["Status"] == "exited" and datetime.fromisoformat(state["FinishedAt"]).timestamp() > since
             restarts = host["RestartPolicy"]["Name"] == "unless-stopped"
             if stopped and restarts and not host["NetworkMode"].startswith("container:"):
@@ -314,7 +315,8 @@ def _end(*_: object) -> NoReturn:
 
 
 def _admin(options: argparse.Namespace) -> None:
-    content, beside = options.kubeconfig.read_bytes(), options.beside / "kubeconfig"
+    content = options.kubeconfig.read_bytes()
+    beside = options.beside / "kubeconfig"
     signal.signal(signal.SIGTERM, _end)
     signal.signal(signal.SIGINT, _end)
     if (options.pods / _INTERRUPTED).exists():

@@ -20,7 +20,8 @@ from minik8s.componentbase import statefile
 
 _AUTHORITIES = ("ca", "etcd/ca", "front-proxy-ca")
 #: Certificates are checked this many times per lifetime, and at least once a day.
-_CHECKS_PER_LIFETIME, _MAX_INTERVAL = 12, 86_400.0
+_CHECKS_PER_LIFETIME = 12
+_MAX_INTERVAL = 86_400.0
 _TIMEOUT = 30.0
 
 

@@ -156,7 +156,8 @@ def _reserved(descriptor: int) -> list[tuple[int, int, list[int]]]:
 
     Another user's file counts only for that user's own processes.
     """
-    found, owner = [], os.fstat(descriptor).st_uid
+    found = []
+    owner = os.fstat(descriptor).st_uid
     for line in os.pread(descriptor, _MAX_FILE_BYTES, 0).decode(errors="replace").splitlines():
         with contextlib.suppress(ValueError, OSError):
             pid, network, *ports = map(int, line.split())
@@ -194,7 +195,8 @@ class Reservations:
 
         Other users' reservations are included if their files are readable.
         """
-        entries, ours = [*self._entries, *_reserved_by_others()], _network()
+        entries = [*self._entries, *_reserved_by_others()]
+        ours = _network()
         return {port for pid, network, ports in entries if pid != supervisor and network == ours for port in ports}
 
     def add(self, supervisor: int, ports: set[int]) -> None:

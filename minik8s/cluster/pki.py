@@ -56,7 +56,8 @@ def components(options: argparse.Namespace) -> list[Component]:
 
 
 def _member(name: str) -> Component:
-    sans, store = (name, *_LOCAL), "etcd/ca"
+    sans = (name, *_LOCAL)
+    store = "etcd/ca"
     requests = [Request(f"etcd/{use}", name, (), sans, True, True, store) for use in ("server", "peer")]
     return Component(name, tuple(requests), ("etcd/ca.crt",))
 
@@ -91,7 +92,8 @@ def _controllers(name: str, url: str) -> Component:
 
 
 def _kubelet(node: str, address: str, url: str) -> Component:
-    user, groups = f"system:node:{node}", ("system:nodes",)
+    user = f"system:node:{node}"
+    groups = ("system:nodes",)
     requests = (
         Request("kubelet", user, groups, client=True),
         Request("kubelet-server", user, groups, (node, address), server=True),
@@ -172,7 +174,8 @@ def _write_all(folder: Path, cluster: str, wanted: list[Component]) -> list[str]
 def _write(component: Component, pki: Pki, cluster: str) -> None:
     own = pki.below(f"components/{component.name}")
     for file in component.shared:
-        target, content = own.folder / file, (pki.folder / file).read_bytes()
+        target = own.folder / file
+        content = (pki.folder / file).read_bytes()
         target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         if not target.exists() or target.read_bytes() != content:
             write(target, content, 0o600 if target.suffix == ".key" else 0o644)

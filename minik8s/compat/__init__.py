@@ -95,7 +95,8 @@ class _PatchingLoader:
     """Runs a module's own loader, then adds the old names."""
 
     def __init__(self, loader: Any, rows: str) -> None:
-        self._loader, self._rows = loader, rows
+        self._loader = loader
+        self._rows = rows
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._loader, name)

@@ -11,11 +11,18 @@ from dataclasses import dataclass
 
 _NETLINK_NETFILTER = 12
 _CTNETLINK = 1 << 8
-_NEW, _GET, _DELETE = _CTNETLINK | 0, _CTNETLINK | 1, _CTNETLINK | 2
-_REQUEST, _ACK, _DUMP = 0x1, 0x4, 0x300
-_ERROR, _DONE = 2, 3
-_ORIGINAL, _REPLY = 1, 2
-_IP, _PROTO = 1, 2
+_NEW = _CTNETLINK | 0
+_GET = _CTNETLINK | 1
+_DELETE = _CTNETLINK | 2
+_REQUEST = 0x1
+_ACK = 0x4
+_DUMP = 0x300
+_ERROR = 2
+_DONE = 3
+_ORIGINAL = 1
+_REPLY = 2
+_IP = 1
+_PROTO = 2
 _UDP = 17
 _NOT_FOUND = 2
 _NESTED = 0x3FFF
@@ -108,8 +115,10 @@ def _address(tuple_: Mapping[int, bytes], *, source: bool) -> str:
 
 def _flow(body: bytes) -> Flow | None:
     attributes = _attributes(body)
-    original, reply = _attributes(attributes[_ORIGINAL]), _attributes(attributes[_REPLY])
-    proto, reply_proto = _attributes(original[_PROTO]), _attributes(reply[_PROTO])
+    original = _attributes(attributes[_ORIGINAL])
+    reply = _attributes(attributes[_REPLY])
+    proto = _attributes(original[_PROTO])
+    reply_proto = _attributes(reply[_PROTO])
     if proto[1] != bytes((_UDP,)):
         return None
     raw = attributes[_ORIGINAL]

@@ -39,7 +39,8 @@ class Hierarchies:
 def parse_mountinfo(text: str) -> Hierarchies:
     """Parse ``/proc/self/mountinfo``. A cgroup2 mount counts only if v1 has neither the memory nor the cpu controller."""
     v1: dict[str, str] = {}
-    v2, places = "", []
+    v2 = ""
+    places = []
     for line in text.splitlines():
         left, _, right = line.partition(" - ")
         place = left.split()[4].replace("\\040", " ")

@@ -45,7 +45,8 @@ class Protocol(HttpToolsProtocol):
         #: Bytes received since the last parser callback: unfinished headers or trailers.
         self._pending = 0
         self._refused = False
-        self._application, self.app = self.app, self._run_application
+        self._application = self.app
+        self.app = self._run_application
 
     async def _run_application(self, scope: Any, receive: Any, send: Any) -> None:
         """Run the application, then mark a closed connection as disconnected, or uvicorn would log the unfinished
@@ -121,7 +122,8 @@ class Protocol(HttpToolsProtocol):
     def take_over(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         """Hijack the connection and return it as streams. The caller writes the response headers and closes it."""
         if self.cycle is not None:  # else the connection is lost already
-            self.cycle.response_started = self.cycle.response_complete = True
+            self.cycle.response_started = True
+            self.cycle.response_complete = True
         self.connections.discard(self)
         loop = asyncio.get_running_loop()
         reader = asyncio.StreamReader(loop=loop)
@@ -129,7 +131,8 @@ class Protocol(HttpToolsProtocol):
         transport = self.transport
         transport.set_protocol(protocol)
         protocol.connection_made(transport)
-        early, self._early = self._early, b""
+        early = self._early
+        self._early = b""
         transport.resume_reading()
         if early:
             reader.feed_data(early)

@@ -20,7 +20,8 @@ def run_exec_plugin(program: dict[str, Any], cluster: dict[str, Any]) -> dict[st
 
     ``program`` is the user's ``exec`` section and ``cluster`` the cluster's entry.
     """
-    name, api_version = program.get("command") or "", program.get("apiVersion") or "client.authentication.k8s.io/v1"
+    name = program.get("command") or ""
+    api_version = program.get("apiVersion") or "client.authentication.k8s.io/v1"
     if not name:
         raise ExecPluginError("exec names no command")
     interactive = program.get("interactiveMode") != "Never" and sys.stdin is not None and sys.stdin.isatty()

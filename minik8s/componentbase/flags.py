@@ -41,7 +41,8 @@ def duration(text: str) -> float:
     if text == "0":
         return 0.0
     sign, rest = (-1, text[1:]) if text.startswith("-") else (1, text)
-    total, position = 0.0, 0
+    total = 0.0
+    position = 0
     for match in _DURATION.finditer(rest):
         if match.start() != position:
             break
@@ -151,7 +152,8 @@ def _name(field: "dataclasses.Field[Any]") -> str:
 
 def _add(parser: argparse.ArgumentParser, name: str, field: "dataclasses.Field[Any]") -> None:
     about = field.metadata
-    read, shown = about["read"], about["shown"]
+    read = about["read"]
+    shown = about["shown"]
 
     def checked(text: str) -> Any:
         try:

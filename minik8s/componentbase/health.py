@@ -30,7 +30,9 @@ class HealthServer:
 
     def __init__(self, host: str, port: int, *, cert_file: str = "", key_file: str = "", metrics: bool = True) -> None:
         """Configure the server. Pass ``metrics=False`` to hide ``/metrics`` on an address that other hosts can reach."""
-        self.host, self.port, self._metrics = host, port, metrics
+        self.host = host
+        self.port = port
+        self._metrics = metrics
         self._tls = (cert_file, key_file)
         self._checks: list[tuple[str, Check, bool]] = [("ping", lambda: None, False)]
         self._slis = HealthMetrics()
@@ -65,9 +67,11 @@ class HealthServer:
 
     async def __call__(self, scope: dict[str, Any], receive: Any, send: Any) -> None:
         """Handle a request as plain ASGI; a framework for four paths would cost memory in every process."""
-        path, media = scope["path"].removesuffix("/") or "/", b"text/plain; charset=utf-8"
+        path = scope["path"].removesuffix("/") or "/"
+        media = b"text/plain; charset=utf-8"
         if scope["method"] not in ("GET", "HEAD"):
-            code, text = 405, "Method Not Allowed"
+            code = 405
+            text = "Method Not Allowed"
         elif path in ("/healthz", "/livez", "/readyz"):
             query = parse_qs(scope["query_string"].decode("latin-1"), keep_blank_values=True)
             code, text = self._checked(path, verbose="verbose" in query)
@@ -75,10 +79,12 @@ class HealthServer:
             # Imported on the first scrape: most processes of a short-lived cluster are never scraped.
             from prometheus_client import generate_latest
 
-            code, text = 200, generate_latest(current_world().metrics_registry).decode()
+            code = 200
+            text = generate_latest(current_world().metrics_registry).decode()
             media = MEDIA_TYPE.encode()
         elif path == "/metrics/slis" and self._metrics:
-            code, text = 200, self._slis.render()
+            code = 200
+            text = self._slis.render()
             media = MEDIA_TYPE.encode()
         else:
             code, text = (200, self._texts[path]) if path in self._texts else (404, "Not Found")

@@ -61,6 +61,7 @@ class Collector:
         if self._frozen_at is not None and (
             blocks < self._peak // 2 or time.monotonic() - self._frozen_at > _THAW_SECONDS
         ):
-            self._frozen_at, self._peak = None, blocks
+            self._frozen_at = None
+            self._peak = blocks
             gc.unfreeze()
         gc.collect()

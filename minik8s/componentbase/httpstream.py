@@ -28,7 +28,8 @@ _NAME = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")
 _CONTROL = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
 _HEX = re.compile(rb"[0-9a-fA-F]{1,16}")
 #: OpenSSL's verify codes for an expired certificate, and for a host name or IP mismatch.
-_EXPIRED, _MISMATCHES = 10, (62, 64)
+_EXPIRED = 10
+_MISMATCHES = (62, 64)
 Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 
@@ -75,7 +76,9 @@ class StreamedResponse:
         self._empty = method == "HEAD" or self.status in (204, 304)
         self.length = None if self._chunked or self.status in (204, 304) else _length(lengths)
         self.listed = [pair for pair in self.listed if pair[0] not in _FRAMING]
-        self.head, self.reader, self.writer = head, reader, writer
+        self.head = head
+        self.reader = reader
+        self.writer = writer
         #: The task that sends the rest of the request body.
         self.sending: asyncio.Task[None] | None = None
         #: Whether to leave the connection open after the body. A caller that sets this must close it.

@@ -74,10 +74,8 @@ class Config(NamedTuple):
 
     @classmethod
     def in_cluster(cls) -> "Config":
-        host, port = (
-            os.environ.get("KUBERNETES_SERVICE_HOST"),
-            os.environ.get("KUBERNETES_SERVICE_PORT", "443"),
-        )
+        host = os.environ.get("KUBERNETES_SERVICE_HOST")
+        port = os.environ.get("KUBERNETES_SERVICE_PORT", "443")
         if not host:
             raise ConfigError("not inside a cluster: KUBERNETES_SERVICE_HOST is not set")
         if ":" in host:
@@ -97,12 +95,14 @@ class Config(NamedTuple):
     ) -> "Config":
         """Build a Config from kubeconfig files. If several define the same name, the first wins."""
         paths = [path] if isinstance(path, str) else path
-        document, path = merged(paths), ", ".join(paths)
+        document = merged(paths)
+        path = ", ".join(paths)
         name = context or document.get("current-context") or ""
         if not (name or (cluster and user)):
             raise ConfigError(f"{path}: current-context is not set")
         chosen = {} if cluster and user and not name else _named(document, "contexts", name, path).get("context") or {}
-        where, who = cluster or chosen.get("cluster") or "", user or chosen.get("user")
+        where = cluster or chosen.get("cluster") or ""
+        who = user or chosen.get("user")
         server = _named(document, "clusters", where, path).get("cluster") or {}
         account = (_named(document, "users", who, path).get("user") or {}) if who else {}
         if not server.get("server"):
@@ -179,7 +179,8 @@ class Config(NamedTuple):
         """
         if self.insecure_skip_tls_verify:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-            context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+            context.check_hostname = False
+            context.verify_mode = ssl.CERT_NONE
         elif not self.ca:
             from minik8s.componentbase import truststore
 

@@ -106,7 +106,8 @@ def merged(paths: list[str]) -> dict[str, Any]:
     """Merge kubeconfig files and make their paths absolute. The first file to set a name or ``current-context`` wins."""
     whole: dict[str, Any] = {section: [] for section in SECTIONS}
     for path in paths:
-        document, folder = read(path), os.path.dirname(os.path.abspath(path))
+        document = read(path)
+        folder = os.path.dirname(os.path.abspath(path))
         whole["current-context"] = whole.get("current-context") or document.get("current-context")
         for section, one in SECTIONS.items():
             taken = {entry["name"] for entry in whole[section]}

@@ -13,7 +13,8 @@ from minik8s.componentbase._tokenbucket import TokenBucket
 
 _LETTERS = {"DEBUG": "D", "INFO": "I", "WARNING": "W", "ERROR": "E", "CRITICAL": "F"}
 
-BURST, PER_SECOND = 300.0, 2.0
+BURST = 300.0
+PER_SECOND = 2.0
 MAX_LINE = 8192  # characters
 
 

@@ -6,9 +6,16 @@ import struct
 from collections.abc import Iterator
 from typing import Self
 
-REQUEST, ACK, DUMP, REPLACE, EXCL, CREATE, APPEND = 0x1, 0x4, 0x300, 0x100, 0x200, 0x400, 0x800
+REQUEST = 0x1
+ACK = 0x4
+DUMP = 0x300
+REPLACE = 0x100
+EXCL = 0x200
+CREATE = 0x400
+APPEND = 0x800
 NESTED = 0x8000
-_ERROR, _DONE = 2, 3
+_ERROR = 2
+_DONE = 3
 _HEADER = struct.Struct("=IHHII")
 _ATTRIBUTE = struct.Struct("=HH")
 

@@ -15,7 +15,10 @@ if TYPE_CHECKING:
 _CLONE_NEWNET = 0x40000000
 _NS_GET_USERNS = 0xB701
 _NEEDED = 1 << 12 | 1 << 21  # CAP_NET_ADMIN, CAP_SYS_ADMIN
-_MS_BIND, _MS_REC, _MS_SHARED, _MNT_DETACH = 1 << 12, 1 << 14, 1 << 20, 2
+_MS_BIND = 1 << 12
+_MS_REC = 1 << 14
+_MS_SHARED = 1 << 20
+_MNT_DETACH = 2
 _CURRENT = "/proc/thread-self/ns/net"
 _libc = ctypes.CDLL(None, use_errno=True)
 _machine: "Executor | None" = None
@@ -95,7 +98,8 @@ def enter_new(path: Path) -> None:
 def create(path: Path) -> None:
     """Create a named network namespace, compatible with ``ip netns add``."""
     path.parent.mkdir(mode=0o755, exist_ok=True)
-    folder, lock = bytes(path.parent), os.open(path.parent, os.O_RDONLY | os.O_CLOEXEC)
+    folder = bytes(path.parent)
+    lock = os.open(path.parent, os.O_RDONLY | os.O_CLOEXEC)
     try:
         fcntl.flock(lock, fcntl.LOCK_EX)
         # The folder must be a shared mount, or copies in other mount namespaces would keep deleted namespaces alive.

@@ -24,21 +24,45 @@ from minik8s.componentbase.netlink import (
 )
 
 #: Table families.
-INET, IP, IP6 = 1, 2, 10
+INET = 1
+IP = 2
+IP6 = 10
 #: Hooks.
 PREROUTING, INPUT, FORWARD, OUTPUT, POSTROUTING = range(5)
 #: The priorities of iptables' tables.
-MANGLE, DSTNAT, FILTER, SRCNAT = -150, -100, 0, 100
+MANGLE = -150
+DSTNAT = -100
+FILTER = 0
+SRCNAT = 100
 
-_NETLINK_NETFILTER, _SUBSYSTEM, _BATCH_BEGIN, _BATCH_END = 12, 10, 16, 17
-_NEWTABLE, _DELTABLE, _NEWCHAIN, _GETCHAIN, _NEWRULE, _GETRULE, _DELRULE = 0, 2, 3, 4, 6, 7, 8
+_NETLINK_NETFILTER = 12
+_SUBSYSTEM = 10
+_BATCH_BEGIN = 16
+_BATCH_END = 17
+_NEWTABLE = 0
+_DELTABLE = 2
+_NEWCHAIN = 3
+_GETCHAIN = 4
+_NEWRULE = 6
+_GETRULE = 7
+_DELRULE = 8
 _TABLE = 1  # the same attribute in tables, chains and rules
-_CHAIN_NAME, _CHAIN_HOOK, _CHAIN_POLICY, _CHAIN_TYPE = 3, 4, 5, 7
-_RULE_CHAIN, _RULE_HANDLE, _RULE_EXPRESSIONS, _RULE_USERDATA = 2, 3, 4, 7
-_META_IIFNAME, _META_OIFNAME, _META_L4PROTO = 6, 7, 16
-_NETWORK_HEADER, _TRANSPORT_HEADER = 1, 2
+_CHAIN_NAME = 3
+_CHAIN_HOOK = 4
+_CHAIN_POLICY = 5
+_CHAIN_TYPE = 7
+_RULE_CHAIN = 2
+_RULE_HANDLE = 3
+_RULE_EXPRESSIONS = 4
+_RULE_USERDATA = 7
+_META_IIFNAME = 6
+_META_OIFNAME = 7
+_META_L4PROTO = 16
+_NETWORK_HEADER = 1
+_TRANSPORT_HEADER = 2
 _PROTOCOLS = {"tcp": 6, "udp": 17, "sctp": 132}
-_DROP, _ACCEPT = 0, 1
+_DROP = 0
+_ACCEPT = 1
 
 #: A message of a transaction: type, flags, family, attributes.
 _Change = tuple[int, int, int, bytes]
@@ -133,7 +157,8 @@ def _load(register: int, value: bytes) -> bytes:
     return _expression("immediate", _number(1, register), _data(2, value))
 
 
-ACCEPT, DROP = _verdict(_ACCEPT), _verdict(_DROP)
+ACCEPT = _verdict(_ACCEPT)
+DROP = _verdict(_DROP)
 #: ``reject with icmp admin-prohibited``
 REJECT = _expression("reject", _number(1, 0), attribute(2, bytes([13])))
 MASQUERADE = _expression("masq")
@@ -175,7 +200,8 @@ class Rule(NamedTuple):
 def _denies(expressions: bytes) -> bool:
     for _, expression in attribute_list(expressions):
         values = attributes(expression)
-        name, data = _decode(values[1]), attributes(values.get(2, b""))
+        name = _decode(values[1])
+        data = attributes(values.get(2, b""))
         if name == "reject" or (name == "target" and _decode(data[1]) == "REJECT"):
             return True
         if name == "immediate" and attributes(attributes(data[2]).get(2, b"")).get(1) == bytes(4):

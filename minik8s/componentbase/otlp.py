@@ -89,7 +89,9 @@ class Exporter:
         def context(trace_id: str, span_id: str) -> SpanContext:
             return SpanContext(int(trace_id, 16), int(span_id, 16), False, TraceFlags(TraceFlags.SAMPLED))
 
-        trace_id, parent, start = document["traceId"], document["parentSpanId"], document["startMicros"]
+        trace_id = document["traceId"]
+        parent = document["parentSpanId"]
+        start = document["startMicros"]
         described = {"code.file.path": document["source"], "minik8s.summary": document["summary"]}
         return ReadableSpan(
             document["name"],

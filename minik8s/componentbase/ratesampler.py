@@ -7,7 +7,8 @@ from typing import Generic, TypeVar
 
 T = TypeVar("T")
 #: Bounds, in seconds, on the time between two samples: a shorter window is noisy, a longer one stale.
-MIN_INTERVAL, MAX_INTERVAL = 1.0, 60.0
+MIN_INTERVAL = 1.0
+MAX_INTERVAL = 60.0
 
 
 class RateSampler(Generic[T]):
@@ -24,7 +25,9 @@ class RateSampler(Generic[T]):
         clock: Callable[[], float] = time.monotonic,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
     ) -> None:
-        self._look, self._clock, self._sleep = look, clock, sleep
+        self._look = look
+        self._clock = clock
+        self._sleep = sleep
         self._lock = asyncio.Lock()
         self._pair: tuple[T, T] | None = None
         self._at = 0.0

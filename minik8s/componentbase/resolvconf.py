@@ -6,7 +6,8 @@ from pathlib import Path
 
 PATH = Path("/etc/resolv.conf")
 #: systemd-resolved's stub listener, and the file that lists the servers behind it.
-STUB, BEHIND_STUB = "127.0.0.53", Path("/run/systemd/resolve/resolv.conf")
+STUB = "127.0.0.53"
+BEHIND_STUB = Path("/run/systemd/resolve/resolv.conf")
 #: Docker's embedded server listens on a random port, to which a NAT rule leads.
 _DOCKER = "127.0.0.11"
 

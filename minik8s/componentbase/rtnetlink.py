@@ -29,24 +29,56 @@ Interface = IPv4Interface | IPv6Interface
 Network = IPv4Network | IPv6Network
 
 _FAMILIES = {4: socket.AF_INET, 6: socket.AF_INET6}
-_NEWLINK, _DELLINK, _GETLINK, _SETLINK = 16, 17, 18, 19
-_NEWADDR, _DELADDR, _GETADDR = 20, 21, 22
-_NEWROUTE, _DELROUTE, _GETROUTE = 24, 25, 26
+_NEWLINK = 16
+_DELLINK = 17
+_GETLINK = 18
+_SETLINK = 19
+_NEWADDR = 20
+_DELADDR = 21
+_GETADDR = 22
+_NEWROUTE = 24
+_DELROUTE = 25
+_GETROUTE = 26
 _NEWRULE = 32
 
-_IFLA_ADDRESS, _IFLA_IFNAME, _IFLA_MTU, _IFLA_MASTER, _IFLA_LINKINFO, _IFLA_NET_NS_FD = 1, 3, 4, 10, 18, 28
-_IFLA_INFO_KIND, _IFLA_INFO_DATA, _VETH_INFO_PEER = 1, 2, 1
-_IFLA_PROTINFO, _IFLA_BRPORT_MODE, _IFLA_IFALIAS, _IFLA_BR_FORWARD_DELAY = 12, 4, 20, 1
-_IFA_ADDRESS, _IFA_LOCAL = 1, 2
-_RTA_DST, _RTA_OIF, _RTA_GATEWAY, _RTA_MULTIPATH, _RTA_TABLE = 1, 4, 5, 9, 15
-_FRA_IIFNAME, _FRA_PRIORITY, _FRA_IP_PROTO, _FRA_DPORT_RANGE, _FR_ACT_TO_TBL = 3, 6, 22, 24, 1
+_IFLA_ADDRESS = 1
+_IFLA_IFNAME = 3
+_IFLA_MTU = 4
+_IFLA_MASTER = 10
+_IFLA_LINKINFO = 18
+_IFLA_NET_NS_FD = 28
+_IFLA_INFO_KIND = 1
+_IFLA_INFO_DATA = 2
+_VETH_INFO_PEER = 1
+_IFLA_PROTINFO = 12
+_IFLA_BRPORT_MODE = 4
+_IFLA_IFALIAS = 20
+_IFLA_BR_FORWARD_DELAY = 1
+_IFA_ADDRESS = 1
+_IFA_LOCAL = 2
+_RTA_DST = 1
+_RTA_OIF = 4
+_RTA_GATEWAY = 5
+_RTA_MULTIPATH = 9
+_RTA_TABLE = 15
+_FRA_IIFNAME = 3
+_FRA_PRIORITY = 6
+_FRA_IP_PROTO = 22
+_FRA_DPORT_RANGE = 24
+_FR_ACT_TO_TBL = 1
 _IFF_UP = 1
 #: Skip duplicate address detection: it would make an IPv6 address unusable for a second, and we assign the addresses.
 _IFA_F_NODAD = 2
 _RT_TABLE_MAIN = 254
-_SCOPE_UNIVERSE, _SCOPE_LINK, _SCOPE_HOST, _SCOPE_ANY = 0, 253, 254, 255
+_SCOPE_UNIVERSE = 0
+_SCOPE_LINK = 253
+_SCOPE_HOST = 254
+_SCOPE_ANY = 255
 #: Route types, and the protocol that ``ip route add`` sets.
-UNICAST, LOCAL, UNREACHABLE, BOOT = 1, 2, 7, 3
+UNICAST = 1
+LOCAL = 2
+UNREACHABLE = 7
+BOOT = 3
 _RT_TABLE_LOCAL = 255
 _RTNH_F_ONLINK = 4
 
@@ -265,7 +297,8 @@ class Rtnetlink(Netlink):
         scope = _SCOPE_HOST if route.kind == LOCAL else _SCOPE_LINK if direct else _SCOPE_UNIVERSE
         table = _RT_TABLE_LOCAL if route.kind == LOCAL else route.table
         flags = _RTNH_F_ONLINK if route.gateway and route.index else 0
-        family, bits = _FAMILIES[route.network.version], route.network.prefixlen
+        family = _FAMILIES[route.network.version]
+        bits = route.network.prefixlen
         body = _ROUTE.pack(family, bits, 0, 0, table, route.protocol, scope, route.kind, flags)
         if route.hops:
             gateways = [attribute(_RTA_GATEWAY, hop.packed) for hop in route.hops]

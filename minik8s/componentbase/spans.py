@@ -22,7 +22,8 @@ Document = dict[str, Any]
 #: How long after a request its consequences still join its trace, in seconds. This ends endless retry loops.
 TRACE_SECONDS = 600
 #: Limits of one span: the length of a text, and the number of attributes or of a list's items.
-MAX_TEXT, MAX_ITEMS = 512, 64
+MAX_TEXT = 512
+MAX_ITEMS = 64
 _WITHHELD = "failed; the message is not recorded, because it may quote a Secret or a token"
 
 
@@ -74,12 +75,19 @@ class Span:
         kind: str = "internal",
         optional: bool = False,
     ) -> None:
-        self.name, self.summary, self.kind = name, summary, kind
-        self.trace_id, self.span_id, self.parent_id = trace_id, os.urandom(8).hex(), parent_id
+        self.name = name
+        self.summary = summary
+        self.kind = kind
+        self.trace_id = trace_id
+        self.span_id = os.urandom(8).hex()
+        self.parent_id = parent_id
         self.attributes: dict[str, Any] = {}
         self.error = ""
         self.start = now_micros()
-        self._recorder, self._source, self._state, self._optional = recorder, source, state, optional
+        self._recorder = recorder
+        self._source = source
+        self._state = state
+        self._optional = optional
         self._links: list[dict[str, str]] = []
         self._end: int | None = None
         self._expires = time.monotonic() + TRACE_SECONDS
@@ -153,7 +161,8 @@ class Span:
                 self._on_error()
         # Not a token: an abandoned generator is closed in another context than the one that entered the span.
         tracehooks.current.set(self._outer)
-        self._outer = self._on_error = None
+        self._outer = None
+        self._on_error = None
         self.end()
 
     def end(self, at: int | None = None) -> None:

@@ -7,13 +7,20 @@ each function uses the interpreter's wrapper if there is one, and ctypes otherwi
 
 import os
 
-MFD_CLOEXEC, MFD_ALLOW_SEALING = 1, 2
-F_ADD_SEALS, F_GET_SEALS = 1033, 1034
-F_SEAL_SEAL, F_SEAL_SHRINK, F_SEAL_GROW, F_SEAL_WRITE = 1, 2, 4, 8
+MFD_CLOEXEC = 1
+MFD_ALLOW_SEALING = 2
+F_ADD_SEALS = 1033
+F_GET_SEALS = 1034
+F_SEAL_SEAL = 1
+F_SEAL_SHRINK = 2
+F_SEAL_GROW = 4
+F_SEAL_WRITE = 8
 _MNT_DETACH = 2
 
 # Calls added since Linux 5.1 have the same number on every architecture that we run on.
-_PIDFD_SEND_SIGNAL, _PIDFD_OPEN, _PIDFD_GETFD = 424, 434, 438
+_PIDFD_SEND_SIGNAL = 424
+_PIDFD_OPEN = 434
+_PIDFD_GETFD = 438
 #: For C libraries without a wrapper (glibc before 2.27), by ``uname -m``.
 _MEMFD_CREATE = {"x86_64": 319, "aarch64": 279, "riscv64": 279, "ppc64le": 360, "s390x": 350}
 

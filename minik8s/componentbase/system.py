@@ -29,7 +29,8 @@ _OPEN_MAX = 10240
 #: The size of ``sun_path`` on macOS, including the final NUL.
 _SOCKET_PATH_BYTES = 104
 #: Indexes into :func:`_stat`.
-_STATE, _START_TIME = 0, 19
+_STATE = 0
+_START_TIME = 19
 
 # -- processes --
 

@@ -22,7 +22,8 @@ class TlsFiles:
     def __init__(
         self, files: Iterable[str], make: Callable[[], ssl.SSLContext], context: ssl.SSLContext | None = None
     ) -> None:
-        self._files, self._make = [file for file in files if file], make
+        self._files = [file for file in files if file]
+        self._make = make
         self._seen = self._stat_files()
         self._context = context or make()
 

@@ -85,7 +85,8 @@ class Causes:
         if cause is None:
             self.interrupt(key)
             return
-        waiting = self._waiting = self._waiting or {}
+        waiting = self._waiting or {}
+        self._waiting = waiting
         deferred, earlier = waiting.get(key, (True, []))
         others = [] if deferred else [other for other in earlier if other is not cause]
         waiting[key] = False, [*others, cause][-_MAX_CAUSES:]
@@ -93,7 +94,8 @@ class Causes:
     def defer(self, key: Hashable = None) -> None:
         """Record the active span as the cause of a later retry or timer, unless an untraced change comes first."""
         if current.get() is not None and (cause := active()) is not None:
-            waiting = self._waiting = self._waiting or {}
+            waiting = self._waiting or {}
+            self._waiting = waiting
             if waiting.get(key, (True,))[0]:
                 waiting[key] = True, [cause]
 

@@ -7,7 +7,8 @@ import asyncio
 import contextlib
 from collections.abc import AsyncIterator
 
-TEXT, BINARY = 0x1, 0x2
+TEXT = 0x1
+BINARY = 0x2
 _MAX_MESSAGE = 32 << 20
 _CHUNK = 1 << 16
 
@@ -33,7 +34,9 @@ class WebSocket:
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, most: int = _MAX_MESSAGE) -> None:
         from wsproto.frame_protocol import FrameProtocol
 
-        self._reader, self._writer, self._most = reader, writer, most
+        self._reader = reader
+        self._writer = writer
+        self._most = most
         self._frames = FrameProtocol(client=False, extensions=[])
         self._closed = False
 

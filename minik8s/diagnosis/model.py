@@ -13,7 +13,8 @@ from minik8s.apimachinery.meta import Object
 #: Control characters and bidirectional overrides, which could rewrite what a terminal shows.
 _CONTROL = re.compile(r"[\x00-\x08\x0a-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
 #: Up to this many nodes get a line each; more are grouped by verdict, with up to this many names in the text.
-_NODE_LINES, _NODE_NAMES = 20, 30
+_NODE_LINES = 20
+_NODE_NAMES = 30
 #: The command that a piece of advice ends in -> the dashboard's tab that shows the same.
 _TABS = {"logs": "logs", "edit": "yaml", "describe": "events"}
 _AFFECTED_NAMES = 8

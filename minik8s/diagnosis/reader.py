@@ -18,7 +18,9 @@ if TYPE_CHECKING:
 
 _T = TypeVar("_T")
 
-_LOG_LINES, _LOG_LINE_LENGTH, _LOG_BYTES = 10, 300, 4 << 20
+_LOG_LINES = 10
+_LOG_LINE_LENGTH = 300
+_LOG_BYTES = 4 << 20
 #: Logs and sockets come from the node, which may be what is broken.
 _NODE_TIMEOUT = 5.0
 #: A search through all kinds skips these: they are many, or computed, and never the cause.

@@ -40,7 +40,8 @@ def __getattr__(name: str) -> Any:
     if name not in _EXPORTS:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     home = _EXPORTS[name]
-    found = globals()[name] = getattr(import_module(home if "." in home else f"{__name__}.{home}"), name)
+    found = getattr(import_module(home if "." in home else f"{__name__}.{home}"), name)
+    globals()[name] = found
     return found
 
 

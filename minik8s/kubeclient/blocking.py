@@ -35,8 +35,10 @@ class _Connection(ResponseReader):
         self.reusable = False
 
     def send(self, request: bytes, timeout: float) -> Exchange:
-        self._exchange = exchange = Exchange()
-        self._until_close = self.reusable = False
+        exchange = Exchange()
+        self._exchange = exchange
+        self._until_close = False
+        self.reusable = False
         self._socket.settimeout(timeout)
         try:
             self._socket.sendall(request)
@@ -65,7 +67,8 @@ class _Connection(ResponseReader):
             raise ConnectionBroken("the server closed the connection")
 
     def _finish(self) -> None:
-        self._exchange.complete, self._exchange = True, None
+        self._exchange.complete = True
+        self._exchange = None
         self.reusable = self._parser.should_keep_alive() and not self._until_close
 
     def quiet(self) -> bool:
@@ -94,7 +97,8 @@ class BlockingClient(Transport):
         content: bytes | None = None,
         timeout: float,
     ) -> Response:
-        request, connection = self._encode(method, path, params, headers, content), self._acquire()
+        request = self._encode(method, path, params, headers, content)
+        connection = self._acquire()
         try:
             exchange = connection.send(request, timeout)
             while not exchange.complete:
@@ -112,7 +116,8 @@ class BlockingClient(Transport):
         timeout: float,
         read_timeout: float | None,
     ) -> AsyncGenerator[bytes | Response, None]:
-        request, connection = self._encode("GET", path, params, headers, None), self._acquire()
+        request = self._encode("GET", path, params, headers, None)
+        connection = self._acquire()
         try:
             exchange = connection.send(request, timeout)
             while not exchange.status:
@@ -135,7 +140,8 @@ class BlockingClient(Transport):
             self._idle.close()
 
     def _acquire(self) -> _Connection:
-        connection, self._idle = self._idle, None
+        connection = self._idle
+        self._idle = None
         if connection is not None:
             if connection.quiet():
                 return connection
@@ -150,7 +156,8 @@ class BlockingClient(Transport):
 
     def send_get(self, path: str, timeout: float) -> socket.socket:
         """Send a GET on a new connection and return its socket, for a caller that reads the response in its own select loop."""
-        request, sock = self._encode("GET", path, None, None, None), self._connect(timeout)
+        request = self._encode("GET", path, None, None, None)
+        sock = self._connect(timeout)
         try:
             _Connection(sock).send(request, timeout)
         except ConnectionBroken:

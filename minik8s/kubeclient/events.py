@@ -53,7 +53,8 @@ class EventRecorder:
         self._queue: asyncio.Queue[tuple[Object, tuple[str, ...]]] = asyncio.Queue(_QUEUE_LIMIT)
         self._normal_budget = TokenBucket(_QUEUE_LIMIT, _QPS)
         self._dropped = 0
-        self._spam, self._similar = EventSpamFilter(), EventAggregator()
+        self._spam = EventSpamFilter()
+        self._similar = EventAggregator()
         # key -> the stored Event's namespace, name and count, and when it was last sent
         self._seen: OrderedDict[tuple[str, ...], tuple[str, str, int, float]] = OrderedDict()
 

@@ -57,7 +57,8 @@ def account_name(hub_id: str) -> str:
 
 def selects_cluster(affinity: Object | None, cluster: Object) -> bool:
     """Return whether a ClusterAffinity selects a Cluster. All its parts must; an empty one selects every member."""
-    affinity, name = affinity or {}, meta.name(cluster)
+    affinity = affinity or {}
+    name = meta.name(cluster)
     return (
         name not in affinity.get("exclude", ())
         and name in (affinity.get("clusterNames") or (name,))

@@ -33,7 +33,8 @@ _FRESH_SECONDS = 0.05
 #: The limit on concurrent requests; further ones queue. Streams are long-lived and do not count.
 MAX_IN_FLIGHT = 64
 #: Buffered bytes of a stream at which reading pauses and resumes.
-_HIGH_WATER, _LOW_WATER = 1 << 20, 1 << 18
+_HIGH_WATER = 1 << 20
+_LOW_WATER = 1 << 18
 #: A connection is not reused after a stream of this size: its TLS buffers, at both ends, never shrink.
 _LARGE_STREAM = 1 << 16
 
@@ -125,7 +126,8 @@ class _Connection(ResponseReader, asyncio.Protocol):
             exchange.wake()
 
     def _finish(self) -> None:
-        exchange, self._exchange = self._exchange, None
+        exchange = self._exchange
+        self._exchange = None
         assert exchange is not None
         exchange.complete = True
         exchange.wake()
@@ -152,8 +154,10 @@ class _Connection(ResponseReader, asyncio.Protocol):
         return bool(asking.poll(0))
 
     def send(self, request: bytes, *, streaming: bool) -> _Exchange:
-        self._exchange = exchange = _Exchange(streaming=streaming)
-        self._until_close, self._received = False, 0
+        exchange = _Exchange(streaming=streaming)
+        self._exchange = exchange
+        self._until_close = False
+        self._received = 0
         self.last_activity = self._pool.clock()
         self._transport.write(request)
         return exchange
@@ -167,7 +171,8 @@ class _Connection(ResponseReader, asyncio.Protocol):
                 self._transport.resume_reading()
 
     def abort(self, error: TransportError) -> None:
-        exchange, self._exchange = self._exchange, None
+        exchange = self._exchange
+        self._exchange = None
         if exchange is not None:
             exchange.fail(error)
         self.closed = True
@@ -343,7 +348,8 @@ class _Watchdog:
     """Aborts a connection that receives nothing for ``timeout`` seconds. None disables it."""
 
     def __init__(self, connection: _Connection, timeout: float | None) -> None:
-        self._connection, self._timeout = connection, timeout
+        self._connection = connection
+        self._timeout = timeout
         self._timer = asyncio.get_running_loop().call_later(timeout, self._check) if timeout is not None else None
 
     def _check(self) -> None:

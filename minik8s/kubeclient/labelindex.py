@@ -7,7 +7,8 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import EQUALS, IN, Selector
 from minik8s.kubeclient.informer import Lister
 
-_LABELS, _SELECTOR = "labels", "selector"
+_LABELS = "labels"
+_SELECTOR = "selector"
 
 
 def index_labels(lister: Lister) -> None:

@@ -12,7 +12,8 @@ from minik8s.apimachinery.meta import Object
 #: The kinds of which a large cluster has thousands.
 _KINDS = ("Pod", "Node")
 #: How many objects are kept for comparison, and for how long.
-_MODELS, _SECONDS = 512, 60.0
+_MODELS = 512
+_SECONDS = 60.0
 _CONTAINERS = (dict, list)
 
 
@@ -28,7 +29,9 @@ class Deduplicator:
 
     def __call__(self, obj: Object) -> Object:
         """Return the object, changed in place."""
-        metadata, kind, models = obj["metadata"], obj.get("kind"), self._models
+        metadata = obj["metadata"]
+        kind = obj.get("kind")
+        models = self._models
         metadata.pop("managedFields", None)
         if kind not in _KINDS:
             return obj

@@ -28,7 +28,12 @@ from minik8s.kubeclient.http import route
 from minik8s.kubeclient.rest import Client, error_from_response
 from minik8s.kubeclient.wire import CONNECT_TIMEOUT, ConnectError, ConnectionBroken
 
-STDIN, STDOUT, STDERR, OUTCOME, RESIZE, CLOSE = 0, 1, 2, 3, 4, 255
+STDIN = 0
+STDOUT = 1
+STDERR = 2
+OUTCOME = 3
+RESIZE = 4
+CLOSE = 255
 _CHUNK = 1 << 16
 
 Parameters = Mapping[str, Any] | list[tuple[str, Any]]
@@ -38,7 +43,8 @@ class Channels:
     """A WebSocket that carries numbered channels. ``protocol`` is the subprotocol that the server chose."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._reader, self._writer = reader, writer
+        self._reader = reader
+        self._writer = writer
         self._frames = WSConnection(ConnectionType.CLIENT)
         self.protocol = ""
 
@@ -66,7 +72,8 @@ class Channels:
                     piece = event.data if isinstance(event.data, bytes | bytearray) else event.data.encode()
                     if fresh and piece:
                         # A message may come in several pieces; only the first begins with the channel.
-                        channel, piece = piece[0], piece[1:]
+                        channel = piece[0]
+                        piece = piece[1:]
                         fresh.clear()
                     yield channel, bytes(piece)
                     if event.message_finished:
@@ -91,7 +98,8 @@ class Channels:
     async def shake_hands(self, request: Request) -> None:
         """Perform the WebSocket handshake. Raises ApiError with the server's message if it is rejected."""
         self._writer.write(self._frames.send(request))
-        code, body = 0, b""
+        code = 0
+        body = b""
         while True:
             await self._feed()
             for event in self._frames.events():

@@ -22,7 +22,8 @@ _TRACEPARENT = re.compile(r"00-([0-9a-f]{32})-([0-9a-f]{16})-01")
 #: How long spans are collected for one upload, in seconds.
 _DELAY = 0.1
 #: The most spans in one upload, and the most that wait; later ones are dropped and counted.
-_BATCH, _MAX_WAITING = 250, 2000
+_BATCH = 250
+_MAX_WAITING = 2000
 
 
 class _Client(Protocol):
@@ -34,7 +35,8 @@ class _Uploader:
 
     def __init__(self, client: _Client) -> None:
         self.closed = False
-        self._client, self._node = client, tracehooks.node_name.get()
+        self._client = client
+        self._node = tracehooks.node_name.get()
         self._waiting: list[Document] = []
         self._dropped: dict[str, int] = {}
         self._task: asyncio.Task[None] | None = None
@@ -56,12 +58,14 @@ class _Uploader:
             await asyncio.sleep(_DELAY)
             while self._waiting:
                 body = {"node": self._node, "spans": self._waiting[:_BATCH], "dropped": self._dropped}
-                self._waiting, self._dropped = self._waiting[_BATCH:], {}
+                self._waiting = self._waiting[_BATCH:]
+                self._dropped = {}
                 await self._client.request("POST", SPANS_PATH, body=body)
         except Exception as error:
             # Tracing was switched off, this identity may not upload, or the server is gone. The next event tries anew.
             log.info("spans not uploaded: %s", error or type(error).__name__)
-            self.closed, self._waiting = True, []
+            self.closed = True
+            self._waiting = []
         finally:
             self._task = None
 
@@ -79,7 +83,8 @@ def watch_event_span(client: _Client, event: Object) -> AbstractContextManager[o
         return contextlib.nullcontext()
     uploader = _uploaders.get(client)
     if uploader is None or uploader.closed:
-        uploader = _uploaders[client] = _Uploader(client)
+        uploader = _Uploader(client)
+        _uploaders[client] = uploader
     obj = event["object"]
     meta = obj.get("metadata") or {}
     span = Span(

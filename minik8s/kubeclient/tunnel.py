@@ -10,7 +10,8 @@ from minik8s.componentbase.httprequest import encode_head
 from minik8s.kubeclient.wire import CONNECT_TIMEOUT
 
 _MAX_HEAD = 1 << 16
-_NO_AUTHENTICATION, _PASSWORD = b"\x05\x00", b"\x05\x02"
+_NO_AUTHENTICATION = b"\x05\x00"
+_PASSWORD = b"\x05\x02"
 _SOCKS_FAILURES = {
     2: "not allowed by its rules",
     3: "network unreachable",
@@ -24,7 +25,8 @@ def connect(proxy_url: str, host: str, port: int) -> socket.socket:
     proxy.
     """
     proxy = urlsplit(proxy_url)
-    is_http, sock = proxy.scheme == "http", None
+    is_http = proxy.scheme == "http"
+    sock = None
     try:
         sock = socket.create_connection((proxy.hostname, proxy.port or (80 if is_http else 1080)), CONNECT_TIMEOUT)
         (_http_connect if is_http else _socks5)(sock, proxy, host, port)

@@ -41,7 +41,9 @@ class Response:
     __slots__ = ("content", "headers", "status_code")
 
     def __init__(self, status_code: int, headers: dict[str, str], content: bytes = b"") -> None:
-        self.status_code, self.headers, self.content = status_code, headers, content
+        self.status_code = status_code
+        self.headers = headers
+        self.content = content
 
     @property
     def is_success(self) -> bool:
@@ -71,12 +73,15 @@ class ResponseReader:
 
     def on_header(self, name: bytes, value: bytes) -> None:
         if self._exchange is not None:
-            key, text, headers = name.decode("latin-1").lower(), value.decode("latin-1"), self._exchange.headers
+            key = name.decode("latin-1").lower()
+            text = value.decode("latin-1")
+            headers = self._exchange.headers
             # The only repeated header that callers read.
             headers[key] = f"{headers[key]}, {text}" if key == "warning" and key in headers else text
 
     def on_headers_complete(self) -> None:
-        exchange, code = self._exchange, self._parser.get_status_code()
+        exchange = self._exchange
+        code = self._parser.get_status_code()
         if exchange is None:
             return
         self._informational = 100 <= code < 200 and code != 101
@@ -116,7 +121,8 @@ class Transport:
         parts = urlsplit(base_url)
         if parts.scheme not in ("http", "https") or not parts.hostname:
             raise ValueError(f"{base_url!r} is not a server URL: want https://host:port")
-        self._host, self._port = parts.hostname, parts.port or (443 if parts.scheme == "https" else 80)
+        self._host = parts.hostname
+        self._port = parts.port or (443 if parts.scheme == "https" else 80)
         self._context = context if parts.scheme == "https" else None
         self._server_name = (server_name or parts.hostname) if self._context is not None else None
         self._prefix = parts.path.rstrip("/")

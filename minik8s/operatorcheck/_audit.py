@@ -16,7 +16,8 @@ from minik8s.operatorcheck._steps import is_custom
 _OFTEN_KEPT = ("PersistentVolumeClaim", "PersistentVolume", "Namespace", "CustomResourceDefinition")
 _BUILT_IN_FINALIZERS = ("kubernetes.io/", "batch.kubernetes.io/", "foregroundDeletion", "orphan")
 #: From this many writes, or requests of any kind, a second for one object on, polling is a hot loop.
-_HOT_WRITES, _HOT_REQUESTS = 2.0, 20.0
+_HOT_WRITES = 2.0
+_HOT_REQUESTS = 20.0
 #: Fewer requests than this show no rate.
 _FEWEST_HOT = 5
 

@@ -12,7 +12,8 @@ from minik8s.operatorcheck._checkpoint import Checkpoint, Ref, Version
 
 _TOKEN = re.compile(r"[^-.]+")
 #: A longer value is shown from shortly before the place where it differs.
-_SHOWN, _CONTEXT = 120, 20
+_SHOWN = 120
+_CONTEXT = 20
 _SECRET_PATHS = ("data.", "stringData.", "metadata.annotations.kubectl.kubernetes.io/last-applied-configuration")
 _ABSENT = "absent"
 

@@ -37,7 +37,12 @@ class Call:
         self.path, _, query = self.target.partition("?")
         self.query = dict(parse_qsl(query))
         self.verb = self.method.lower()
-        self.group = self.api_version = self.namespace = self.plural = self.name = self.subresource = ""
+        self.group = ""
+        self.api_version = ""
+        self.namespace = ""
+        self.plural = ""
+        self.name = ""
+        self.subresource = ""
         parts = [unquote(part) for part in self.path.strip("/").split("/")]
         if parts[0] == "api" and len(parts) > 2:
             self.api_version = parts[1]

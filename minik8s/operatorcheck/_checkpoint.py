@@ -10,7 +10,8 @@ from minik8s.apimachinery.meta import Object
 from minik8s.operatorcheck._fields import flatten, masked
 
 #: The API server appends this many random characters to a ``generateName``, which it first cuts to fit.
-_SUFFIX, _MAX_PREFIX = 5, 58
+_SUFFIX = 5
+_MAX_PREFIX = 58
 #: The groups of the built-in kinds whose controllers create objects.
 _BUILT_IN_OWNERS = ("v1", "apps/v1", "batch/v1")
 _SYSTEM_KINDS = ("Endpoints", "Node", "CSINode", "APIService", "FlowSchema", "PriorityLevelConfiguration")

@@ -100,7 +100,8 @@ class Recorder:
             new = None
         else:
             new = Version(_decoded(key, b64decode(pair.get("value", ""))))
-            ref = self._refs[key] = Ref.of(new.obj)
+            ref = Ref.of(new.obj)
+            self._refs[key] = ref
             old = self.objects.get(ref)
             self.objects[ref] = new
         for listener in self.listeners:

@@ -21,7 +21,8 @@ Status = Literal["passed", "failed", "suspect", "not reached", "not run"]
 #: Returns the command that checks only the point with this id.
 Repeat = Callable[[str], str]
 
-_DETAILS_SHOWN, _WIDTH = 8, 120
+_DETAILS_SHOWN = 8
+_WIDTH = 120
 _STATUSES: tuple[Status, ...] = ("passed", "failed", "suspect", "not reached", "not run")
 _CLASS_TITLES = {
     "crash": "crash after a write",

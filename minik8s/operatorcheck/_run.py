@@ -28,14 +28,18 @@ OPERATOR_LABEL = "minik8s.io/operator-under-test"
 #: Seconds of quiet after which a state that is as expected is accepted.
 BRIEF_QUIET = 0.3
 _TICK = 0.05
-_CALM_ROUNDS, _CALM_LOOKS = 3, 200
+_CALM_ROUNDS = 3
+_CALM_LOOKS = 200
 #: Quiet time passes in rounds in which every process is seen asleep, so that load only delays a run. A round counts for
 #: at most the first of these seconds, and ends after the second in any case.
-_ROUND_WORTH, _LONGEST_ROUND = 0.15, 1.5
+_ROUND_WORTH = 0.15
+_LONGEST_ROUND = 1.5
 #: An object that changes more often than this in a step is in a loop, and its changes are no sign of progress.
 _MAX_CHANGES = 25
 #: Seconds for the operator's first request, for a Pod to start or stop, and beyond the quiet time for a step.
-_START_TIMEOUT, _POD_TIMEOUT, _STEP_TIMEOUT = 120.0, 15.0, 120.0
+_START_TIMEOUT = 120.0
+_POD_TIMEOUT = 15.0
+_STEP_TIMEOUT = 120.0
 _OUTPUT_SHOWN = 2000
 _GO_PANIC = re.compile(r"(?i)panic\b.{0,200}?((?:runtime error|interface conversion): [^\"\n]+)")
 

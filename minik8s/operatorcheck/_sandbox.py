@@ -26,8 +26,12 @@ from minik8s.componentbase.rtnetlink import Rtnetlink
 from minik8s.operatorcheck import CheckError
 
 _MACHINE = ".machine"
-_NEWNS, _NEWUSER, _NEWNET = 0x20000, 0x10000000, 0x40000000
-_BIND, _REC, _SLAVE = 1 << 12, 1 << 14, 1 << 19
+_NEWNS = 0x20000
+_NEWUSER = 0x10000000
+_NEWNET = 0x40000000
+_BIND = 1 << 12
+_REC = 1 << 14
+_SLAVE = 1 << 19
 _LOOPBACK_INDEX = 1
 _MAX_MESSAGE = 1 << 20
 

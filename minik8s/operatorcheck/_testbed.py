@@ -99,7 +99,8 @@ class Testbed:
             self.operator = self.host.operator
         else:
             await _to_the_end(partial(_pod.load_images, home, plan.setup))
-            self.operator = pod = _pod.OperatorPod(home, self.observer, plan.setup)
+            pod = _pod.OperatorPod(home, self.observer, plan.setup)
+            self.operator = pod
             await pod.prepare()
         await self.observer.calm()
         await self.observer.discover()

@@ -20,7 +20,8 @@ async def retried(call: Callable[[], Awaitable[_T]], timeout: float, *, ignore: 
 
     A response with a status code in ``ignore`` gives None. Any other error raises ApiError.
     """
-    deadline, delays = current_world().monotonic() + timeout, _RETRY.delays()
+    deadline = current_world().monotonic() + timeout
+    delays = _RETRY.delays()
     while True:
         try:
             return await call()
@@ -36,7 +37,8 @@ async def retried(call: Callable[[], Awaitable[_T]], timeout: float, *, ignore: 
 
 async def for_each(items: Iterable[_T], call: Callable[[_T], Awaitable[object]], rate: float | None = None) -> None:
     """Call ``call(item)`` for a few items at a time, starting at most ``rate`` a second. The first error ends all calls."""
-    queue, began = enumerate(items), current_world().monotonic()
+    queue = enumerate(items)
+    began = current_world().monotonic()
 
     async def work() -> None:
         for index, item in queue:

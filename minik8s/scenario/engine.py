@@ -18,8 +18,10 @@ from minik8s.scenario.results import Latency, Result, StepResult
 from minik8s.scenario.steps import OnProgress, Steps, title
 
 _LABEL = "scenario.minik8s.io/name"
-_SAMPLE_SECONDS, _MAX_SAMPLES = 0.5, 1200
-_CALL_SECONDS, _LIST_SECONDS = 0.25, 10.0
+_SAMPLE_SECONDS = 0.5
+_MAX_SAMPLES = 1200
+_CALL_SECONDS = 0.25
+_LIST_SECONDS = 10.0
 _POLL_SECONDS = 0.5
 
 
@@ -41,12 +43,16 @@ class Run:
         on_progress: OnProgress = lambda what, done, total: None,
         on_step: Callable[[StepResult], None] = lambda result: None,
     ) -> None:
-        self._client, self._scenario, self._probe = client, scenario, probe
-        self._on_progress, self._on_step = on_progress, on_step
+        self._client = client
+        self._scenario = scenario
+        self._probe = probe
+        self._on_progress = on_progress
+        self._on_step = on_step
         prefix = f"{scenario.name}-{current_world().random.getrandbits(20):05x}"
         numbers = range(1, scenario.namespaces + 1)
         self.namespaces = [f"{prefix}-{number}" for number in numbers] if len(numbers) > 1 else [prefix]
-        self.result, self.cleaning_up = Result(scenario.name), False
+        self.result = Result(scenario.name)
+        self.cleaning_up = False
         self._observer = Observer(client, self.namespaces, self.result)
         failer = failer or AnnotationFailer(client)
         self._steps = Steps(client, self._observer, self.namespaces, failer, scenario.timeout, on_progress)
@@ -79,7 +85,8 @@ class Run:
         except ApiError as error:
             raise ScenarioError(str(error)) from None
         await self._observer.wait_synced()
-        has, needs = len(self._observer.nodes), self._scenario.hollowNodes
+        has = len(self._observer.nodes)
+        needs = self._scenario.hollowNodes
         if has < needs:
             raise ScenarioError(
                 f"the scenario needs {needs} hollow node{'s' if needs > 1 else ''}, and the cluster has {has}: "
@@ -111,7 +118,8 @@ class Run:
 
     async def _sample(self) -> None:
         """Record the counts periodically. A long run halves its resolution, which bounds the report's size."""
-        samples, interval = self.result.samples, _SAMPLE_SECONDS
+        samples = self.result.samples
+        interval = _SAMPLE_SECONDS
         while True:
             samples.append(self._observer.sample())
             if len(samples) > _MAX_SAMPLES:
@@ -126,7 +134,9 @@ class Run:
             latencies.append(Latency(self._observer.now(), self._observer.now() - began))
 
     async def _time_calls(self) -> None:
-        maps, namespace, calls = self._client.resource("v1", "configmaps"), self.namespaces[0], self.result.calls
+        maps = self._client.resource("v1", "configmaps")
+        namespace = self.namespaces[0]
+        calls = self.result.calls
         await self._timed(partial(maps.create, {"metadata": {"name": "scenario-probe"}}, namespace), calls)
         for count in itertools.count():
             await asyncio.sleep(_CALL_SECONDS)
@@ -171,12 +181,17 @@ class Run:
         await retried(partial(resource.delete, name), self._scenario.timeout, ignore=(403, 404, 409))
 
     async def _await_namespaces_gone(self) -> None:
-        pods, left, timeout = self._observer.pods, list(self.namespaces), self._scenario.timeout
-        total, least, deadline = len(pods), None, 0.0
+        pods = self._observer.pods
+        left = list(self.namespaces)
+        timeout = self._scenario.timeout
+        total = len(pods)
+        least = None
+        deadline = 0.0
         while left:
             self._on_progress("pods removed", max(0, total - len(pods)), total)
             if least is None or len(pods) + len(left) < least:
-                least, deadline = len(pods) + len(left), current_world().monotonic() + max(timeout, 60.0)
+                least = len(pods) + len(left)
+                deadline = current_world().monotonic() + max(timeout, 60.0)
             elif current_world().monotonic() > deadline:
                 raise ScenarioError(f"namespace {left[-1]} is still terminating")
             if await retried(partial(self._spaces.get, left[-1]), timeout, ignore=(404,)):

@@ -7,7 +7,8 @@ from minik8s.apimachinery.meta import Object
 from minik8s.scenario.model import Create
 
 #: Pod labels: the name of the ``create`` step, and how often its workloads have been rolled.
-GROUP, REVISION = "scenario.minik8s.io/workload", "scenario.minik8s.io/revision"
+GROUP = "scenario.minik8s.io/workload"
+REVISION = "scenario.minik8s.io/revision"
 #: Kind -> its API version and plural.
 RESOURCES = {
     "Deployment": ("apps/v1", "deployments"),

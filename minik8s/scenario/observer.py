@@ -61,7 +61,8 @@ class Observer:
     """
 
     def __init__(self, client: Client, namespaces: Collection[str], result: Result) -> None:
-        self._namespaces, self._result = set(namespaces), result
+        self._namespaces = set(namespaces)
+        self._result = result
         self._began = current_world().monotonic()
         self.changed = asyncio.Event()
         self.pods: dict[str, Pod] = {}  # by UID
@@ -93,8 +94,10 @@ class Observer:
 
     def sample(self) -> Sample:
         """Return the current counts."""
-        counts, nodes = self._counts, self.nodes.values()
-        ready, cordoned = sum(node.ready for node in nodes), sum(node.cordoned for node in nodes)
+        counts = self._counts
+        nodes = self.nodes.values()
+        ready = sum(node.ready for node in nodes)
+        cordoned = sum(node.cordoned for node in nodes)
         pods = (counts[name] for name in ("ready", "unready", "terminating", "created", "deleted"))
         return Sample._make((self.now(), *pods, ready, len(nodes) - ready, cordoned))
 
@@ -145,8 +148,10 @@ class Observer:
 
 
 def _record(pod: Object) -> Pod:
-    about, status = pod["metadata"], pod.get("status") or {}
-    labels, containers = about.get("labels") or {}, status.get("containerStatuses") or ()
+    about = pod["metadata"]
+    status = pod.get("status") or {}
+    labels = about.get("labels") or {}
+    containers = status.get("containerStatuses") or ()
     if about.get("deletionTimestamp"):
         state = "terminating"
     elif status.get("phase") in ("Succeeded", "Failed"):

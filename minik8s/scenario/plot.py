@@ -6,8 +6,12 @@ from html import escape
 
 Points = Sequence[tuple[float, float]]
 
-_WIDTH, _HEIGHT = 920, 200
-_LEFT, _RIGHT, _TOP, _BOTTOM = 62, 24, 20, 26
+_WIDTH = 920
+_HEIGHT = 200
+_LEFT = 62
+_RIGHT = 24
+_TOP = 20
+_BOTTOM = 26
 #: From the Okabe-Ito palette, which is safe for colour blindness.
 _COLORS = ("#0072b2", "#d55e00", "#009e73")
 _MIN_LABELLED_BAND = 14

@@ -29,7 +29,8 @@ _METHOD = (
 
 def render(result: Result) -> str:
     """Return the report of a run that has begun at least one step."""
-    samples, last = result.samples, result.steps[-1]
+    samples = result.samples
+    last = result.steps[-1]
     end = max(samples[-1].time, 0.1)
     outcome = f'<span class="error">stopped in step {len(result.steps)}</span>' if last.error else "completed"
     summary = (
@@ -64,7 +65,8 @@ def _row(number: int, step: StepResult, result: Result) -> str:
 
 
 def _plots(result: Result, end: float) -> str:
-    samples, bands = result.samples, [(step.began, step.ended) for step in result.steps]
+    samples = result.samples
+    bands = [(step.began, step.ended) for step in result.steps]
 
     def counted(title: str, fields: dict[str, str]) -> str:
         series = {name: [(s.time, getattr(s, field)) for s in samples] for name, field in fields.items()}
@@ -96,7 +98,8 @@ def _percentiles(latencies: Sequence[Latency], percent: float, end: float, scale
 
 def _rates(samples: Sequence[Sample], field: str, end: float) -> Points:
     """Return how fast a count grew, between samples that are at least a second apart."""
-    points, before = [], samples[0]
+    points = []
+    before = samples[0]
     for sample in samples:
         if (elapsed := sample.time - before.time) >= max(0.99, end / _BUCKETS):
             rate = (getattr(sample, field) - getattr(before, field)) / elapsed

@@ -86,9 +86,14 @@ class Steps:
         timeout: float,
         on_progress: OnProgress,
     ) -> None:
-        self._client, self._observer, self._namespaces, self._failer = client, observer, namespaces, failer
-        self._timeout, self._on_progress = timeout, on_progress
-        self._pods, self._nodes = client.resource("v1", "pods"), client.resource("v1", "nodes")
+        self._client = client
+        self._observer = observer
+        self._namespaces = namespaces
+        self._failer = failer
+        self._timeout = timeout
+        self._on_progress = on_progress
+        self._pods = client.resource("v1", "pods")
+        self._nodes = client.resource("v1", "nodes")
         self._groups: dict[str, _Group] = {}
         self.changes = Changes()
 
@@ -121,7 +126,8 @@ class Steps:
         spaces = self._namespaces
         workloads = [Workload(spaces[n % len(spaces)], f"{step.name}-{n + 1}", n + 1) for n in range(step.count)]
         replicas = len(self._observer.nodes) if step.kind == "DaemonSet" else step.replicas
-        group = self._groups[step.name] = _Group(step, workloads, replicas)
+        group = _Group(step, workloads, replicas)
+        self._groups[step.name] = group
 
         async def create(workload: Workload) -> None:
             for obj in manifests.objects(step, workload):
@@ -177,10 +183,12 @@ class Steps:
             await asyncio.sleep(0.2)
 
     async def _churn(self, step: model.Churn) -> None:
-        group, total = self._groups[step.name], round(step.rate * step.duration)
+        group = self._groups[step.name]
+        total = round(step.rate * step.duration)
         if total and not group.replicas:
             raise ScenarioError(f"{step.name} has no pods to churn")
-        victims, deleted = self._victims(step.name), set[str]()
+        victims = self._victims(step.name)
+        deleted = set[str]()
         end = current_world().monotonic() + step.duration
 
         async def delete(_: int) -> None:
@@ -199,7 +207,8 @@ class Steps:
 
     def _victims(self, group: str) -> Iterator[Pod | None]:
         """Yield a group's ready pods in random order, each once and without end; None whenever there is none."""
-        pods, taken = self._observer.pods, set[str]()
+        pods = self._observer.pods
+        taken = set[str]()
         while True:
             batch = [
                 pod for pod in pods.values() if pod.group == group and pod.state == "ready" and pod.uid not in taken
@@ -227,9 +236,11 @@ class Steps:
         names = self.select(step)
         self.changes.cordoned = [name for name in names if not self._observer.nodes[name].cordoned]
         await for_each(self.changes.cordoned, partial(self._set_unschedulable, True))
-        drained, staying = set(names), {name for name, g in self._groups.items() if g.step.kind == "DaemonSet"}
+        drained = set(names)
+        staying = {name for name, g in self._groups.items() if g.step.kind == "DaemonSet"}
         pods = [p for p in self._observer.pods.values() if p.node in drained and p.group and p.group not in staying]
-        pods, done = [pod for pod in pods if pod.state != "succeeded"], 0
+        pods = [pod for pod in pods if pod.state != "succeeded"]
+        done = 0
 
         async def evict(pod: Pod) -> None:
             nonlocal done
@@ -260,7 +271,8 @@ class Steps:
         self.changes.cordoned = []
 
     async def _fail(self, step: model.Fail) -> None:
-        names = self.changes.failed = self.select(step)
+        names = self.select(step)
+        self.changes.failed = names
         await for_each(names, partial(self._call_failer, self._failer.fail))
         await self._sleep(step.duration)
         await self.recover()
@@ -288,9 +300,11 @@ class Steps:
         """Return the number of pods in their expected state, and the total that exist or should. The workloads are
         settled when both are equal.
         """
-        done = total = 0
+        done = 0
+        total = 0
         for group in groups:
-            name, wanted = group.step.name, len(group.workloads) * group.replicas
+            name = group.step.name
+            wanted = len(group.workloads) * group.replicas
             done += min(wanted, self._observer.settled[name, str(group.revision)])
             # As upstream, a Job may run an extra pod after a lost response, and that one is never removed.
             total += wanted if group.step.kind == "Job" else max(wanted, self._observer.live[name])
@@ -309,7 +323,9 @@ class Steps:
         """Wait until ``measure()`` returns two equal numbers. Raises ScenarioError if the gap between them does not
         shrink within the timeout.
         """
-        changed, least, deadline = self._observer.changed, None, 0.0
+        changed = self._observer.changed
+        least = None
+        deadline = 0.0
         while True:
             changed.clear()
             done, total = measure()
@@ -317,7 +333,8 @@ class Steps:
             if done == total:
                 return
             if least is None or total - done < least:
-                least, deadline = total - done, current_world().monotonic() + self._timeout
+                least = total - done
+                deadline = current_world().monotonic() + self._timeout
             elif current_world().monotonic() >= deadline:
                 raise ScenarioError(f"{done} of {total} {what}, and no progress for {self._timeout:g}s{self._cause()}")
             with contextlib.suppress(TimeoutError):

@@ -25,7 +25,8 @@ from minik8s.simulation.scenarios import Settings, Summary, simulate
 from minik8s.simulation.simulation import DEFAULT_START
 
 _COMMAND = ("mk8s", "scenario", "simulate")
-_BROKEN, _BAD_INPUT = 1, 2
+_BROKEN = 1
+_BAD_INPUT = 2
 
 
 def _faults(text: str) -> tuple[str, ...]:
@@ -97,7 +98,8 @@ def _describe(seed: int, summary: Summary) -> str:
 
 
 def _run_one(options: argparse.Namespace, scenario: Scenario, settings: Settings) -> int:
-    seed, trace = options.seed, _print_trace if options.trace else None
+    seed = options.seed
+    trace = _print_trace if options.trace else None
     repeat = _repeat(options.file, seed, settings)
     on_phase = (lambda title: None) if trace else (lambda title: _say(f"done: {title}"))
     try:
@@ -139,7 +141,9 @@ def _outcomes(options: argparse.Namespace, scenario: Scenario, settings: Setting
 
 
 def _run_many(options: argparse.Namespace, scenario: Scenario, settings: Settings) -> int:
-    began, broken, step = time.monotonic(), 0, max(1, min(options.seeds // 10, 50))
+    began = time.monotonic()
+    broken = 0
+    step = max(1, min(options.seeds // 10, 50))
     for done, outcome in enumerate(_outcomes(options, scenario, settings), 1):
         if outcome:
             broken += 1

@@ -26,7 +26,8 @@ from minik8s.simulation.errors import Violation
 from minik8s.simulation.simulation import Simulation
 from minik8s.testing.background import BackgroundLoop
 
-_PACED_SECONDS, _STEP_SECONDS = 1.0, 0.005
+_PACED_SECONDS = 1.0
+_STEP_SECONDS = 0.005
 
 
 class Bridge:
@@ -35,11 +36,14 @@ class Bridge:
     """
 
     def __init__(self, simulation: Simulation, folder: Path) -> None:
-        self._simulation, self._process = simulation, simulation.new_process("bridge")
+        self._simulation = simulation
+        self._process = simulation.new_process("bridge")
         self._inbox: queue.SimpleQueue[Callable[[], object]] = queue.SimpleQueue()
-        self._awake, self._paced_until = asyncio.Event(), 0.0
+        self._awake = asyncio.Event()
+        self._paced_until = 0.0
         self._outside: set[_Outside] = set()
-        self._connected, self._closed = threading.Event(), False
+        self._connected = threading.Event()
+        self._closed = False
         self._real = BackgroundLoop()
         pki = _certificates(folder / "pki")
         self._server = self._real.run(self._listen(pki))
@@ -122,7 +126,8 @@ class _Outside(asyncio.Protocol):
     transport: Any
 
     def __init__(self, bridge: Bridge) -> None:
-        self._bridge, self._loop = bridge, asyncio.get_running_loop()
+        self._bridge = bridge
+        self._loop = asyncio.get_running_loop()
         self._inside = _Inside(bridge, self)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -151,7 +156,8 @@ class _Inside(asyncio.Protocol):
     """The connection to the API server on behalf of a real program. It runs in the simulation."""
 
     def __init__(self, bridge: Bridge, outside: _Outside) -> None:
-        self._bridge, self._outside = bridge, outside
+        self._bridge = bridge
+        self._outside = outside
         self._transport: Any = None
         self._early: list[bytes | None] = []
 

@@ -12,7 +12,8 @@ from collections.abc import Sequence
 from typing import Any
 
 #: Real seconds: the longest wait for an answer to begin, and the silence that ends it.
-_ANSWER_SECONDS, _SILENCE_SECONDS = 120.0, 0.25
+_ANSWER_SECONDS = 120.0
+_SILENCE_SECONDS = 0.25
 
 
 class Child(asyncio.SubprocessTransport, asyncio.WriteTransport):
@@ -26,7 +27,8 @@ class Child(asyncio.SubprocessTransport, asyncio.WriteTransport):
 
     def write(self, data: bytes | bytearray | memoryview) -> None:
         """Send a request, and pass the answer to the protocol."""
-        stdin, stdout = self._process.stdin, self._process.stdout
+        stdin = self._process.stdin
+        stdout = self._process.stdout
         assert stdin and stdout, "they are pipes"  # noqa: PT018
         stdin.write(data)
         stdin.flush()

@@ -30,7 +30,8 @@ from minik8s.testing.report import FailureReporter
 
 _T = TypeVar("_T")
 #: ``wait_until`` polls at first this often, in seconds, and later after this fraction of the time that it has waited.
-_POLL_SECONDS, _POLL_FRACTION = 0.02, 0.01
+_POLL_SECONDS = 0.02
+_POLL_FRACTION = 0.01
 #: While ``wait_for`` waits for a real program, it checks this often whether that is still attached.
 _ATTACHED_SECONDS = 0.5
 
@@ -53,7 +54,9 @@ class SimulatedCluster(Cluster):
         self._random = Random(f"{seed}/names")
         self._background = _Driver(self._simulation)  # type: ignore[assignment]
         self._kept = _Folder(self._simulation.folder)  # type: ignore[assignment]
-        self.namespace, self.own, self.client = "default", None, self._simulation.client
+        self.namespace = "default"
+        self.own = None
+        self.client = self._simulation.client
         self.client.on_warning = partial(print_warnings, set())
         self.objects = _Objects(self.client, str(self._simulation.folder / "discovery"), self._waits_for_program)
         self.since = _Reporter(self)
@@ -115,7 +118,8 @@ class SimulatedCluster(Cluster):
     def fresh_namespace(self, name: str = "test") -> Iterator[str]:
         """Create a namespace named after ``name`` and the seed, and make it the default in the block."""
         readable = re.sub(r"[^a-z0-9]+", "-", name.lower()).strip("-")[:40].strip("-") or "test"
-        made, before = f"{readable}-{self._random.randbytes(3).hex()}", self.namespace
+        made = f"{readable}-{self._random.randbytes(3).hex()}"
+        before = self.namespace
         self.run(self._make_namespace(made))
         self.namespace = made
         try:
@@ -293,7 +297,9 @@ class _Reporter(FailureReporter):
     _LINES = 60
 
     def __init__(self, cluster: SimulatedCluster) -> None:
-        self._trace, self._seed, self._first = cluster.trace, cluster._simulation.seed, len(cluster.trace)
+        self._trace = cluster.trace
+        self._seed = cluster._simulation.seed
+        self._first = len(cluster.trace)
 
     def sections(self) -> list[tuple[str, str]]:
         lines = self._trace[self._first :][-self._LINES :]

@@ -38,8 +38,11 @@ from minik8s.simulation.network import Network
 from minik8s.simulation.process import Loop, Process
 from minik8s.simulation.supervisor import RESTART_SECONDS, Component
 
-API_PORT, _CLIENT_PORT, _PEER_PORT = 6443, 2379, 2380
-_HEARTBEAT_MS, _ELECTION_MS = 500, 2500
+API_PORT = 6443
+_CLIENT_PORT = 2379
+_PEER_PORT = 2380
+_HEARTBEAT_MS = 500
+_ELECTION_MS = 2500
 _ELECTION = {
     "leader_elect_sole_candidate": "true",
     "leader_elect_lease_duration": "60s",
@@ -106,7 +109,8 @@ class Site:
 class _Numbered(Component):
     def __init__(self, site: Site, name: str, address: str, number: int = 0) -> None:
         super().__init__(name, address, site.loop, site.network, site.seed)
-        self._site, self._number = site, number
+        self._site = site
+        self._number = number
 
     def _leader_flags(self, process: Process, server: int) -> dict[str, Any]:
         """Return the flags of a leader-elected component that, as under ``mk8s up``, has no standby."""
@@ -170,7 +174,8 @@ class ApiServer(_Numbered):
 
     def main(self, process: Process) -> Coroutine[Any, Any, Any]:
         """Return the coroutine that runs the server. Each server prefers another member of the store."""
-        folder, urls = self._site.folder, self._site.topology.store_urls
+        folder = self._site.folder
+        urls = self._site.topology.store_urls
         first = self._number % len(urls)
         options = ApiServerOptions(
             etcd_servers=(*urls[first:], *urls[:first]),

@@ -41,7 +41,8 @@ class Disk(StoreEnvironment):
     def sync(self, fd: int) -> None:
         """Make the writes to a file survive a crash."""
         if self.during_sync is not None:
-            interrupt, self.during_sync = self.during_sync, None
+            interrupt = self.during_sync
+            self.during_sync = None
             interrupt()
         if self._process.alive:
             self._process.loop.now += self.sync_seconds
@@ -58,11 +59,13 @@ class Disk(StoreEnvironment):
         # Lock files describe the running process, and LMDB's uncommitted transaction is in its memory.
         shutil.copytree(self.folder, folder, ignore=shutil.ignore_patterns("*lock"), dirs_exist_ok=True)
         names = {path.stat().st_ino: path.relative_to(self.folder) for path in self.folder.rglob("*")}
-        chance, lost = random.choice((0.5, 1.0)), 0
+        chance = random.choice((0.5, 1.0))
+        lost = 0
         for fd, offset, size in self._unsynced:
             with (folder / names[os.fstat(fd).st_ino]).open("r+b") as file:
                 for sector in range(offset - offset % _SECTOR, offset + size, _SECTOR):
                     if random.random() < chance:
-                        start, end = max(sector, offset), min(sector + _SECTOR, offset + size)
+                        start = max(sector, offset)
+                        end = min(sector + _SECTOR, offset + size)
                         lost += os.pwrite(file.fileno(), bytes(end - start), start)
         return lost

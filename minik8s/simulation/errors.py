@@ -24,8 +24,11 @@ class Violation(AssertionError):
 
     def __init__(self, guarantee: Guarantee, detail: str) -> None:
         super().__init__(guarantee, detail)
-        self.guarantee, self.detail = guarantee, detail
-        self.seed, self.time, self.repeat = 0, 0.0, ""
+        self.guarantee = guarantee
+        self.detail = detail
+        self.seed = 0
+        self.time = 0.0
+        self.repeat = ""
 
     def __str__(self) -> str:
         lines = [f"broken guarantee: {self.guarantee}", *(f"  {line}" for line in self.detail.splitlines())]

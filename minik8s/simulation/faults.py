@@ -22,7 +22,8 @@ KINDS = ("crash", "pause", "partition", "delay", "reset", "disk")
 _NODE_OUTAGE_SECONDS = 120.0
 _OUTAGE_SECONDS = 20.0
 #: The mean distance between two faults, in writes or in seconds, whichever is reached first.
-_MEAN_WRITES, _MEAN_IDLE_SECONDS = 20, 30.0
+_MEAN_WRITES = 20
+_MEAN_IDLE_SECONDS = 30.0
 #: With more faults at once, little would work that a further one could disturb.
 _MAX_OVERLAP = 3
 
@@ -34,7 +35,10 @@ class Faults:
         self, site: Site, components: Sequence[Component], traffic: Traffic, note: Callable[[str], None]
     ) -> None:
         self.count = 0
-        self._loop, self._network, self._traffic, self._note = site.loop, site.network, traffic, note
+        self._loop = site.loop
+        self._network = site.network
+        self._traffic = traffic
+        self._note = note
         self._random = Random(f"{site.seed}/faults")
         self._weights = {kind: self._random.random() ** 2 + 0.05 for kind in KINDS}
         self._components = {component.name: component for component in components}
@@ -124,10 +128,12 @@ class Faults:
         self._begin(f"pause {victim.name}", _OUTAGE_SECONDS, lambda: self._loop.resume(process))
 
     def _partition(self, victim: Component, request: Request | None) -> None:
-        others, what = list(self._components.values()), victim.name
+        others = list(self._components.values())
+        what = victim.name
         if isinstance(victim, ApiServer | StoreMember) and len(self._members) > 1 and self._random.random() < 0.5:
             # Clients still reach it, so it may serve them stale data.
-            others, what = list(self._members), f"{victim.name} from the store"
+            others = list(self._members)
+            what = f"{victim.name} from the store"
         heal = self._network.partition([victim.address], [other.address for other in others])
         self._begin(f"partition {what}", _NODE_OUTAGE_SECONDS if isinstance(victim, Kubelet) else _OUTAGE_SECONDS, heal)
 
@@ -136,7 +142,8 @@ class Faults:
         if watches and self._random.random() < 0.75:
             self._delay_watches(victim, watches)
             return
-        slow, most = self._network.slow, self._random.choice((0.02, 0.2, 2.0))
+        slow = self._network.slow
+        most = self._random.choice((0.02, 0.2, 2.0))
         slow[victim.address] = most
         self._begin(f"delay {victim.name} by up to {most:g} s", _OUTAGE_SECONDS, lambda: slow.pop(victim.address, None))
 
@@ -169,7 +176,8 @@ class Faults:
 
     def _disk(self, victim: Component, request: Request | None) -> None:
         member = self._random.choice(self._members)
-        disk, chance = member.disk, self._random.random()
+        disk = member.disk
+        chance = self._random.random()
         if chance < 0.25:
             disk.sync_seconds = self._random.uniform(0.005, 0.05)
             self._begin(f"slow disk {member.name}", _OUTAGE_SECONDS, lambda: setattr(disk, "sync_seconds", 0.0))

@@ -13,7 +13,8 @@ from minik8s.etcd_raft.client.results import PUT, Event
 from minik8s.simulation.errors import Guarantee, Violation
 
 #: The key range of the whole store.
-FIRST_KEY, END = b"\0", b"\0"
+FIRST_KEY = b"\0"
+END = b"\0"
 
 
 class Change(NamedTuple):
@@ -37,7 +38,8 @@ class History:
     """
 
     def __init__(self, store: EtcdClient) -> None:
-        self.store, self.revision = store, 1
+        self.store = store
+        self.revision = 1
         self.listeners: list[Callable[[Change], None]] = []
         #: Store key -> the revision and value of its last write.
         self.values: dict[bytes, tuple[int, bytes]] = {}
@@ -62,7 +64,8 @@ class History:
                     self._apply(event)
 
     def _apply(self, event: Event) -> None:
-        key, revision = event.kv.key, event.kv.mod_revision
+        key = event.kv.key
+        revision = event.kv.mod_revision
         if revision not in (self.revision, self.revision + 1):
             raise Violation(Guarantee.WATCH, f"the store's watch went from revision {self.revision} to {revision}")
         self.revision = revision
@@ -87,7 +90,8 @@ class History:
 
 
 def _qualified(obj: Object) -> str:
-    group, kind = obj["apiVersion"].rpartition("/")[0], str(obj["kind"])
+    group = obj["apiVersion"].rpartition("/")[0]
+    kind = str(obj["kind"])
     return f"{kind}.{group}" if "." in group and not group.endswith(".k8s.io") else kind
 
 

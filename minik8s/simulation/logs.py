@@ -26,7 +26,8 @@ class LogCollector(logging.Handler):
         self, components: Mapping[str, Component], on_error: Callable[[Process, str, BaseException | None], None]
     ) -> None:
         super().__init__()
-        self._components, self._on_error = components, on_error
+        self._components = components
+        self._on_error = on_error
         self._others: list[logging.Handler] = []
         self._others_level = logging.WARNING
 
@@ -34,7 +35,9 @@ class LogCollector(logging.Handler):
     def installed(self) -> Iterator[None]:
         """Replace the root logger's handlers during the block. They still get the records of all other code."""
         root = logging.getLogger()
-        self._others, self._others_level, root.handlers = root.handlers, root.level, [self]
+        self._others = root.handlers
+        self._others_level = root.level
+        root.handlers = [self]
         root.setLevel(min(root.level, logging.INFO))
         try:
             yield
@@ -54,7 +57,8 @@ class LogCollector(logging.Handler):
         if not process.alive:
             return
         clock = datetime.fromtimestamp(process.time(), UTC).strftime("%m%d %H:%M:%S.%f")[:-3]
-        source, message = record.name.removeprefix("minik8s."), printable(record.getMessage())
+        source = record.name.removeprefix("minik8s.")
+        message = printable(record.getMessage())
         component.log.append(f"{record.levelname[0]}{clock} {component.runs} {source}] {message}")
         if len(component.log) > 2 * _MAX_LINES:
             del component.log[:_MAX_LINES]

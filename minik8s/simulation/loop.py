@@ -36,11 +36,14 @@ class Handle:
 
     def __init__(self, callback: Callable[..., object], args: tuple[Any, ...], context: Context, due: float) -> None:
         self.callback: Callable[..., object] | None = callback
-        self.args, self.context, self.due = args, context, due
+        self.args = args
+        self.context = context
+        self.due = due
 
     def cancel(self) -> None:
         """Prevent the callback from running."""
-        self.callback, self.args = None, ()
+        self.callback = None
+        self.args = ()
 
     def cancelled(self) -> bool:
         """Return whether ``cancel`` was called."""
@@ -71,10 +74,13 @@ class VirtualTimeLoop(asyncio.AbstractEventLoop):
         self._on_error = on_error
         self._ready: deque[Handle] = deque()
         self._timers: list[tuple[float, int, Handle]] = []
-        self._sequence, self._task_numbers = itertools.count(), itertools.count()
+        self._sequence = itertools.count()
+        self._task_numbers = itertools.count()
         self._suspended: dict[Any, list[Handle]] = {}
         self._failure: BaseException | None = None
-        self._running = self._stopping = self._closed = False
+        self._running = False
+        self._stopping = False
+        self._closed = False
         self._fired = 0
 
     # -- scheduling --
@@ -109,7 +115,8 @@ class VirtualTimeLoop(asyncio.AbstractEventLoop):
         """Start a task, and add it to the ``tasks`` of the process that owns it."""
         task = Task.__new__(Task)
         task.number = next(self._task_numbers)
-        task.owner = owner = OWNER.get() if context is None else context.get(OWNER)
+        owner = OWNER.get() if context is None else context.get(OWNER)
+        task.owner = owner
         Task.__init__(task, coro, loop=self, context=context, name=options.get("name"))
         if owner is not None:
             owner.tasks[task] = None
@@ -144,13 +151,15 @@ class VirtualTimeLoop(asyncio.AbstractEventLoop):
             raise RuntimeError("the simulation is already running: a coroutine inside it must not block on it")
         task = self.create_task(work, context=context)
         task.add_done_callback(self._stop, context=_NO_OWNER)
-        outer, hooks = asyncio._get_running_loop(), sys.get_asyncgen_hooks()
+        outer = asyncio._get_running_loop()
+        hooks = sys.get_asyncgen_hooks()
         outer_task = asyncio.current_task(outer) if outer is not None else None
         if outer_task is not None:
             asyncio._leave_task(outer, outer_task)  # type: ignore[arg-type]
         asyncio._set_running_loop(self)
         sys.set_asyncgen_hooks(firstiter=None, finalizer=self._close_generator)
-        self._running, self._stopping = True, self._failure is not None
+        self._running = True
+        self._stopping = self._failure is not None
         try:
             self._run_callbacks()
         finally:
@@ -161,7 +170,8 @@ class VirtualTimeLoop(asyncio.AbstractEventLoop):
             asyncio._set_running_loop(outer)
             if outer_task is not None:
                 asyncio._enter_task(outer, outer_task)  # type: ignore[arg-type]
-        failure, self._failure = self._failure, None
+        failure = self._failure
+        self._failure = None
         if failure is not None:
             raise failure
         result: _T = task.result()
@@ -180,7 +190,8 @@ class VirtualTimeLoop(asyncio.AbstractEventLoop):
         self._stopping = True
 
     def _run_callbacks(self) -> None:
-        ready, suspended = self._ready, self._suspended
+        ready = self._ready
+        suspended = self._suspended
         spins = 0
         while not self._stopping:
             if ready:
@@ -189,7 +200,8 @@ class VirtualTimeLoop(asyncio.AbstractEventLoop):
                 if spins > _SPIN_LIMIT:
                     raise Stalled(f"{handle.context.get(OWNER)} runs without ever waiting, at {self.now:.3f} s")
             else:
-                handle, spins = self._next_timer(), 0
+                handle = self._next_timer()
+                spins = 0
             callback = handle.callback
             if callback is None:
                 continue

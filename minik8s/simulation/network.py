@@ -17,10 +17,13 @@ from minik8s.simulation.loop import VirtualTimeLoop
 
 Address = tuple[str, int]
 #: The one-way delay of a healthy link, in seconds: the least, and the width of the range above it.
-_LATENCY, _JITTER = 0.0001, 0.0004
+_LATENCY = 0.0001
+_JITTER = 0.0004
 _SYN_RETRY_SECONDS = 1.0
 # Control segments, queued between the data.
-_ACCEPT, _FIN, _RST = "accept", "fin", "rst"
+_ACCEPT = "accept"
+_FIN = "fin"
+_RST = "rst"
 
 
 class Host(Protocol):
@@ -36,7 +39,9 @@ class Listener:
     """A bound port. It stands for both the socket and the ``asyncio.Server`` that accepts on it."""
 
     def __init__(self, network: "Network", host: Host, port: int) -> None:
-        self._network, self.host, self._address = network, host, (host.address, port)
+        self._network = network
+        self.host = host
+        self._address = (host.address, port)
         self.accepting: tuple[Callable[[], Any], Context] | None = None
         self.sockets = [self]
         host.sockets[self] = None
@@ -76,12 +81,19 @@ class Socket(asyncio.Transport):
         self.tap: Callable[[bytes], None] | None = None
         #: Nothing is delivered to this end before this loop time.
         self.held_until = 0.0
-        self._network, self._loop, self._context, self._random = network, network.loop, context, random
+        self._network = network
+        self._loop = network.loop
+        self._context = context
+        self._random = random
         self._link = (ends[1][0], ends[0][0])
         self._protocol: Any = None
         self._inbox: deque[tuple[float, bytes | str]] = deque()
         self._last_due = 0.0
-        self._doomed = self._opened = self._scheduled = self._paused = self._closed = False
+        self._doomed = False
+        self._opened = False
+        self._scheduled = False
+        self._paused = False
+        self._closed = False
         host.sockets[self] = None
 
     def write(self, data: bytes | bytearray | memoryview) -> None:
@@ -123,7 +135,8 @@ class Socket(asyncio.Transport):
 
     def _enqueue(self, segment: bytes | str) -> None:
         due = self._loop.now + self._network.latency(self._link, self._random)
-        self._last_due = due = max(due, self._last_due)
+        due = max(due, self._last_due)
+        self._last_due = due
         self._inbox.append((due, segment))
         if not self._scheduled:
             self._schedule()
@@ -135,7 +148,8 @@ class Socket(asyncio.Transport):
 
     def _deliver(self) -> None:
         self._scheduled = False
-        inbox, now = self._inbox, self._loop.now
+        inbox = self._inbox
+        now = self._loop.now
         if self._link in self._network.cut:
             self._network.stuck[self] = None
             return
@@ -163,7 +177,8 @@ class Socket(asyncio.Transport):
             self.close()
 
     def _open(self, protocol: Callable[[], Any]) -> None:
-        self._protocol, self._opened = protocol(), True
+        self._protocol = protocol()
+        self._opened = True
         self._protocol.connection_made(self)
 
     def is_closing(self) -> bool:
@@ -205,7 +220,8 @@ class Network:
     """
 
     def __init__(self, loop: VirtualTimeLoop, random: Random) -> None:
-        self.loop, self._random = loop, random
+        self.loop = loop
+        self._random = random
         self.listeners: dict[Address, Listener] = {}
         self.on_connect: Callable[[Socket, Socket], None] = lambda client, server: None
         #: The directed links that are partitioned, and the sockets whose data waits behind them.
@@ -227,7 +243,8 @@ class Network:
         port = port or next(self._ports)
         if not host.alive or (host.address, port) in self.listeners:
             raise OSError(errno.EADDRINUSE, "Address already in use")
-        listener = self.listeners[host.address, port] = Listener(self, host, port)
+        listener = Listener(self, host, port)
+        self.listeners[host.address, port] = listener
         return listener
 
     async def connect(self, host: Host, protocol: Callable[[], Any], to: Address) -> tuple[Socket, Any]:
@@ -246,7 +263,8 @@ class Network:
         source = (host.address, next(self._ports))
         client = Socket(self, host, copy_context(), random, [source, to])
         server = Socket(self, listener.host, context.copy(), random, [to, source])
-        client.peer, server.peer = server, client
+        client.peer = server
+        server.peer = client
         server._protocol = accept
         server._enqueue(_ACCEPT)
         self.on_connect(client, server)
@@ -262,7 +280,8 @@ class Network:
         def heal() -> None:
             self.cut -= links
             links.clear()
-            stuck, self.stuck = self.stuck, {}
+            stuck = self.stuck
+            self.stuck = {}
             for socket in stuck:
                 # TCP retransmits at intervals, so connections recover one by one.
                 socket.held_until = max(socket.held_until, self.loop.now + socket._random.random())

@@ -90,7 +90,8 @@ class StoreEnvironment(environment.Environment):
     """A process's clock and random numbers, for the store's code, which cannot import :class:`World`."""
 
     def __init__(self, process: "Process") -> None:
-        self._process, self.random = process, process.random
+        self._process = process
+        self.random = process.random
 
     def time(self) -> float:
         """Return the simulated wall-clock time."""
@@ -105,7 +106,10 @@ class Process(World):
     """One run of a component on the host at ``address``. ``environ`` holds its environment variables."""
 
     def __init__(self, name: str, address: str, loop: Loop, network: Network, seed: str) -> None:
-        self.name, self.address, self.loop, self.network = name, address, loop, network
+        self.name = name
+        self.address = address
+        self.loop = loop
+        self.network = network
         self.alive = True
         self.random = Random(seed)
         self.environ: dict[str, str] = {}

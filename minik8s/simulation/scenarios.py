@@ -45,7 +45,8 @@ class Settings:
     def topology(self, scenario: Scenario, seed: int) -> Topology:
         """Return the cluster for a seed. Raises ValueError if it cannot be simulated."""
         random = Random(f"{seed}/topology")
-        etcd, apiservers = random.choice((1, 1, 3)), random.choice((1, 1, 2))
+        etcd = random.choice((1, 1, 3))
+        apiservers = random.choice((1, 1, 2))
         return Topology(scenario.hollowNodes, self.etcd or etcd, self.apiservers or apiservers)
 
 
@@ -101,8 +102,10 @@ class _Phases:
         self, simulation: Simulation, scenario: Scenario, faults: Sequence[str], on_phase: Callable[[str], object]
     ) -> None:
         timeout = scenario.timeout + (_EXTRA_TIMEOUT if faults else 0.0)
-        self._simulation, self._scenario = simulation, scenario.model_copy(update={"timeout": timeout})
-        self._faults, self._on_phase = faults, on_phase
+        self._simulation = simulation
+        self._scenario = scenario.model_copy(update={"timeout": timeout})
+        self._faults = faults
+        self._on_phase = on_phase
         self._random = Random(f"{simulation.seed}/deletions")
 
     def _ended(self, title: str) -> None:

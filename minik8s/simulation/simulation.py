@@ -41,7 +41,8 @@ _T = TypeVar("_T")
 
 DEFAULT_START = datetime(2030, 1, 1, tzinfo=UTC)
 #: The virtual seconds that a cluster has to start, and to settle.
-_START_SECONDS, _SETTLE_SECONDS = 120.0, 900.0
+_START_SECONDS = 120.0
+_SETTLE_SECONDS = 900.0
 #: A cluster that has rested for this long will do nothing more. Unmet expectations, a failed node's pods and a
 #: container's back-off wait for five minutes, a failed Job's next pod for ten.
 _LONGEST_TIMER_SECONDS = 630.0
@@ -51,7 +52,8 @@ _VERIFY_SECONDS = 600.0
 _STOP_SECONDS = 60.0
 _PROBED = (("Pod", "pods"), ("ConfigMap", "configmaps"))
 #: A RAM disk, if it has this much room.
-_RAM_DISK, _RAM_DISK_BYTES = "/dev/shm", 1 << 30
+_RAM_DISK = "/dev/shm"
+_RAM_DISK_BYTES = 1 << 30
 
 
 class Simulation:
@@ -70,9 +72,13 @@ class Simulation:
         trace: Callable[[str], object] | None = None,
         repeat: str = "",
     ) -> None:
-        self.seed, self.topology, self._trace, self.repeat = seed, topology or Topology(), trace, repeat
+        self.seed = seed
+        self.topology = topology or Topology()
+        self._trace = trace
+        self.repeat = repeat
         self._cleanup = contextlib.ExitStack()
-        self._closing, self._lock = False, threading.RLock()
+        self._closing = False
+        self._lock = threading.RLock()
         self._deferred: Violation | None = None
         self._guests: list[Process] = []
         try:
@@ -102,7 +108,8 @@ class Simulation:
         self._cleanup.callback(self._stop_processes)
 
     def _build_invariants(self) -> None:
-        self.history = history = History(EtcdClient(self.topology.store_urls))
+        history = History(EtcdClient(self.topology.store_urls))
+        self.history = history
         if self._trace is not None:
             history.listeners.append(self._trace_change)
         self._durability, self._rest, budgets = Durability(history), Rest(history), Budgets(history)
@@ -134,7 +141,9 @@ class Simulation:
             except Stalled as error:
                 raise Violation(Guarantee.REST, str(error)) from None
         except Violation as violation:
-            violation.seed, violation.time, violation.repeat = self.seed, self.loop.now, self.repeat
+            violation.seed = self.seed
+            violation.time = self.loop.now
+            violation.repeat = self.repeat
             raise violation.with_traceback(None) from None
 
     def defer(self, violation: Violation) -> None:
@@ -144,7 +153,8 @@ class Simulation:
     def raise_deferred(self) -> None:
         """Raise the first deferred violation, once."""
         __tracebackhide__ = True
-        violation, self._deferred = self._deferred, None
+        violation = self._deferred
+        self._deferred = None
         if violation is not None:
             raise violation
 
@@ -237,7 +247,8 @@ class Simulation:
 
         Call it once the faults have stopped. Raises Violation if that takes more than 15 virtual minutes.
         """
-        began = active = self.loop.now
+        began = self.loop.now
+        active = began
         while True:
             activity = await self._watch_activity(until_active=rest)
             active = self.loop.now if activity else active

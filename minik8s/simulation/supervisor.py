@@ -20,12 +20,16 @@ class Component:
     """
 
     def __init__(self, name: str, address: str, loop: Loop, network: Network, seed: int) -> None:
-        self.name, self.address, self.runs = name, address, 0
+        self.name = name
+        self.address = address
+        self.runs = 0
         self.log: list[str] = []
         self.note: Callable[[str], None] = lambda line: None
         self.on_start: Callable[[], None] = lambda: None
         self.process: Process
-        self._loop, self._network, self._seed = loop, network, seed
+        self._loop = loop
+        self._network = network
+        self._seed = seed
         self._main: Task
         self._restart: Any = None
         self._stopped = False
@@ -46,7 +50,8 @@ class Component:
             return
         self.runs += 1
         seed = f"{self._seed}/{self.name}/{self.runs}"
-        self.process = process = Process(self.name, self.address, self._loop, self._network, seed)
+        process = Process(self.name, self.address, self._loop, self._network, seed)
+        self.process = process
         self._main = process.spawn(self.main(process))
         self._main.add_done_callback(lambda task: self._exited(process, task), context=process.context())
         self.note(f"start {self.name}")

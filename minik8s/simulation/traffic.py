@@ -53,7 +53,8 @@ class Traffic:
         if not data.startswith(_METHODS):
             return
         method, _, rest = data[: data.find(b"\r")].decode("latin-1").partition(" ")
-        request = self._latest[client] = Request(client, method, rest.partition(" ")[0])
+        request = Request(client, method, rest.partition(" ")[0])
+        self._latest[client] = request
         if len(self._latest) > self._prune_at:
             self._latest = {socket: last for socket, last in self._latest.items() if not socket.is_closing()}
             self._prune_at = 1024 + 2 * len(self._latest)

@@ -26,7 +26,8 @@ class Clock:
     """
 
     def __init__(self, cluster: _Cluster) -> None:
-        self._cluster, self._file = cluster, cluster.home.clock
+        self._cluster = cluster
+        self._file = cluster.home.clock
 
     def now(self) -> datetime:
         return datetime.now(UTC) + timedelta(seconds=clock.ahead(self._file))

@@ -50,7 +50,9 @@ class KubectlError(AssertionError):
     def __init__(self, arguments: tuple[str, ...], done: "subprocess.CompletedProcess[str]") -> None:
         said = (done.stderr.strip() or done.stdout.strip())[-4000:]
         super().__init__(f"kubectl {' '.join(arguments)} ended with exit code {done.returncode}:\n{said}")
-        self.returncode, self.stdout, self.stderr = done.returncode, done.stdout, done.stderr
+        self.returncode = done.returncode
+        self.stdout = done.stdout
+        self.stderr = done.stderr
 
 
 class Certificate(NamedTuple):
@@ -89,7 +91,8 @@ class Cluster:
                 # `up` runs its own event loop; a separate thread leaves the caller's loop untouched.
                 with ThreadPoolExecutor(1) as thread:
                     self.own, manifests = thread.submit(_start, os.fspath(config), UpOptions(**options)).result()
-                self.kubeconfig, self._kept = self.own.home.kubeconfig, self.own.kept
+                self.kubeconfig = self.own.home.kubeconfig
+                self._kept = self.own.kept
             self.client = Client(Config.from_kubeconfig(str(self.kubeconfig)), user_agent="mk8s-testing")
             self.client.on_warning = partial(print_warnings, set())
             self.url = self.client.config.server

@@ -27,7 +27,8 @@ from minik8s.operatorcheck._run import Observer, OperatorFailed, Run, RunOptions
 from minik8s.operatorcheck._sandbox import Sandbox
 
 #: Undisturbed runs before the first crash, and further ones before a difference is reported.
-_FIRST_RUNS, _FURTHER_RUNS = 3, 2
+_FIRST_RUNS = 3
+_FURTHER_RUNS = 2
 _DIFF_LINES = 80
 _MAX_KUBECONFIG_BYTES = 1 << 20
 

@@ -11,7 +11,8 @@ from minik8s.kubeclient.wire import TransportError
 from minik8s.testing.cluster import Cluster
 
 #: The ranges of seconds between pauses and of one pause. Leases and health checks outlast these.
-_BETWEEN_PAUSES, _PAUSE = (0.2, 2.0), (0.05, 0.6)
+_BETWEEN_PAUSES = (0.2, 2.0)
+_PAUSE = (0.05, 0.6)
 
 
 class FaultRun:
@@ -21,7 +22,10 @@ class FaultRun:
     """
 
     def __init__(self, cluster: Cluster, test: str, seed: int | None, components: bool) -> None:
-        self._cluster, self._test, self._seed, self._components = cluster, test, seed, components
+        self._cluster = cluster
+        self._test = test
+        self._seed = seed
+        self._components = components
         self._pauses: list[str] = []
         self._stopped = threading.Event()
         self._pausing = threading.Thread(target=self._pause_at_random, daemon=True)
@@ -59,9 +63,11 @@ class FaultRun:
         return "\n".join([*self._pauses, text])
 
     def _pause_at_random(self) -> None:
-        random, home = Random(f"{self._seed}/{self._test}"), self._cluster.home
+        random = Random(f"{self._seed}/{self._test}")
+        home = self._cluster.home
         while not self._stopped.wait(random.uniform(*_BETWEEN_PAUSES)):
-            component, seconds = random.choice(sorted(faults.components(home))), random.uniform(*_PAUSE)
+            component = random.choice(sorted(faults.components(home)))
+            seconds = random.uniform(*_PAUSE)
             with contextlib.suppress(ClusterError):  # it is restarting
                 if faults.pause(home, component):
                     self._pauses.append(f"paused {component} for {seconds:.2f} s")

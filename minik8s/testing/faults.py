@@ -19,7 +19,8 @@ class FaultRule:
     """A scripted fault that is in effect. Leaving its ``with`` block removes it."""
 
     def __init__(self, call: Callable[..., list[Any]], rule: dict[str, Any]) -> None:
-        self._call, self._rule = call, rule
+        self._call = call
+        self._rule = rule
         try:
             self._ids = [str(reply["id"]) for reply in call("POST", "/rules", rule)]
         except ApiError as error:
@@ -69,7 +70,9 @@ class Faults:
     """
 
     def __init__(self, cluster: ExploredCluster, background: BackgroundLoop) -> None:
-        self._cluster, self._run, self._client = cluster, background.run, FaultClient(cluster.home)
+        self._cluster = cluster
+        self._run = background.run
+        self._client = FaultClient(cluster.home)
         self.clear()
 
     def hold(self, kind: str = "", **match: Any) -> FaultRule:

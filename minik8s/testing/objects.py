@@ -50,7 +50,8 @@ class Objects:
     """The asynchronous object operations behind :class:`Cluster`. ``cache`` is the directory of the discovery cache."""
 
     def __init__(self, client: Client, cache: str) -> None:
-        self.client, self._cache = client, DiscoveryCache(cache, client.config)
+        self.client = client
+        self._cache = DiscoveryCache(cache, client.config)
         self._mapper = RESTMapper(client, self._cache)
 
     # -- writing ------------------------------------------------------------------------------------------------------
@@ -89,7 +90,8 @@ class Objects:
                 await self._mapper.served(kind)
 
     async def _resource_of(self, obj: Object) -> ApiResource:
-        api_version, kind = obj.get("apiVersion", ""), obj.get("kind", "")
+        api_version = obj.get("apiVersion", "")
+        kind = obj.get("kind", "")
         for _ in range(2):
             found = await self._mapper.by_kind(api_version, kind)
             if found:
@@ -154,7 +156,8 @@ class Objects:
     async def _watch(
         self, resource: ApiResource, name: str, namespace: str | None, wait: "_Wait", timeout: float
     ) -> Object:
-        client, field = resource.at(self.client), f"metadata.name={name}"
+        client = resource.at(self.client)
+        field = f"metadata.name={name}"
         deadline = asyncio.get_running_loop().time() + timeout
         # The first list is exempt from the timeout: without it, the failure message could not describe the object.
         listed = await client.list(namespace, field_selector=field)
@@ -197,7 +200,8 @@ class _Wait:
     def __init__(self, condition: Condition) -> None:
         self.last: Object = {}
         self.error: Exception | None = None
-        self._gone, self._predicate = condition == "delete", condition if callable(condition) else None
+        self._gone = condition == "delete"
+        self._predicate = condition if callable(condition) else None
         if callable(condition):
             self.text = f"accepted by {getattr(condition, '__name__', condition)}"
             return

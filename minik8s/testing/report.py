@@ -12,7 +12,9 @@ from minik8s.kubeclient import ApiError
 from minik8s.testing.objects import format_event
 
 #: The maximum number of lines in each section.
-_EVENTS, _POD_LINES, _COMPONENT_LINES = 40, 20, 20
+_EVENTS = 40
+_POD_LINES = 20
+_COMPONENT_LINES = 20
 #: Matches the start of a warning, an error or a traceback in a component's log.
 _WARNING_OR_ERROR = re.compile(r"[WEF]\d{4} |Traceback ")
 

@@ -22,7 +22,8 @@ if TYPE_CHECKING:
 _PORT = 53
 _TIMEOUT_SECONDS = 2.0
 _READ_AGAIN_SECONDS = 5.0
-_MAX_REMEMBERED, _MAX_REMEMBERED_BYTES = 1024, 1232
+_MAX_REMEMBERED = 1024
+_MAX_REMEMBERED_BYTES = 1232
 #: As kubeadm configures CoreDNS.
 _MAX_AGE = 30
 _BEHIND_STUB = resolvconf.BEHIND_STUB
@@ -38,7 +39,9 @@ class Forwarder:
     """
 
     def __init__(self, resolv_conf: Path, own: str, machine: "Network | None" = None) -> None:
-        self._resolv_conf, self._own, self._machine = resolv_conf, own, machine
+        self._resolv_conf = resolv_conf
+        self._own = own
+        self._machine = machine
         self._servers: list[str] = []
         self._read_again = 0.0
         self._answers: OrderedDict[Key, tuple[bytes, float, int]] = OrderedDict()
@@ -55,7 +58,8 @@ class Forwarder:
         if answer is None:
             task = self._in_flight.get(key)
             if task is None:
-                task = self._in_flight[key] = asyncio.create_task(self._query_upstreams(key))
+                task = asyncio.create_task(self._query_upstreams(key))
+                self._in_flight[key] = task
                 task.add_done_callback(lambda done: self._on_query_done(key, done))
             await asyncio.wait((task,))  # from Python 3.14 on, shield() logs a failure once its caller has left
             answer = task.result()

@@ -13,16 +13,29 @@ import dnslib
 from minik8s.componentbase.world import current_world
 from minik8s.proxy.dns.zone import TTL, LookupResult, Record
 
-NOERROR, FORMERR, SERVFAIL, NXDOMAIN, NOTIMP, REFUSED = 0, 1, 2, 3, 4, 5
+NOERROR = 0
+FORMERR = 1
+SERVFAIL = 2
+NXDOMAIN = 3
+NOTIMP = 4
+REFUSED = 5
 
 #: Larger datagrams would be fragmented (DNS flag day 2020).
-MAX_DATAGRAM, _MIN_DATAGRAM, MAX_STREAM = 1232, 512, 65535
+MAX_DATAGRAM = 1232
+_MIN_DATAGRAM = 512
+MAX_STREAM = 65535
 #: A query is one name and a few options.
 MAX_QUERY = 1232
 _HEADER = struct.Struct("!HHHHHH")
-_RESPONSE, _OPCODE, _TRUNCATED, _WANTS_OTHERS, _ASKS_OTHERS = 0x8000, 0x7800, 0x0200, 0x0100, 0x0080
+_RESPONSE = 0x8000
+_OPCODE = 0x7800
+_TRUNCATED = 0x0200
+_WANTS_OTHERS = 0x0100
+_ASKS_OTHERS = 0x0080
 _SMALLEST_RECORD = 16
-_REFRESH, _RETRY, _EXPIRE = 7200, 1800, 86400
+_REFRESH = 7200
+_RETRY = 1800
+_EXPIRE = 86400
 _TRANSFERS = (251, 252)
 
 
@@ -107,13 +120,16 @@ def render(
         if additional:
             additional = []  # omitting these needs no TC flag
         else:
-            cut, records = True, records[: min(len(records) - 1, len(records) * limit // len(data))]
+            cut = True
+            records = records[: min(len(records) - 1, len(records) * limit // len(data))]
 
 
 def _pack(query: Query, code: int, records: list[Any], soa: list[Any], additional: list[Any], cut: bool) -> bytes:
     reply = query.record.reply(ra=1, aa=1)
     reply.header.rcode, reply.header.tc, reply.header.ad = code, int(cut), 0
-    reply.rr, reply.auth, reply.ar = records, soa, list(additional)
+    reply.rr = records
+    reply.auth = soa
+    reply.ar = list(additional)
     if query.options:
         reply.ar.append(dnslib.EDNS0(udp_len=MAX_DATAGRAM))
     return bytes(reply.pack())
@@ -192,7 +208,8 @@ def matches_query(response: bytes, query: bytes) -> bool:
 def ttl_places(response: bytes) -> list[int]:
     """Return the offsets of the TTL fields in a response. Raises IndexError or struct.error if it is truncated."""
     _, _, questions, *counts = _HEADER.unpack_from(response)
-    at, places = _HEADER.size, []
+    at = _HEADER.size
+    places = []
     for _ in range(questions):
         at = _after_name(response, at) + 4
     for _ in range(sum(counts)):

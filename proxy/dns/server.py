@@ -12,10 +12,13 @@ from minik8s.proxy.dns.message import DNSError, Query
 from minik8s.proxy.dns.zone import LookupResult, Record, Zone
 
 _PORT = 53
-_MAX_REMEMBERED, _MAX_FOUND_RECORDS = 1024, 4096
+_MAX_REMEMBERED = 1024
+_MAX_FOUND_RECORDS = 4096
 #: Limits on pending forwarded queries: in total, and per client.
-_MAX_WAITING, _MAX_WAITING_OF_ONE = 512, 128
-_MAX_CONNECTIONS, _MAX_CONNECTIONS_OF_ONE = 128, 16
+_MAX_WAITING = 512
+_MAX_WAITING_OF_ONE = 128
+_MAX_CONNECTIONS = 128
+_MAX_CONNECTIONS_OF_ONE = 16
 _IDLE_SECONDS = 10.0
 
 Client = tuple[str, int]
@@ -25,7 +28,8 @@ class Limit:
     """A concurrency limit, in total and per client."""
 
     def __init__(self, most: int, most_of_one: int) -> None:
-        self._most, self._most_of_one = most, most_of_one
+        self._most = most
+        self._most_of_one = most_of_one
         self._clients: Counter[str] = Counter()
 
     def enter(self, client: str) -> bool:
@@ -49,7 +53,9 @@ class DnsServer(asyncio.DatagramProtocol):
     """
 
     def __init__(self, address: str, clients: str, zone: Zone, forwarder: Forwarder) -> None:
-        self._address, self._zone, self._forwarder = address, zone, forwarder
+        self._address = address
+        self._zone = zone
+        self._forwarder = forwarder
         self._clients = ipaddress.IPv4Network(clients)
         self._transport: asyncio.DatagramTransport | None = None
         self._server: asyncio.Server | None = None

@@ -13,7 +13,8 @@ from minik8s.apimachinery.meta import Object
 from minik8s.proxy.tracker import service_key
 
 SCHEMA_VERSION = "1.1.0"
-TTL, SCHEMA_TTL = 30, 28800
+TTL = 30
+SCHEMA_TTL = 28800
 _MAX_ALIASES = 8
 #: The names of the developer's machine: ours, and those that manifests for other local clusters use.
 _HOST_NAMES = frozenset(f"host.{tool}.internal" for tool in ("minik8s", "minikube", "k3d", "docker"))
@@ -69,7 +70,9 @@ class _Endpoint(NamedTuple):
 
 # --- informer indexes ---
 
-_BY_ADDRESS, _BY_NAMESPACE, _BY_SERVICE = "address", "namespace", "service"
+_BY_ADDRESS = "address"
+_BY_NAMESPACE = "namespace"
+_BY_SERVICE = "service"
 
 
 def _service_addresses(service: Object) -> Sequence[str]:
@@ -100,8 +103,10 @@ class Zone:
 
     def __init__(self, domain: str, address: str, services: Objects, slices: Objects, *, host: str = "") -> None:
         self._host = host
-        self.domain, self._address = domain.lower().strip("."), address
-        self._services, self._slices = services, slices
+        self.domain = domain.lower().strip(".")
+        self._address = address
+        self._services = services
+        self._slices = slices
         services.add_index(_BY_ADDRESS, _service_addresses)
         services.add_index(_BY_NAMESPACE, _namespace)
         slices.add_index(_BY_SERVICE, _service_keys)

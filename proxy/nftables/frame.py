@@ -93,7 +93,8 @@ def networks(texts: Iterable[str]) -> list[str]:
 def frame(settings: Settings, service_cidrs: Iterable[str]) -> list[str]:
     family = FAMILIES[settings.family]
     ip = family.name
-    outsiders = unallocated = ""
+    outsiders = ""
+    unallocated = ""
     if settings.masquerade_all:
         outsiders = f'\n\t\t{ip} daddr @cluster-ips {MASQUERADE} comment "masquerade all clusterIP traffic"'
     elif settings.cluster_cidr:

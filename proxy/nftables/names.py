@@ -9,9 +9,14 @@ from minik8s.proxy.service import ServicePort
 
 TABLE = "kube-proxy"
 
-CLUSTER_IPS, NODE_PORT_IPS, HAIRPINS = "cluster-ips", "nodeport-ips", "hairpin-connections"
-SERVICE_IPS, NODE_PORTS, FIREWALL_IPS = "service-ips", "service-nodeports", "firewall-ips"
-UNSERVED_IPS, UNSERVED_NODE_PORTS = "no-endpoint-services", "no-endpoint-nodeports"
+CLUSTER_IPS = "cluster-ips"
+NODE_PORT_IPS = "nodeport-ips"
+HAIRPINS = "hairpin-connections"
+SERVICE_IPS = "service-ips"
+NODE_PORTS = "service-nodeports"
+FIREWALL_IPS = "firewall-ips"
+UNSERVED_IPS = "no-endpoint-services"
+UNSERVED_NODE_PORTS = "no-endpoint-nodeports"
 SETS = (CLUSTER_IPS, NODE_PORT_IPS, HAIRPINS)
 MAPS = (SERVICE_IPS, NODE_PORTS, FIREWALL_IPS, UNSERVED_IPS, UNSERVED_NODE_PORTS)
 

@@ -37,17 +37,22 @@ def part(port: ServicePort, endpoints: Sequence[Endpoint], settings: Settings) -
 
 class _Writer:
     def __init__(self, port: ServicePort, endpoints: Categories, settings: Settings) -> None:
-        self._port, self._endpoints, self._settings = port, endpoints, settings
+        self._port = port
+        self._endpoints = endpoints
+        self._settings = settings
         self._ip = FAMILIES[settings.family].name
         name = names.of_port(port)
-        self._cluster, self._local = f"service-{name}", f"local-{name}"
-        self._external, self._firewall = f"external-{name}", f"firewall-{name}"
+        self._cluster = f"service-{name}"
+        self._local = f"local-{name}"
+        self._external = f"external-{name}"
+        self._firewall = f"firewall-{name}"
         self._has_internal = endpoints.any and not (port.internal_local and not endpoints.local)
         self._has_external = endpoints.any and not (port.external_local and not endpoints.local)
         self._part = Part()
 
     def write(self) -> Part:
-        port, endpoints = self._port, self._endpoints
+        port = self._port
+        endpoints = self._endpoints
         self._capture_cluster_ip()
         for ip in (*port.external_ips, *port.load_balancer_ips):
             self._capture_external(names.SERVICE_IPS, names.UNSERVED_IPS, self._at(ip))
@@ -99,7 +104,8 @@ class _Writer:
             self._refuse(unserved, key)
 
     def _restrict_source_ranges(self) -> None:
-        port, sources = self._port, [ip_network(source) for source in self._port.source_ranges]
+        port = self._port
+        sources = [ip_network(source) for source in self._port.source_ranges]
         node_ip = ip_address(self._settings.node_ip) if self._settings.node_ip else None
         if node_ip is not None and any(node_ip in source for source in sources):
             # If the load-balancer IP is local, this node's own traffic to it has that IP as its source.
@@ -128,7 +134,8 @@ class _Writer:
         """Yield the rules that pick an endpoint. With session affinity they go through the endpoint's chain, which
         records the client.
         """
-        count, own = len(endpoints), [names.of_endpoint(self._port, endpoint) for endpoint in endpoints]
+        count = len(endpoints)
+        own = [names.of_endpoint(self._port, endpoint) for endpoint in endpoints]
         if self._port.affinity_seconds:
             yield from (f"{self._ip} saddr @{names.AFFINITY}{name} goto endpoint-{name}" for name in own)
             chosen = ", ".join(f"{number} : goto endpoint-{name}" for number, name in enumerate(own))

@@ -48,7 +48,8 @@ class Nftables(Program):
         with tracehooks.span("nft", "", __name__, "client") as span:
             if span is not None:
                 commands = text.splitlines()
-                span.summary, span.attributes["rules"] = f"{len(commands)} commands", commands
+                span.summary = f"{len(commands)} commands"
+                span.attributes["rules"] = commands
             await self._run("nft", "-f", "-", stdin=text)
 
     async def present(self) -> tuple[set[str], set[str]]:

@@ -45,7 +45,8 @@ class NftablesProxier(BaseProxier[Part]):
 
     async def _write(self, services: set[str], *, full: bool) -> list[PortId]:
         ids = self._regenerate(services)
-        before, wanted = self._written, Table.of(self._rules.values())
+        before = self._written
+        wanted = Table.of(self._rules.values())
         self._written = None
         try:
             if full or before is None:

@@ -44,7 +44,8 @@ def whole(
 
     Stale chains are left empty; see :func:`removal`.
     """
-    table, everywhere = _table(settings.family), FAMILIES[settings.family].everywhere
+    table = _table(settings.family)
+    everywhere = FAMILIES[settings.family].everywhere
     lines = [f"add table {table}", f"delete table {table}" if anew else f"flush table {table}"]
     lines += [f"table {table} {{", *frame(settings, service_cidrs), *_content(wanted, settings.family), "}"]
     lines += [

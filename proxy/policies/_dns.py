@@ -56,7 +56,9 @@ class ClusterDns(NamedTuple):
 
 def starting_pod(obj: Object, node: str) -> Pod | None:
     """Return a pod of ``node`` that may be running before its IP is published, with an empty IP; otherwise None."""
-    meta, spec, status = obj["metadata"], obj["spec"], obj.get("status") or {}
+    meta = obj["metadata"]
+    spec = obj["spec"]
+    status = obj.get("status") or {}
     waits = not (status.get("podIP") or status.get("podIPs")) and status.get("phase") not in ("Succeeded", "Failed")
     if spec.get("nodeName") != node or spec.get("hostNetwork") or not waits:
         return None

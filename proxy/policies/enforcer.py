@@ -32,8 +32,11 @@ class Enforcer:
     ) -> None:
         self._dns = dns if family == 4 else None
         self._starting: dict[str, Pod] = {}  # this node's pods that have no IP yet
-        self._interface, self._family = interface, family
-        self._policies, self._node, self._tables = policies, node, Iptables(family=family)
+        self._interface = interface
+        self._family = family
+        self._policies = policies
+        self._node = node
+        self._tables = Iptables(family=family)
         self._pods: dict[str, Pod] = {}
         self._namespaces: dict[str, Mapping[str, str]] = {}
         self._wanted = asyncio.Event()
@@ -117,7 +120,8 @@ class Enforcer:
             self._written = {}
 
     async def _write(self, found: Mapping[str, PodIsolation]) -> None:
-        started, wanted = time.monotonic(), chains(found, self._interface, self._family)
+        started = time.monotonic()
+        wanted = chains(found, self._interface, self._family)
         if self._dns is not None:
             local = [pod for pod in (*self._pods.values(), *self._starting.values()) if pod.node == self._node]
             wanted[DNS_POLICIES] = self._dns.rules(self._policies.list(), local, self._namespaces, self._interface)
@@ -168,7 +172,9 @@ async def remove(tables: Iptables) -> None:
 
 def _strip_to_policy_fields(obj: Object) -> Object:
     """Strip a pod or namespace to the fields that policies use, about a tenth of its size."""
-    meta, spec, status = obj["metadata"], obj.get("spec") or {}, obj.get("status") or {}
+    meta = obj["metadata"]
+    spec = obj.get("spec") or {}
+    status = obj.get("status") or {}
     small = {kind: [_pick(c, "ports", "restartPolicy") for c in spec.get(kind) or ()] for kind in _CONTAINERS}
     return {
         "metadata": _pick(meta, "namespace", "name", "uid", "resourceVersion", "labels"),

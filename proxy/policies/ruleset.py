@@ -21,13 +21,16 @@ from minik8s.proxy.chains import DNS_POLICIES, DNS_POLICIES_JUMP, POLICIES, POLI
 from minik8s.proxy.policies.addresses import Range, everywhere, networks
 from minik8s.proxy.policies.selection import Allowed, PodIsolation
 
-INGRESS, EGRESS = "MK8S-INGRESS", "MK8S-EGRESS"
+INGRESS = "MK8S-INGRESS"
+EGRESS = "MK8S-EGRESS"
 SHARED = (POLICIES, EGRESS, INGRESS)
 #: The chains whose rules change under the same name.
 _FIXED = (*SHARED, DNS_POLICIES)
-POD_PREFIX, POLICY_PREFIX = "MK8S-POD-", "MK8S-ALLOW-"
+POD_PREFIX = "MK8S-POD-"
+POLICY_PREFIX = "MK8S-ALLOW-"
 #: Bits of a packet's mark: allowed to leave, allowed to arrive. (0x4000 and 0x8000 are the Services'.)
-_MAY_LEAVE, _MAY_ARRIVE = "0x10000/0x10000", "0x20000/0x20000"
+_MAY_LEAVE = "0x10000/0x10000"
+_MAY_ARRIVE = "0x20000/0x20000"
 #: The kubelet's bridge, to which all pods attach unless CNI plugins provide the network.
 PODS = "cbr0"
 #: The most ports that ``-m multiport`` accepts; a range counts twice.
@@ -43,9 +46,12 @@ def chains(verdicts: Mapping[str, PodIsolation], interface: str = PODS, family: 
     ``verdicts`` maps the IP of each pod on this node to the traffic that its policies allow. ``interface`` is the
     pods' interface on the node; a trailing ``+`` is a wildcard.
     """
-    leaving, arriving = _Direction("-d", _MAY_LEAVE, family), _Direction("-s", _MAY_ARRIVE, family)
+    leaving = _Direction("-d", _MAY_LEAVE, family)
+    arriving = _Direction("-s", _MAY_ARRIVE, family)
     bits, icmp = (32, "icmp") if family == 4 else (128, "ipv6-icmp")
-    egress, ingress, selves = [], [], []
+    egress = []
+    ingress = []
+    selves = []
     for ip, verdict in sorted(verdicts.items()):
         egress.append(f"-s {ip}/{bits} {leaving.target(verdict.egress)}")
         ingress.append(f"-d {ip}/{bits} {arriving.target(verdict.ingress)}")
@@ -74,7 +80,9 @@ class _Direction:
     """
 
     def __init__(self, peer: str, mark: str, family: int) -> None:
-        self._peer, self._mark, self._family = peer, mark, family
+        self._peer = peer
+        self._mark = mark
+        self._family = family
         self._named: dict[int, str] = {}  # a policy's part is one object for all its pods
         self.chains: Chains = {}
 

@@ -15,7 +15,8 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import Selector, from_label_selector
 from minik8s.proxy.policies.addresses import Range, block, everywhere, merged
 
-INGRESS, EGRESS = "Ingress", "Egress"
+INGRESS = "Ingress"
+EGRESS = "Egress"
 
 #: A lower-case protocol and port ranges. Both empty: all traffic; no ranges: any port.
 Ports = tuple[str, tuple[Range, ...]]
@@ -44,7 +45,9 @@ class Pod(NamedTuple):
         """Extract a pod's fields, with its IP of ``family``. Return None if it has no IP, has terminated or uses
         hostNetwork.
         """
-        meta, spec, status = obj["metadata"], obj["spec"], obj.get("status") or {}
+        meta = obj["metadata"]
+        spec = obj["spec"]
+        status = obj.get("status") or {}
         texts = [status.get("podIP"), *(entry.get("ip") for entry in status.get("podIPs") or ())]
         ip = next((found for text in texts if (found := address(text, family))), None)
         if ip is None or spec.get("hostNetwork") or status.get("phase") in ("Succeeded", "Failed"):
@@ -68,7 +71,8 @@ class _Pods:
     """An index of the cluster's pods of one IP ``family``. Each selector is evaluated once per namespace."""
 
     def __init__(self, pods: Iterable[Pod], namespaces: Mapping[str, Mapping[str, str]], family: int) -> None:
-        self.namespaces, self.family = namespaces, family
+        self.namespaces = namespaces
+        self.family = family
         self._by_namespace: dict[str, list[Pod]] = defaultdict(list)
         for pod in pods:
             self._by_namespace[pod.namespace].append(pod)
@@ -101,12 +105,15 @@ class _Rule:
     """One entry of a policy's ``ingress`` or ``egress``."""
 
     def __init__(self, rule: Object, peers: str, namespace: str, pods: _Pods) -> None:
-        self._peers, self.namespace, self._pods = rule.get(peers) or (), namespace, pods
+        self._peers = rule.get(peers) or ()
+        self.namespace = namespace
+        self._pods = pods
         numbers: dict[str, list[Range]] = defaultdict(list)
         self.names: list[tuple[str, str]] = []
         self._whole: list[str] = []  # protocols for which every port is allowed
         for entry in rule.get("ports") or ():
-            protocol, port = entry.get("protocol", "TCP").lower(), entry.get("port")
+            protocol = entry.get("protocol", "TCP").lower()
+            port = entry.get("port")
             if port is None:
                 self._whole.append(protocol)
             elif isinstance(port, int):
@@ -162,7 +169,8 @@ class _Rule:
 
 class _Policy:
     def __init__(self, policy: Object, pods: _Pods) -> None:
-        spec, namespace = policy["spec"], policy["metadata"]["namespace"]
+        spec = policy["spec"]
+        namespace = policy["metadata"]["namespace"]
         self.subjects = pods.select(namespace, from_label_selector(spec.get("podSelector") or {}))
         self.types = spec.get("policyTypes") or ([INGRESS, EGRESS] if spec.get("egress") else [INGRESS])
         self._ingress = [_Rule(rule, "from", namespace, pods) for rule in spec.get("ingress") or ()]

@@ -79,7 +79,8 @@ def _original_destination(client: asyncio.StreamWriter) -> tuple[str, int]:
 
 
 async def start_egress(network: Network, port: int) -> list[TcpRelay | UdpRelay]:
-    streams, questions = _EgressRelay(Balancer(MACHINE.monotonic)), UdpRelay(_Servers(MACHINE.monotonic), MACHINE)
+    streams = _EgressRelay(Balancer(MACHINE.monotonic))
+    questions = UdpRelay(_Servers(MACHINE.monotonic), MACHINE)
     await streams.start_on(await network.listen(socket.SOCK_STREAM, "0.0.0.0", port))
     await questions.start_on(await network.listen(socket.SOCK_DGRAM, "0.0.0.0", port))
     return [streams, questions]

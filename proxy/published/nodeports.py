@@ -34,10 +34,8 @@ def listeners(services: Sequence[Object]) -> dict[Listener, int]:
 async def publish(kubeconfig: str, lead: Lead) -> None:
     """Watch Services and relay their NodePorts from the host's loopback, until cancelled."""
     async with Client(Config.load(kubeconfig), user_agent="published") as client:
-        services, changed = (
-            Informer(client.resource("v1", "services"), transform=without_managed_fields),
-            asyncio.Event(),
-        )
+        services = Informer(client.resource("v1", "services"), transform=without_managed_fields)
+        changed = asyncio.Event()
         services.on_any(lambda _: changed.set())
         await client.wait_ready()
         await first_failure(services.run(), _follow(services, changed, lead))

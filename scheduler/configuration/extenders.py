@@ -174,7 +174,8 @@ def _read(model: type[_T], answer: Any) -> _T:
 
 class HTTPExtender:
     def __init__(self, about: schema.Extender) -> None:
-        self.about, tls = about, about.tlsConfig
+        self.about = about
+        tls = about.tlsConfig
         self._managed = {resource.name for resource in about.managedResources}
         config = Config(
             about.urlPrefix.rstrip("/"),
@@ -284,7 +285,8 @@ class Extenders:
     async def _extender_result(
         self, pod: PodInfo, algorithm: Algorithm, extenders: list[HTTPExtender]
     ) -> AsyncIterator[None]:
-        opinion = self.plugin.opinions[pod.uid] = ExtenderResult()
+        opinion = ExtenderResult()
+        self.plugin.opinions[pod.uid] = opinion
         try:
             # Retry if all nodes were rejected but others have become feasible meanwhile.
             while opinion.error is None and not opinion.allowed and (nodes := _feasible(pod, algorithm)):

@@ -50,10 +50,12 @@ class ConfiguredFit(NodeResourcesFit):
         parts = [
             (one.name, one.weight, asked) for one in self._strategy.resources if (asked := _requested(pod, one.name))
         ]
-        scorer, by_ratio = self._scorer, self._strategy.type == "RequestedToCapacityRatio"
+        scorer = self._scorer
+        by_ratio = self._strategy.type == "RequestedToCapacityRatio"
 
         def score(node: NodeInfo) -> float:
-            total = weights = 0
+            total = 0
+            weights = 0
             for name, weight, asked in parts:
                 taken, given = _use(node, name)
                 if not given:
@@ -107,7 +109,8 @@ def _by_shape(ratio: Ratio) -> _Scorer:
         before = line[0]
         for point in line:
             if used <= point[0]:
-                rise, width = point[1] - before[1], point[0] - before[0]
+                rise = point[1] - before[1]
+                width = point[0] - before[0]
                 return before[1] + int(rise * (used - before[0]) / width) if width else point[1]
             before = point
         return line[-1][1]

@@ -50,7 +50,8 @@ def _plugins(
     profile: Profile, ignored: Sequence[str], selectors: DefaultSelectors, defaults: Sequence[Plugin]
 ) -> list[Plugin]:
     """Build one profile's plugins. ``ignored`` are the resources that extenders manage."""
-    enabled, found = enabled_plugins(profile), []
+    enabled = enabled_plugins(profile)
+    found = []
     for plugin in defaults:
         does = [point for point in _POINTS if _extends(plugin.name, point)]
         left = [point for point in does if plugin.name in enabled[point]]
@@ -120,8 +121,12 @@ class _Part(Plugin):
     """Wraps a plugin so that it only filters, or only scores."""
 
     def __init__(self, whole: Plugin, *, filters: bool) -> None:
-        self._whole, self._filters = whole, filters
-        self.name, self.local, self.weight, self.events = whole.name, whole.local, whole.weight, whole.events
+        self._whole = whole
+        self._filters = filters
+        self.name = whole.name
+        self.local = whole.local
+        self.weight = whole.weight
+        self.events = whole.events
         self.normalize = whole.normalize
 
     def narrow(self, pod: PodInfo) -> set[str] | Rejection | None:
@@ -141,7 +146,8 @@ class _OfProfiles(Plugin):
     """Forwards the queue's hint calls for one plugin name to the instance in the pod's profile."""
 
     def __init__(self, name: str, plugins: Mapping[str, Plugin]) -> None:
-        self.name, self._plugins = name, plugins
+        self.name = name
+        self._plugins = plugins
         for plugin in plugins.values():
             self.events |= plugin.events
 

@@ -40,7 +40,9 @@ class InterPodAffinity(Plugin):
         """Configure the plugin: ``hard_weight`` is hardPodAffinityWeight, ``alone`` is
         ignorePreferredTermsOfExistingPods.
         """
-        self._counters, self._hard_weight, self._alone = PodCounters(), hard_weight, alone
+        self._counters = PodCounters()
+        self._hard_weight = hard_weight
+        self._alone = alone
 
     # --- filter -------------------------------------------------------------------------------------------------
 
@@ -49,7 +51,8 @@ class InterPodAffinity(Plugin):
         unwelcome = _existing_anti_affinity_pairs(pod, cluster)
         if not affinity and not anti and not unwelcome:
             return None
-        near, far = self._affinity_domains(affinity, cluster), self._anti_affinity_domains(anti, cluster)
+        near = self._affinity_domains(affinity, cluster)
+        far = self._anti_affinity_domains(anti, cluster)
         # The first pod of a group with affinity to itself must be schedulable somewhere.
         first_of_group = (
             bool(affinity) and not near and all(term.matches(pod, cluster.namespace_labels) for term in affinity)
@@ -119,7 +122,8 @@ class InterPodAffinity(Plugin):
 
     @staticmethod
     def normalize(scores: Sequence[float]) -> list[int]:
-        least, most = min(scores, default=0), max(scores, default=0)
+        least = min(scores, default=0)
+        most = max(scores, default=0)
         if most == least:
             return [0] * len(scores)
         return [int(MAX_SCORE * (score - least) / (most - least)) for score in scores]
@@ -160,7 +164,8 @@ def _existing_anti_affinity_pairs(pod: PodInfo, cluster: ClusterView) -> set[Pai
             for term in other.required_anti_affinity:
                 unwanted = verdicts.get(term)
                 if unwanted is None:
-                    unwanted = verdicts[term] = term.matches(pod, cluster.namespace_labels)
+                    unwanted = term.matches(pod, cluster.namespace_labels)
+                    verdicts[term] = unwanted
                 if unwanted and (value := node.labels.get(term.topology_key)) is not None:
                     found.add((term.topology_key, value))
     return found

@@ -126,7 +126,8 @@ class NodeAffinity(Plugin):
         return names if names is None or names else _CONFLICT
 
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
-        added, own = self._added, required_matcher(pod.spec)
+        added = self._added
+        own = required_matcher(pod.spec)
         if added is None and own is None:
             return None
 

@@ -15,7 +15,8 @@ class NodeResourcesBalancedAllocation(Plugin):
         if requests.best_effort:
             # Otherwise all best-effort pods would go to whichever node happens to be balanced.
             return None
-        cpu, memory = requests.cpu, requests.memory
+        cpu = requests.cpu
+        memory = requests.memory
 
         def evenness(node: NodeInfo) -> float:
             can = node.allocatable

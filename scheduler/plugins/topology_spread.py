@@ -47,8 +47,12 @@ class Constraint:
     )
 
     def __init__(self, selector: Selector, topology_key: str, max_skew: int) -> None:
-        self.selector, self.topology_key, self.max_skew = selector, topology_key, max_skew
-        self.min_domains, self.honor_affinity, self.honor_taints = 1, True, False
+        self.selector = selector
+        self.topology_key = topology_key
+        self.max_skew = max_skew
+        self.min_domains = 1
+        self.honor_affinity = True
+        self.honor_taints = False
 
     @classmethod
     def of_pod(cls, pod: PodInfo, spec: Object) -> "Constraint":
@@ -102,7 +106,8 @@ class PodTopologySpread(Plugin):
         """Configure the plugin. ``defaults`` replace upstream's default constraints for pods that have none of their
         own.
         """
-        self._selectors, self._defaults = selectors, defaults
+        self._selectors = selectors
+        self._defaults = defaults
         self._counters = PodCounters()
 
     def _constraints(self, pod: PodInfo, action: str) -> list[Constraint]:
@@ -152,7 +157,8 @@ class PodTopologySpread(Plugin):
         """Return, for each constraint, the number of matching pods in each topology domain. Nodes are left out if they
         lack one of the topology keys, or if the constraint's affinity or taints policy excludes them.
         """
-        inclusion, keys = _Inclusion(pod), {c.topology_key for c in constraints}
+        inclusion = _Inclusion(pod)
+        keys = {c.topology_key for c in constraints}
         return [self._by_value(pod, constraint, keys, inclusion, cluster) for constraint in constraints]
 
     def _tally(self, pod: PodInfo, constraint: Constraint, cluster: ClusterView) -> PodCounter:
@@ -165,7 +171,8 @@ class PodTopologySpread(Plugin):
         self, pod: PodInfo, constraint: Constraint, keys: set[str], inclusion: _Inclusion, cluster: ClusterView
     ) -> dict[str, int]:
         """Count matching pods by topology value, over the included nodes that have all labels in ``keys``."""
-        key, tally = constraint.topology_key, self._tally(pod, constraint, cluster)
+        key = constraint.topology_key
+        tally = self._tally(pod, constraint, cluster)
         live_cache = cluster.live_cache
 
         def includes(node: NodeInfo) -> bool:
@@ -198,7 +205,8 @@ class PodTopologySpread(Plugin):
             name = node.name
             if name in ignored:
                 return -1
-            total, labels = 0.0, node.labels
+            total = 0.0
+            labels = node.labels
             for key, counts, by_value, weight, offset in parts:
                 value = labels.get(key)
                 if value is not None:
@@ -225,7 +233,8 @@ class PodTopologySpread(Plugin):
         - the weight of each matching pod, which grows with the number of domains;
         - the offset added to the score, ``maxSkew - 1``.
         """
-        key, offset = constraint.topology_key, constraint.max_skew - 1
+        key = constraint.topology_key
+        offset = constraint.max_skew - 1
         if key == _HOSTNAME:
             counts = self._tally(pod, constraint, cluster).counts
             return key, counts, None, math.log(len(feasible) - len(ignored) + 2), offset
@@ -238,7 +247,8 @@ class PodTopologySpread(Plugin):
     def normalize(scores: Sequence[float]) -> list[int]:
         """Normalize so that the node with the fewest matching pods scores highest. Ignored nodes, marked -1, score 0."""
         counted = [score for score in scores if score >= 0]
-        most, least = max(counted, default=0), min(counted, default=0)
+        most = max(counted, default=0)
+        least = min(counted, default=0)
         if most == 0:
             return [MAX_SCORE if score >= 0 else 0 for score in scores]
         return [int(MAX_SCORE * (most + least - score) // most) if score >= 0 else 0 for score in scores]

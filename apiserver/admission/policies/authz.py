@@ -24,10 +24,12 @@ class ParamAuthorization(Plugin):
         self._context = context
 
     async def validate(self, attributes: Attributes) -> None:
-        resource, obj = attributes.resource, attributes.obj
+        resource = attributes.resource
+        obj = attributes.obj
         if resource.group != _GROUP or obj is None:
             return
-        spec, old = obj.get("spec") or {}, (attributes.old or {}).get("spec") or {}
+        spec = obj.get("spec") or {}
+        old = (attributes.old or {}).get("spec") or {}
         new = {field: value for field, value in spec.items() if value != old.get(field)}
         found: FieldError | None = None
         if resource.plural in _POLICIES and new.get("paramKind"):
@@ -49,8 +51,10 @@ class ParamAuthorization(Plugin):
         to all resources.
         """
         live = await self._context.endpoint(_GROUP, policies).read_from_store(spec["policyName"])
-        policy, reference = {} if live is None else live[0]["spec"], spec["paramRef"]
-        name, namespace = reference.get("name") or "", reference.get("namespace") or ""
+        policy = {} if live is None else live[0]["spec"]
+        reference = spec["paramRef"]
+        name = reference.get("name") or ""
+        namespace = reference.get("namespace") or ""
         verb = "get" if name else "list"
         if await self._may(user, verb, policy.get("paramKind"), name=name, namespace=namespace):
             return None
@@ -58,7 +62,8 @@ class ParamAuthorization(Plugin):
         return forbidden_field("spec.paramRef", detail)
 
     async def _may(self, user: User, verb: str, kind: Object | None, *, name: str, namespace: str = "") -> bool:
-        group = plural = "*"
+        group = "*"
+        plural = "*"
         if kind is not None:
             group = kind["apiVersion"].rpartition("/")[0]
             row = by_kind(kind["apiVersion"], kind["kind"])

@@ -53,7 +53,9 @@ class _MutationRun:
     """
 
     def __init__(self, policies: PolicySource[MutatingPolicy], called: Called, attributes: Attributes) -> None:
-        self._policies, self._called, self._attributes = policies, called, attributes
+        self._policies = policies
+        self._called = called
+        self._attributes = attributes
         self._authorizer = policies.context.authorizer
         self.changed = False
         self.failures: list[str] = []
@@ -82,7 +84,9 @@ class _MutationRun:
 
     async def _apply(self, mutation: Mutation, values: dict[str, Any]) -> bool:
         """Apply one mutation and return whether it changed the object."""
-        attributes, row, before = self._attributes, self._called.row, self._attributes.obj
+        attributes = self._attributes
+        row = self._called.row
+        before = self._attributes.obj
         assert before is not None, "the caller has checked"
 
         def evaluate() -> Any:
@@ -113,7 +117,8 @@ def _denial_error(attributes: Attributes, failures: list[tuple[Called, str]]) ->
     """Build the error for failed policies: the first failure is the message, and all are listed as causes."""
     messages = []
     for called, why in failures:
-        name, binding = called.policy.name, called.binding
+        name = called.policy.name
+        binding = called.binding
         by = f"policy '{name}' with binding '{binding.name}'" if binding else f"policy {quote(name)}"
         messages.append(f"{by} denied request: {why}")
     error = attributes.forbidden("")

@@ -34,7 +34,8 @@ class _Policies(Plugin):
     def _source_for(self, attributes: Attributes) -> "PolicySource[Any] | None":
         """Return the configured policies, or None if none has a binding or the request is exempt from policies."""
         if self._stale:
-            self._bound, self._stale = self._configured(), False
+            self._bound = self._configured()
+            self._stale = False
         return None if self._bound is None or is_exempt(attributes.resource) else self._bound
 
     def _configured(self) -> "PolicySource[Any] | None":

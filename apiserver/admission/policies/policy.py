@@ -16,7 +16,9 @@ class Variables:
     """A policy's ``variables``, each evaluated lazily on first access."""
 
     def __init__(self, expressions: Mapping[str, Expression], values: Mapping[str, Any], budget: Budget) -> None:
-        self._expressions, self._values, self._budget = expressions, values, budget
+        self._expressions = expressions
+        self._values = values
+        self._budget = budget
         self._known: dict[str, Any] = {}
 
     def __contains__(self, name: str) -> bool:

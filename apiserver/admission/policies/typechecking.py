@@ -46,7 +46,8 @@ def _warning(text: str, scopes: dict[Resource, Scope]) -> str:
 def _kinds(spec: Object) -> list[Resource]:
     found: set[Resource] = set()
     for rule in (spec.get("matchConstraints") or {}).get("resourceRules") or ():
-        groups, versions = rule.get("apiGroups") or (), rule.get("apiVersions") or ()
+        groups = rule.get("apiGroups") or ()
+        versions = rule.get("apiVersions") or ()
         if any("*" in text for text in (*groups, *versions)):
             continue
         rows = (lookup(g, v, r) for g in groups for v in versions for r in rule.get("resources") or ())

@@ -33,7 +33,10 @@ class WebhookDispatcher:
     """Calls the currently configured mutating or validating webhooks; ``step`` says which of the two."""
 
     def __init__(self, context: Context, client: WebhookClient, hooks: Sequence[Hook], step: str) -> None:
-        self._context, self._client, self._hooks, self._step = context, client, hooks, step
+        self._context = context
+        self._client = client
+        self._hooks = hooks
+        self._step = step
         self._counters = webhook_metrics(context.metrics)
         self._namespaces = context.endpoint("", "namespaces")
 
@@ -86,7 +89,8 @@ class WebhookDispatcher:
         from minik8s.apiserver.admission.expressions import values_of
 
         obj, old = await versioned_objects(self._context, row, attributes)
-        conditions, authorizer = hook.conditions, self._context.authorizer
+        conditions = hook.conditions
+        authorizer = self._context.authorizer
         try:
             holds = await authorizer.resolve(lambda: conditions.hold(values_of(attributes, row, obj, old, authorizer)))
         except EvaluationError as error:
@@ -111,7 +115,9 @@ class WebhookDispatcher:
         If the call fails, return None under ``failurePolicy: Ignore``, and raise 500 otherwise. ``row`` is the API
         resource in whose version the objects are sent, and ``where`` identifies the call in the audit log.
         """
-        started, name, step = time.monotonic(), hook.name, self._step
+        started = time.monotonic()
+        name = hook.name
+        step = self._step
         refusal: StatusError | None = None
         verdict: AdmissionResponse | None = None
         try:

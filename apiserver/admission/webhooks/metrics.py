@@ -54,5 +54,6 @@ def webhook_metrics(metrics: Metrics) -> WebhookMetrics:
     """Return the API server's webhook metrics, registering them on first use."""
     found = metrics.collectors.get("webhooks")
     if not isinstance(found, WebhookMetrics):
-        found = metrics.collectors["webhooks"] = WebhookMetrics()
+        found = WebhookMetrics()
+        metrics.collectors["webhooks"] = found
     return found

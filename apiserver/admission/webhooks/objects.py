@@ -117,7 +117,8 @@ def _restore_identity(attributes: Attributes, new: Object) -> None:
 
 def _restore_managed_fields(attributes: Attributes, before: Object, new: Object) -> None:
     """Restore the previous ``managedFields`` if a mutation made them invalid."""
-    owners, given = before["metadata"].get("managedFields") or [], new["metadata"].get("managedFields") or []
+    owners = before["metadata"].get("managedFields") or []
+    given = new["metadata"].get("managedFields") or []
     if given == owners:
         return
     try:

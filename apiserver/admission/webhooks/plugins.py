@@ -31,7 +31,8 @@ class _Webhooks(Plugin):
     def _dispatcher_for(self, attributes: Attributes) -> "WebhookDispatcher | None":
         """Return the dispatcher of the configured webhooks, or None if there are none to call."""
         if self._stale:
-            self._dispatcher, self._stale = self._configured(), False
+            self._dispatcher = self._configured()
+            self._stale = False
         return None if self._dispatcher is None or is_exempt(attributes.resource) else self._dispatcher
 
     def _configured(self) -> "WebhookDispatcher | None":

@@ -47,7 +47,8 @@ def request(attributes: Attributes, row: Resource) -> Object:
     """Build the ``AdmissionRequest`` without its objects; CEL expressions see it as ``request``. ``row`` is the API
     resource that the webhook or policy matched, which may be another version than the client asked for.
     """
-    own, part = attributes.resource, attributes.subresource
+    own = attributes.resource
+    part = attributes.subresource
     asked: Object = {
         "kind": _kind(row, part), "resource": _resource(row),
         "requestKind": _kind(own, part), "requestResource": _resource(own),
@@ -72,7 +73,8 @@ def _resource(resource: Resource) -> Object:
 
 
 def _options(attributes: Attributes) -> Object | None:
-    kind, given = _OPTIONS.get(attributes.operation), attributes.options
+    kind = _OPTIONS.get(attributes.operation)
+    given = attributes.options
     if kind is None:
         return None
     options: Object = dict(given) if isinstance(given, dict) else {}
@@ -129,7 +131,8 @@ def _check(answer: Object, response: Object, uid: str) -> None:
     given = response.get("uid") or ""
     if given != uid:
         raise InvalidReview(f"expected response.uid={quote(uid)}, got {quote(str(given))}")
-    api_version, kind = str(answer.get("apiVersion") or "/"), str(answer.get("kind") or "")
+    api_version = str(answer.get("apiVersion") or "/")
+    kind = str(answer.get("kind") or "")
     if (api_version, kind) != (f"{_GROUP}/v1", "AdmissionReview"):
         expected = f"{_GROUP}/v1, Kind=AdmissionReview"
         raise InvalidReview(f"expected webhook response of {expected}, got {api_version}, Kind={kind}")
@@ -163,7 +166,9 @@ def _operations(patch: str) -> list[Any]:
 
 def denied(webhook: str, status: Object) -> StatusError:
     """Build the client's error from a webhook's denial, keeping its Status but never a success code."""
-    message, reason, code = status.get("message"), status.get("reason"), status.get("code")
+    message = status.get("message")
+    reason = status.get("reason")
+    code = status.get("code")
     text = f"admission webhook {quote(webhook)} denied the request"
     why = message or reason
     text += f": {why}" if why else " without explanation"

@@ -105,14 +105,18 @@ class ConvertedCacher(Cacher):
     def __init__(
         self, cacher: Cacher, source: ResourceCache, row: Resource, fields: Any, convert: Convert, read: Read
     ) -> None:
-        self._cacher, self._source, self._convert, self._read = cacher, source, convert, read
+        self._cacher = cacher
+        self._source = source
+        self._convert = convert
+        self._read = read
         self._api_version = row.api_version
         self.target = _Target(replace(row, storage_version=""), fields)
         self.target.on_watch = self._start_dispatch
         self._changes: deque[Change] = deque()
         self._resets = 0
         self._draining = False
-        self._stale = self._following = False
+        self._stale = False
+        self._following = False
         self._turn = asyncio.Lock()
         self._task: asyncio.Task[None] | None = None
         self._converted_until = 0
@@ -187,7 +191,8 @@ class ConvertedCacher(Cacher):
         """Convert the changes made so far. Later ones are not awaited: under steady writes there always are some."""
         goal = self._cacher.revision
         if not self._following:
-            self._following = self._stale = True
+            self._following = True
+            self._stale = True
             self._source.listeners.append(self._changed)
         async with self._turn:
             while self._stale or (self._changes and self._converted_until < goal):
@@ -195,14 +200,17 @@ class ConvertedCacher(Cacher):
 
     async def _load(self) -> None:
         """Convert all objects. The target stays stale if this fails or is cancelled, or the source is reset meanwhile."""
-        entries, revision, resets = self._source.entries(), self._cacher.revision, self._resets
+        entries = self._source.entries()
+        revision = self._cacher.revision
+        resets = self._resets
         self._changes.clear()  # the entries include them
         objects = await self._in_version([self._source.codec.decode_body(entry.body) for entry in entries])
         if self._resets == resets:
             encode = self.target.codec.encode
             items = [(e.key, encode(obj), e.revision) for e, obj in zip(entries, objects, strict=True)]
             self.target.load(items, revision)
-            self.target.loaded, self._stale = True, False
+            self.target.loaded = True
+            self._stale = False
             self._converted_until = revision
 
     async def _follow(self) -> None:
@@ -230,8 +238,14 @@ class ConvertingStore(Store):
     """
 
     def __init__(self, store: Store, codec: Codec, raw: RawCodec, stored: str, convert: Convert, read: Read) -> None:
-        self.client, self.prefix, self._store = store.client, store.prefix, store
-        self._codec, self._raw, self._stored, self._convert, self._read = codec, raw, stored, convert, read
+        self.client = store.client
+        self.prefix = store.prefix
+        self._store = store
+        self._codec = codec
+        self._raw = raw
+        self._stored = stored
+        self._convert = convert
+        self._read = read
 
     async def get(self, key: str) -> KeyValue | None:
         found = await self._store.get(key)

@@ -64,7 +64,8 @@ def _checked(before: Object, after: Any, wanted: str, index: int) -> Object:
         raise ConversionFailed(f"{where}invalid groupVersion (expected {wanted}, received {given})")
     if after.get("kind") != before["kind"]:
         raise ConversionFailed(f"{where}invalid kind (expected {before['kind']}, received {after.get('kind')})")
-    metadata, old = after.get("metadata"), before["metadata"]
+    metadata = after.get("metadata")
+    old = before["metadata"]
     if not isinstance(metadata, dict):
         raise ConversionFailed(f"{where}missing metadata in converted object")
     for field, called in _SAME:

@@ -17,7 +17,8 @@ class WebhookConverter:
     """Converts custom resources through the webhook that ``config``, a CRD's ``spec.conversion.webhook``, describes."""
 
     def __init__(self, client: WebhookClient, config: Object) -> None:
-        self._client, self._config = client, config
+        self._client = client
+        self._config = config
 
     async def convert(self, objects: list[Object], wanted: str) -> list[Object]:
         """Return the objects converted to the API version ``wanted``. Raise 500, as upstream, if the webhook fails."""

@@ -50,7 +50,8 @@ class Costs:
             if rule.error or size is None:
                 yield []
                 continue
-            variables, where = declared(source, place.type), path.field(RULES).item(index)
+            variables = declared(source, place.type)
+            where = path.field(RULES).item(index)
             cost = estimate_cost(source["rule"], variables, place.pool, size)
             found = self._check_cost("rule", times(cost, count or 0), where)
             if (message := source.get("messageExpression")) and not rule.message_error:

@@ -20,7 +20,8 @@ class Rule:
         self._source = rule
         self.optional: bool = rule.get("optionalOldSelf") is True
         variables = declared(rule, kind)
-        self.error = self.message_error = ""
+        self.error = ""
+        self.message_error = ""
         self._program: Program | None = None
         self._message: Program | None = None
         self._path = _path(schema, rule.get("fieldPath") or "")

@@ -72,9 +72,12 @@ class ValueValidation(Generic[N]):
             get(name) for name in _COUNTS
         )
         self.pattern: str = get("pattern") or ""
-        self.minimum, self.maximum, self.multiple_of = get("minimum"), get("maximum"), get("multipleOf")
+        self.minimum = get("minimum")
+        self.maximum = get("maximum")
+        self.multiple_of = get("multipleOf")
         #: Whether the minimum and the maximum are exclusive.
-        self.above, self.below = get("exclusiveMinimum") is True, get("exclusiveMaximum") is True
+        self.above = get("exclusiveMinimum") is True
+        self.below = get("exclusiveMaximum") is True
         self.unique: bool = get("uniqueItems") is True
         self.enum: tuple[Any, ...] = tuple(get("enum") or ())
         #: The enum's values as error messages show them, computed on first use.

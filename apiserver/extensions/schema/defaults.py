@@ -41,7 +41,8 @@ def validate_defaults(
 
 def _default_errors(node: Node, where: Path) -> Iterator[FieldError]:
     assert node.own_default is not None
-    value, pruned = node.own_default(), node.own_default()
+    value = node.own_default()
+    pruned = node.own_default()
     prune(node, pruned)
     if _text(pruned) != _text(value):
         yield invalid_value(str(where), literal(value), "must not have unknown fields")

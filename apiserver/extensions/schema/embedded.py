@@ -60,7 +60,8 @@ def _read_metadata(given: Any, where: Path, lenient: bool) -> tuple[Object, list
     except DecodeError as e:
         if not lenient:
             raise DecodeError(str(invalid_value(str(where), literal(given), str(e)))) from None
-        metadata, unknown = {}, []
+        metadata = {}
+        unknown = []
         for name, value in given.items() if isinstance(given, dict) else ():
             try:
                 metadata.update(decode(schema, {name: value})[0])

@@ -29,9 +29,11 @@ def find_field(schema: Object, path: str, *, brackets: bool = True) -> tuple[str
         if "properties" in schema:
             if name not in schema["properties"]:
                 raise ValueError("does not refer to a valid field")
-            found, schema = found.field(name), schema["properties"][name]
+            found = found.field(name)
+            schema = schema["properties"][name]
         elif isinstance(schema.get("additionalProperties"), dict):
-            found, schema = found.key(name), schema["additionalProperties"]
+            found = found.key(name)
+            schema = schema["additionalProperties"]
         else:
             raise ValueError("does not refer to a valid field")
         if token == "[" and (end := _next(tokens)) != "]":

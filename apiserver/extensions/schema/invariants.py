@@ -51,7 +51,9 @@ def _errors(schema: Object, path: Path) -> Iterator[FieldError]:
 def _structure(schema: Object, path: Path, level: int) -> Iterator[FieldError]:
     if level != _ROOT and is_plain(schema):
         return
-    kind, fields, extra = schema.get("type") or "", schema.get("properties") or {}, schema.get("additionalProperties")
+    kind = schema.get("type") or ""
+    fields = schema.get("properties") or {}
+    extra = schema.get("additionalProperties")
     if kind == "array" and schema.get("items") is None:
         yield required(str(path.field("items")), "must be specified")
     if schema.get("items") is not None:
@@ -78,7 +80,8 @@ def _structure(schema: Object, path: Path, level: int) -> Iterator[FieldError]:
 
 
 def _types(schema: Object, path: Path, level: int) -> Iterator[FieldError]:
-    kind, where = schema.get("type") or "", path.field("type")
+    kind = schema.get("type") or ""
+    where = path.field("type")
     if schema.get(_EMBEDDED) and kind != "object":
         detail = f"must be object if {_EMBEDDED} is true"
         yield invalid_value(str(where), kind, detail) if kind else required(str(where), detail)

@@ -37,7 +37,8 @@ def validate_keywords(schema: Any, path: Path, place: SchemaContext) -> Iterator
         return
     yield from _keywords(schema, path, place)
     below = place._replace(root=False) if place.root else place
-    extra, fields = schema.get("additionalProperties"), schema.get("properties") or {}
+    extra = schema.get("additionalProperties")
+    fields = schema.get("properties") or {}
     if extra is not None:
         if fields and extra is not True:
             detail = "additionalProperties and properties are mutual exclusive"
@@ -103,10 +104,13 @@ def _map_type(schema: Object, path: Path) -> Iterator[FieldError]:
 
 
 def _list_type(schema: Object, path: Path) -> Iterator[FieldError]:
-    topology, keys, items = schema.get(_LIST), schema.get(_KEYS) or (), schema.get("items")
+    topology = schema.get(_LIST)
+    keys = schema.get(_KEYS) or ()
+    items = schema.get("items")
     if topology is None and not keys:
         return
-    where, item = str(path.field(_LIST)), path.field("items")
+    where = str(path.field(_LIST))
+    item = path.field("items")
     if topology is not None:
         yield from _topology(schema, path, _LIST, "array")
         if topology == "set" and schema.get("type") == "array" and isinstance(items, dict):
@@ -148,7 +152,8 @@ def _keyed(keys: Any, items: Any, path: Path) -> Iterator[FieldError]:
         detail = f"must be object if parent array's {_LIST} is map"
         yield invalid_value(str(path.field("items").field("type")), items.get("type") or "", detail)
     else:
-        fields, seen = items.get("properties") or {}, set()
+        fields = items.get("properties") or {}
+        seen = set()
         for key in keys:
             if key not in fields:
                 yield invalid_value(where, keys, "entries must all be names of item properties")
@@ -162,7 +167,8 @@ def _keyed(keys: Any, items: Any, path: Path) -> Iterator[FieldError]:
 
 def _key_fields(keys: Any, items: Object, path: Path) -> Iterator[FieldError]:
     """Require each key of a map-type list to be required or to have a default."""
-    fields, needed = items.get("properties") or {}, items.get("required") or ()
+    fields = items.get("properties") or {}
+    needed = items.get("required") or ()
     for key in keys:
         if key not in fields:
             continue
@@ -181,7 +187,8 @@ def _has_line_break(text: str) -> bool:
 
 def _rule(schema: Object, rule: Object, path: Path) -> Iterator[FieldError]:
     """Validate the fields of one CEL rule, without compiling it."""
-    text, message = (rule.get("rule") or "").strip(), rule.get("message") or ""
+    text = (rule.get("rule") or "").strip()
+    message = rule.get("message") or ""
     if not text:
         yield required(str(path.field("rule")), "rule is not specified")
     elif message and not message.strip():

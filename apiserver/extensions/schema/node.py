@@ -119,10 +119,24 @@ def _plain(name: str) -> Node:
 
 def _free() -> Node:
     node = Node.__new__(Node)
-    node.types, node.required, node.list_keys, node.list_type = (), (), (), ""
-    node.nullable, node.fields = True, {}
-    node.preserve = node.embedded = node.closed = node.with_defaults = node.with_embedded = node.with_identity = False
-    node.own_default = node.limits = node.takes = node.plain = node.extra = node.items = None
+    node.types = ()
+    node.required = ()
+    node.list_keys = ()
+    node.list_type = ""
+    node.nullable = True
+    node.fields = {}
+    node.preserve = False
+    node.embedded = False
+    node.closed = False
+    node.with_defaults = False
+    node.with_embedded = False
+    node.with_identity = False
+    node.own_default = None
+    node.limits = None
+    node.takes = None
+    node.plain = None
+    node.extra = None
+    node.items = None
     return node
 
 

@@ -35,7 +35,8 @@ def _prune(node: Node, value: Any, path: Path, unknown: list[Path], resource: bo
 
 
 def _prune_fields(node: Node, value: Object, path: Path, unknown: list[Path], resource: bool, preserve: bool) -> None:
-    fields, extra = node.fields, node.extra
+    fields = node.fields
+    extra = node.extra
     gone: list[str] = []
     for name, item in value.items():
         below = fields.get(name, extra)

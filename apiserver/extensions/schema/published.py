@@ -70,7 +70,8 @@ def _simplify(out: Object) -> None:
         out.pop("required", None)
     else:
         out["required"] = needed
-    nullable, preserve = out.pop("nullable", False), out.get(_PRESERVE)
+    nullable = out.pop("nullable", False)
+    preserve = out.get(_PRESERVE)
     if nullable or preserve:
         out.pop("items", None)
         out.pop("properties", None)

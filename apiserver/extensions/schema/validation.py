@@ -35,7 +35,8 @@ def fits(node: Node, value: Any) -> bool:
     if value is None:
         return (node.nullable or not node.types) and not (limits and limits.enum)
     if kind is int and not -_INT64 <= value < _INT64:
-        value, kind = float(value), float
+        value = float(value)
+        kind = float
     if node.takes is not None and kind not in node.takes and not _is_integral_float(node, value):
         return False
     if limits is not None and (any(_problems(node, value)) or not _fits_junctors(node, value)):
@@ -53,7 +54,8 @@ def _is_integral_float(node: Node, value: Any) -> bool:
 
 
 def _fits_object(node: Node, value: dict[str, Any]) -> bool:
-    fields, extra = node.fields, node.extra
+    fields = node.fields
+    extra = node.extra
     for name, item in value.items():
         below = fields.get(name, extra)
         if below is not None and type(item) is not below.plain and not fits(below, item):
@@ -144,7 +146,8 @@ def _logic(says: str) -> tuple[Problem]:
 
 def _validate(node: Node, value: Any, path: Path, old: CorrelatedObject | None) -> _Result:
     """Validate a value recursively, in upstream's order and counting matches as upstream does."""
-    found, given = _Result(), value
+    found = _Result()
+    given = value
     if type(value) is int and not -_INT64 <= value < _INT64:
         value = float(value)
     wrong = _wrong_type(node, value)
@@ -179,9 +182,11 @@ def _wrong_type(node: Node, value: Any) -> tuple[Problem, ...]:
         right = node.takes is None or type(value) in node.takes or _is_integral_float(node, value)
     if right:
         return ()
-    name, wanted = _TYPES[type(value)], ",".join(node.types)
+    name = _TYPES[type(value)]
+    wanted = ",".join(node.types)
     if node.limits is not None and node.limits.format_name and not isinstance(value, str | list | None):
-        name, wanted = _FORMATS.get(type(value), ""), node.limits.format_name
+        name = _FORMATS.get(type(value), "")
+        wanted = node.limits.format_name
     return (mistyped(name, f"{wanted}: {quote(name)}"),)
 
 

@@ -22,7 +22,8 @@ def choose_container(pod: Object, asked: str) -> str:
     """Return the requested container's name, or the pod's only container. Raises upstream's 400 if it is unknown or
     ambiguous.
     """
-    name, spec = pod["metadata"]["name"], pod["spec"]
+    name = pod["metadata"]["name"]
+    spec = pod["spec"]
     containers = [c["name"] for c in spec.get("containers") or ()]
     names = [c["name"] for field in _CONTAINER_FIELDS for c in spec.get(field) or ()]
     if asked:

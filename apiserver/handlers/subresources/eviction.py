@@ -131,7 +131,8 @@ def _require_room(endpoint: Endpoint, budget: Object, name: str) -> None:
             endpoint.resource, name, "DisruptedPods map too big - too many evictions not confirmed by PDB controller"
         )
     if allowed == 0:
-        wanted, healthy = status.get("desiredHealthy", 0), status.get("currentHealthy", 0)
+        wanted = status.get("desiredHealthy", 0)
+        healthy = status.get("currentHealthy", 0)
         raise _too_many(f"The disruption budget {name} needs {wanted} healthy pods and has {healthy} currently")
 
 

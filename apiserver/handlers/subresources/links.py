@@ -43,7 +43,8 @@ class Links:
     """
 
     def __init__(self, prefix: str, *hosts: str) -> None:
-        self._prefix, self._hosts = prefix, hosts
+        self._prefix = prefix
+        self._hosts = hosts
 
     def url(self, url: str) -> str:
         try:
@@ -79,11 +80,13 @@ class Rewriter:
     def feed(self, data: bytes, *, last: bool = False) -> bytes:
         text = self._held + data.decode("latin-1")
         parts: list[str] = []
-        done = at = 0
+        done = 0
+        at = 0
         while (found := self._markup(text, at)) >= 0:
             at = found
             if text.startswith("<!--", at):
-                self._until, at = _COMMENT_END, at + 4
+                self._until = _COMMENT_END
+                at = at + 4
                 continue
             tag = _NAME.match(text, at)
             if tag is None:
@@ -121,7 +124,8 @@ class Rewriter:
     def _attributes(self, text: str, tag: re.Match[str]) -> tuple[list[tuple[int, int, str]], int]:
         """Return a tag's edits as (start, end, replacement), and the offset at which its attributes end."""
         wanted = _ATTRIBUTES.get(tag[1].lower(), "").split()
-        edits, end = [], tag.end()
+        edits = []
+        end = tag.end()
         while (attribute := _ATTRIBUTE.match(text, end)) is not None and attribute.end() > end:
             end = attribute.end()
             if attribute[1].lower() in wanted and attribute.lastindex and attribute.lastindex > 1:

@@ -19,7 +19,8 @@ _OPTIONS = Resource("", "v1", "PodLogOptions", "", "", namespaced=True)
 
 async def get(request: Request, endpoint: Endpoint, context: Context) -> Response | Stream:
     query = PodLogOptions.of(request)
-    options, as_socket = _kubelet_query(request, query), sockets.is_websocket(request)
+    options = _kubelet_query(request, query)
+    as_socket = sockets.is_websocket(request)
     pod = await find_pod(request, endpoint)
     container = choose_container(pod, query.container)
     if not pod["spec"].get("nodeName"):

@@ -14,7 +14,8 @@ from minik8s.componentbase.httpstream import StreamedResponse
 #: Small chunks are gathered up to this size before rewriting, so that they cost no more than large ones.
 _PIECE = 64 * 1024
 #: A compressed page that exceeds either size is passed on without rewriting.
-MAX_PACKED, MAX_UNPACKED = 256 * 1024, 4 << 20
+MAX_PACKED = 256 * 1024
+MAX_UNPACKED = 4 << 20
 #: zlib's ``wbits`` for each HTTP content encoding.
 _WINDOWS = {"gzip": 31, "deflate": -15}
 Page = tuple[AsyncIterator[bytes], int | None]
@@ -25,7 +26,8 @@ async def changed(answer: StreamedResponse, links: Links) -> Page:
 
     Raises ``HttpError`` if the page is truncated within its first chunk.
     """
-    encoding, body = answer.headers.get("content-encoding", "").lower(), answer.body()
+    encoding = answer.headers.get("content-encoding", "").lower()
+    body = answer.body()
     if encoding in ("", "identity"):
         first = await _take(body, _PIECE)
         if len(first) < _PIECE:
@@ -69,8 +71,10 @@ async def _rewritten(first: bytes, rest: AsyncIterator[bytes], rewriter: Rewrite
 
 async def _repacked(packed: bytes, window: int, rewriter: Rewriter) -> bytes | None:
     """Decompress, rewrite and recompress a page; return None if it is corrupt or too large."""
-    unpacker, packer = zlib.decompressobj(window), zlib.compressobj(wbits=window)
-    out, size = bytearray(), 0
+    unpacker = zlib.decompressobj(window)
+    packer = zlib.compressobj(wbits=window)
+    out = bytearray()
+    size = 0
     try:
         while not unpacker.eof:
             plain = unpacker.decompress(packed, _PIECE)

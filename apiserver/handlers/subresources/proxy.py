@@ -118,7 +118,8 @@ def _location(scheme: str, host: str, port: str) -> Location:
     tls = None
     if scheme == "https":
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # as upstream: encrypt, but do not verify the server
-        tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
+        tls.check_hostname = False
+        tls.verify_mode = ssl.CERT_NONE
     return Location(host, int(port) if port else _PORTS[scheme], tls)
 
 
@@ -166,7 +167,8 @@ def _lookup(endpoint: Endpoint, namespace: str, name: str) -> Object | None:
 async def _forward(
     request: Request, endpoint: Endpoint, context: Context, location: Location
 ) -> Response | Stream | None:
-    info, path = request.info, request.scope["path"]
+    info = request.info
+    path = request.scope["path"]
     await admit_connection(request, endpoint, context, {"path": info.rest})
     target, prefix = _target(info)
     query = request.scope["query_string"].decode("latin-1")
@@ -261,7 +263,8 @@ async def body_of(request: Request) -> AsyncIterator[bytes]:
         message = await request.receive()
         if message["type"] == "http.disconnect":
             return
-        data, more = message.get("body", b""), message.get("more_body", False)
+        data = message.get("body", b"")
+        more = message.get("more_body", False)
         if data:
             yield b"%x\r\n%b\r\n" % (len(data), data) if chunked else data
     if chunked:

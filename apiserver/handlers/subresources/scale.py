@@ -101,7 +101,9 @@ def _validate(resource: Resource, scale: Object, metadata: Object) -> None:
 
 
 async def _write(request: Request, endpoint: Endpoint, context: Context, wanted: Wanted, options: Options) -> Response:
-    info, scaling, api_version = request.info, endpoint.strategy.scaling, endpoint.resource.api_version
+    info = request.info
+    scaling = endpoint.strategy.scaling
+    api_version = endpoint.resource.api_version
     versions = scaling._replicas_by_version
     before = len(request.warnings)
 

@@ -15,7 +15,9 @@ from minik8s.apiserver.response import Response, json_response
 
 _KIND = ("authentication.k8s.io", "v1", "TokenRequest")
 _RESOURCE = Resource(*_KIND, "serviceaccounts/token", "", namespaced=True)
-_LEAST_SECONDS, _MOST_SECONDS, _DEFAULT_SECONDS = 600, 1 << 32, 3600
+_LEAST_SECONDS = 600
+_MOST_SECONDS = 1 << 32
+_DEFAULT_SECONDS = 3600
 _BOUND = {"Pod": "pods", "Secret": "secrets", "Node": "nodes"}
 
 
@@ -47,7 +49,8 @@ async def create(request: Request, endpoint: Endpoint, context: Context) -> Resp
     if not context.tokens.enabled:
         raise errors.not_found(endpoint.resource, info.name)
     token, expires = context.tokens.sign(account, audiences=audiences, seconds=seconds, bound=bound, node=node)
-    spec["audiences"], spec["expirationSeconds"] = audiences, seconds
+    spec["audiences"] = audiences
+    spec["expirationSeconds"] = seconds
     metadata = {field: value for field, value in given.items() if field not in ("uid", "managedFields")}
     metadata |= {"name": info.name, "namespace": info.namespace, "creationTimestamp": meta.now_rfc3339()}
     answer = {
@@ -91,7 +94,8 @@ async def _bound(context: Context, account: Object, reference: Object | None) ->
     """
     if reference is None:
         return None, None
-    kind, name = reference.get("kind", ""), reference.get("name", "")
+    kind = reference.get("kind", "")
+    name = reference.get("name", "")
     plural = _BOUND.get(kind)
     api_version = reference.get("apiVersion") or ""
     # Upstream ignores the version, and takes a malformed apiVersion for an empty one.

@@ -56,7 +56,8 @@ def _intervals(text: str, completions: int) -> list[range]:
 
 
 def _first_overlap(completed: list[range], failed: list[range]) -> int | None:
-    i = j = 0
+    i = 0
+    j = 0
     while i < len(completed) and j < len(failed):
         start = max(completed[i].start, failed[j].start)
         if start in completed[i] and start in failed[j]:

@@ -82,7 +82,8 @@ def _match_conditions(conditions: list[Object], path: str) -> list[FieldError]:
     found = [too_many(path, len(conditions), 64)] if len(conditions) > 64 else []
     seen: set[str] = set()
     for i, condition in enumerate(conditions):
-        where, name = f"{path}[{i}]", condition.get("name", "")
+        where = f"{path}[{i}]"
+        name = condition.get("name", "")
         if not condition.get("expression", "").strip():
             found.append(required(f"{where}.expression"))
         found += _CONDITION(condition, where)
@@ -128,7 +129,8 @@ def validate_webhooks(webhooks: list[Object], old: list[Object] | None = None) -
     found: list[FieldError] = []
     seen: set[str] = set()
     for i, webhook in enumerate(webhooks):
-        where, name = f"webhooks[{i}]", webhook.get("name", "")
+        where = f"webhooks[{i}]"
+        name = webhook.get("name", "")
         found += _WEBHOOK[side_effects](webhook, where)
         found += _review_versions(webhook.get("admissionReviewVersions") or [], where, recognized)
         if unique and name and name in seen:
@@ -168,7 +170,8 @@ def _url(url: str, path: str) -> list[FieldError]:
 
 def _service(service: Object, path: str) -> list[FieldError]:
     found = [required(f"{path}.{f}", f"service {f} is required") for f in ("name", "namespace") if not service.get(f)]
-    port, url_path = service.get("port", 443), service.get("path", "")
+    port = service.get("port", 443)
+    url_path = service.get("path", "")
     if problems := names.port_number(port):
         found.append(invalid_value(f"{path}.port", port, f"port is not valid: {', '.join(problems)}"))
     if url_path in ("", "/"):
@@ -185,7 +188,8 @@ def _service(service: Object, path: str) -> list[FieldError]:
 
 
 def _review_versions(versions: list[str], path: str, recognized: bool) -> list[FieldError]:
-    where, known = f"{path}.admissionReviewVersions", ", ".join(_VERSIONS)
+    where = f"{path}.admissionReviewVersions"
+    known = ", ".join(_VERSIONS)
     if not versions:
         return [required(where, f"must specify one of {known}")]
     found: list[FieldError] = []
@@ -234,7 +238,8 @@ _WEBHOOK = {
 
 # --- policies --------------------------------------------------------------------------------------------------------
 
-_MAX_AUDIT_ANNOTATIONS, _MAX_VALUE_EXPRESSION = 20, 5 * 1024
+_MAX_AUDIT_ANNOTATIONS = 20
+_MAX_VALUE_EXPRESSION = 5 * 1024
 _CEL_IDENTIFIER = re.compile(r"[_a-zA-Z][_a-zA-Z0-9]*")
 _CEL_RESERVED = frozenset(
     (
@@ -264,7 +269,9 @@ def _constraints(match: Object, path: str) -> list[FieldError]:
 
 
 def _param_kind(kind: Object, path: str) -> list[FieldError]:
-    where, api_version, name = f"{path}.apiVersion", kind.get("apiVersion", ""), kind.get("kind", "")
+    where = f"{path}.apiVersion"
+    api_version = kind.get("apiVersion", "")
+    name = kind.get("kind", "")
     group, _, version = api_version.rpartition("/")
     found: list[FieldError] = []
     if not api_version:
@@ -292,7 +299,8 @@ def _expression(holder: Object, path: str) -> list[FieldError]:
 
 
 def _variable(variable: Object, path: str) -> list[FieldError]:
-    name, found = variable.get("name", ""), list[FieldError]()
+    name = variable.get("name", "")
+    found = list[FieldError]()
     if not name.strip():
         found.append(required(f"{path}.name", "name is not specified"))
     elif not _CEL_IDENTIFIER.fullmatch(name) or name in _CEL_RESERVED:
@@ -301,7 +309,8 @@ def _variable(variable: Object, path: str) -> list[FieldError]:
 
 
 def _messages(validation: Object, path: str) -> list[FieldError]:
-    message, computed = validation.get("message", ""), validation.get("messageExpression", "")
+    message = validation.get("message", "")
+    computed = validation.get("messageExpression", "")
     found: list[FieldError] = []
     if computed and not computed.strip():
         found.append(invalid_value(f"{path}.messageExpression", computed, "must be non-empty if specified"))
@@ -313,7 +322,9 @@ def _messages(validation: Object, path: str) -> list[FieldError]:
 
 
 def _audit_annotation(annotation: Object, policy: str, path: str) -> list[FieldError]:
-    key, expression, where = annotation.get("key", ""), annotation.get("valueExpression", ""), f"{path}.key"
+    key = annotation.get("key", "")
+    expression = annotation.get("valueExpression", "")
+    where = f"{path}.key"
     # The audit event's key is prefixed with the policy's name.
     shown = f"{policy}/{key}" if policy else key
     found = [invalid_value(where, shown, p) for p in names.qualified_name(shown)]
@@ -326,7 +337,8 @@ def _audit_annotation(annotation: Object, policy: str, path: str) -> list[FieldE
 
 
 def param_reference(reference: Object, path: str) -> list[FieldError]:
-    name, selector = reference.get("name", ""), reference.get("selector")
+    name = reference.get("name", "")
+    selector = reference.get("selector")
     detail = "name and selector are mutually exclusive"
     found = [invalid_value(f"{path}.name", name, p) for p in names.path_segment_name(name) if name]
     if name and selector is not None:
@@ -336,7 +348,8 @@ def param_reference(reference: Object, path: str) -> list[FieldError]:
         found.append(forbidden_field(f"{path}.selector", detail))
     if not name and selector is None:
         found.append(required(path, "one of name or selector must be specified"))
-    where, action = f"{path}.parameterNotFoundAction", reference.get("parameterNotFoundAction", "")
+    where = f"{path}.parameterNotFoundAction"
+    action = reference.get("parameterNotFoundAction", "")
     if not action:
         found.append(required(where))
     elif action not in ("Allow", "Deny"):

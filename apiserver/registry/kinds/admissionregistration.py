@@ -52,7 +52,8 @@ class WebhooksStrategy(Strategy):
 
     def validate_update(self, new: Object, old: Object) -> list[FieldError]:
         found = validate_metadata_update(new["metadata"], old["metadata"])
-        webhooks, stored = new.get("webhooks") or [], old.get("webhooks") or []
+        webhooks = new.get("webhooks") or []
+        stored = old.get("webhooks") or []
         return found + (validate_webhooks(webhooks, stored) or _match_condition_errors(webhooks, stored))
 
 

@@ -20,7 +20,8 @@ LOCAL = {
     "message": "Local APIServices are always available",
 }
 _STATUSES = ("True", "False", "Unknown")
-_GROUP_MOST, _VERSION_MOST = 20_000, 1000
+_GROUP_MOST = 20_000
+_VERSION_MOST = 1000
 
 
 def _service(service: Object | None) -> str:
@@ -29,7 +30,8 @@ def _service(service: Object | None) -> str:
 
 def _available(obj: Object, now: float) -> str:
     found = meta.get_condition(obj, AVAILABLE) or {"status": "Unknown"}
-    status, reason = str(found["status"]), found.get("reason")
+    status = str(found["status"])
+    reason = found.get("reason")
     return f"{status} ({reason})" if reason and status != "True" else status
 
 
@@ -74,7 +76,8 @@ class APIServiceStrategy(Strategy):
 
     def rules(self, obj: Object) -> list[FieldError]:
         spec = obj["spec"]
-        group, version = spec.get("group", ""), spec.get("version", "")
+        group = spec.get("group", "")
+        version = spec.get("version", "")
         found: list[FieldError] = []
         if not group and version != "v1":
             text = "only v1 may have an empty group and it better be legacy kube"
@@ -98,7 +101,9 @@ class APIServiceStrategy(Strategy):
 
 
 def _validate_service(spec: Object) -> list[FieldError]:
-    service, bundle, skips = spec.get("service"), spec.get("caBundle"), spec.get("insecureSkipTLSVerify")
+    service = spec.get("service")
+    bundle = spec.get("caBundle")
+    skips = spec.get("insecureSkipTLSVerify")
     found: list[FieldError] = []
     if service is None:
         if bundle:

@@ -15,7 +15,8 @@ from minik8s.apiserver.registry.objectmeta import NON_NEGATIVE
 from minik8s.apiserver.registry.rules import Field, Items, Table
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy, age
 
-_V1, _V2 = "autoscaling/v1", "autoscaling/v2"
+_V1 = "autoscaling/v1"
+_V2 = "autoscaling/v2"
 _ANNOTATIONS = {
     "metrics": "autoscaling.alpha.kubernetes.io/metrics",
     "behavior": "autoscaling.alpha.kubernetes.io/behavior",
@@ -30,7 +31,8 @@ _SOURCES = {
     "ContainerResource": "containerResource",
 }
 _DEFAULT_UTILIZATION = 80
-_LONGEST_WINDOW, _LONGEST_PERIOD = 3600, 1800
+_LONGEST_WINDOW = 3600
+_LONGEST_PERIOD = 1800
 
 
 class AutoscalerStrategy(Strategy):
@@ -61,7 +63,9 @@ class AutoscalerStrategy(Strategy):
 
     def rules(self, obj: Object) -> list[FieldError]:
         spec = obj["spec"]
-        minimum, maximum, metrics = spec.get("minReplicas", 1), spec.get("maxReplicas", 0), spec.get("metrics") or []
+        minimum = spec.get("minReplicas", 1)
+        maximum = spec.get("maxReplicas", 0)
+        metrics = spec.get("metrics") or []
         found: list[FieldError] = []
         if minimum < 0:
             found.append(invalid_value("spec.minReplicas", minimum, "must be greater than or equal to 0"))
@@ -95,7 +99,8 @@ class AutoscalerStrategy(Strategy):
 
     def cells(self, obj: Object, now: float) -> list[Any]:
         hpa = to_v2(obj)
-        spec, status = hpa.get("spec") or {}, hpa.get("status") or {}
+        spec = hpa.get("spec") or {}
+        status = hpa.get("status") or {}
         target = spec.get("scaleTargetRef") or {}
         return [
             obj["metadata"]["name"],
@@ -162,7 +167,8 @@ _SCALING_RULES = Table(
 
 
 def _metric(metric: Object, path: str) -> list[FieldError]:
-    kind, found = metric.get("type", ""), list[FieldError]()
+    kind = metric.get("type", "")
+    found = list[FieldError]()
     if not kind:
         found.append(required(f"{path}.type", "must specify a metric source type"))
     if kind not in _SOURCES:
@@ -183,7 +189,8 @@ def _metric(metric: Object, path: str) -> list[FieldError]:
 
 def _source(kind: str, source: Object, path: str) -> list[FieldError]:
     found: list[FieldError] = []
-    target, where = source.get("target") or {}, f"{path}.target"
+    target = source.get("target") or {}
+    where = f"{path}.target"
     if kind == "object":
         found += REFERENCE(source.get("describedObject") or {}, f"{path}.describedObject")
     if kind in ("resource", "containerResource"):
@@ -219,7 +226,8 @@ def _source(kind: str, source: Object, path: str) -> list[FieldError]:
 
 
 def _target_amounts(target: Object, path: str) -> list[FieldError]:
-    kind, found = target.get("type", ""), list[FieldError]()
+    kind = target.get("type", "")
+    found = list[FieldError]()
     if not kind:
         found.append(required(f"{path}.type", "must specify a metric target type"))
     if kind not in ("Utilization", "Value", "AverageValue"):
@@ -246,7 +254,8 @@ def _target(metric: Object, current: Object) -> str:
     if field is None:
         return "<unknown type>"
     source = metric.get(field) or {}
-    target, now = source.get("target") or {}, (current.get(field) or {}).get("current") or {}
+    target = source.get("target") or {}
+    now = (current.get(field) or {}).get("current") or {}
     named = f"{source.get('name', '')}: " if metric["type"] in ("Resource", "ContainerResource") else ""
     if "averageUtilization" in target:
         used = f"{now['averageUtilization']}%" if "averageUtilization" in now else "<unknown>"
@@ -274,7 +283,8 @@ def to_v1(hpa: Object) -> Object:
         return hpa
     from minik8s.apiserver.registry.kinds._hpa_annotations import to_annotation  # few clients use v1
 
-    spec, status = dict(hpa.get("spec") or {}), dict(hpa.get("status") or {})
+    spec = dict(hpa.get("spec") or {})
+    status = dict(hpa.get("status") or {})
     annotations = dict(hpa["metadata"].get("annotations") or {})
     metrics = spec.pop("metrics", None) or []
     cpu = next((m for m in metrics if _is_cpu(m)), None)
@@ -298,7 +308,8 @@ def to_v1(hpa: Object) -> Object:
 def to_v2(hpa: Object) -> Object:
     if hpa.get("apiVersion") != _V1:
         return hpa
-    spec, status = dict(hpa.get("spec") or {}), dict(hpa.get("status") or {})
+    spec = dict(hpa.get("spec") or {})
+    status = dict(hpa.get("status") or {})
     annotations = dict(hpa["metadata"].get("annotations") or {})
     kept = {field: _restore(field, annotations.pop(key, None)) for field, key in _ANNOTATIONS.items()}
     percent = spec.pop("targetCPUUtilizationPercentage", None)

@@ -26,13 +26,16 @@ from minik8s.apiserver.registry.objectmeta import IMMUTABLE
 from minik8s.apiserver.registry.rules import Field, Table, unchanged
 from minik8s.apiserver.registry.strategy import AGE, NAME
 
-_UID_LABEL, _NAME_LABEL = "batch.kubernetes.io/controller-uid", "batch.kubernetes.io/job-name"
-_LEGACY_UID_LABEL, _LEGACY_NAME_LABEL = "controller-uid", "job-name"
+_UID_LABEL = "batch.kubernetes.io/controller-uid"
+_NAME_LABEL = "batch.kubernetes.io/job-name"
+_LEGACY_UID_LABEL = "controller-uid"
+_LEGACY_NAME_LABEL = "job-name"
 _CONCURRENCY = Table(Field("concurrencyPolicy", choices=("Allow", "Forbid", "Replace")))
 
 
 def _completions_cell(obj: Object, now: float) -> str:
-    spec, succeeded = obj.get("spec") or {}, (obj.get("status") or {}).get("succeeded", 0)
+    spec = obj.get("spec") or {}
+    succeeded = (obj.get("status") or {}).get("succeeded", 0)
     if "completions" in spec:
         return f"{succeeded}/{spec['completions']}"
     parallel = spec.get("parallelism", 0)
@@ -82,7 +85,9 @@ class JobStrategy(Workload):
 
     def validate(self, obj: Object) -> list[FieldError]:
         """Validate a new Job. An indexed Job's name must leave room for the index in its pods' host names."""
-        found, spec, name = super().validate(obj), obj["spec"], obj["metadata"].get("name", "")
+        found = super().validate(obj)
+        spec = obj["spec"]
+        name = obj["metadata"].get("name", "")
         if spec.get("completionMode") == "Indexed" and (spec.get("completions") or 0) > 0:
             longest = f"{name}-{spec['completions'] - 1}"
             if names.dns1123_label(longest):
@@ -91,7 +96,8 @@ class JobStrategy(Workload):
         return found
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
-        spec, before = new["spec"], old["spec"]
+        spec = new["spec"]
+        before = old["spec"]
         found = _completions(spec, before)
         if spec.get("selector") != before.get("selector"):
             found.append(invalid_value("spec.selector", spec.get("selector"), IMMUTABLE))
@@ -132,7 +138,8 @@ def _with_scheduling_directives(template: Object, new: Object) -> Object:
 
     They are the node selector, node affinity, tolerations, scheduling gates, labels and annotations.
     """
-    spec, wanted = {**template["spec"]}, new.get("spec") or {}
+    spec = {**template["spec"]}
+    wanted = new.get("spec") or {}
     for field in _STEERING:
         spec.pop(field, None)
         spec |= {field: wanted[field]} if field in wanted else {}
@@ -163,7 +170,8 @@ def _default_nested(spec: Object) -> None:
 
 
 def _own_labels(job: Object) -> dict[str, str]:
-    uid, name = job["metadata"].get("uid", ""), job["metadata"].get("name", "")
+    uid = job["metadata"].get("uid", "")
+    name = job["metadata"].get("name", "")
     return {_LEGACY_UID_LABEL: uid, _LEGACY_NAME_LABEL: name, _UID_LABEL: uid, _NAME_LABEL: name}
 
 
@@ -171,7 +179,8 @@ def _generated(job: Object, selector: Object, labels: dict[str, str]) -> list[Fi
     """Validate that a Job without ``manualSelector`` has the pod template labels generated from its name and UID, and a
     selector that matches them.
     """
-    found, path = [], "spec.template.metadata.labels"
+    found = []
+    path = "spec.template.metadata.labels"
     for key, value in _own_labels(job).items():
         if key not in labels:
             found.append(required(f"{path}[{key}]", f"must be '{value}'"))
@@ -260,7 +269,8 @@ class CronJobStrategy(Workload):
         return _schedule(obj["spec"], None) + self._others(obj)
 
     def _others(self, obj: Object) -> list[FieldError]:
-        spec, path = obj["spec"], "spec.jobTemplate.spec"
+        spec = obj["spec"]
+        path = "spec.jobTemplate.spec"
         found = non_negative(spec, "spec", "startingDeadlineSeconds")
         found += _CONCURRENCY(spec, "spec")
         template = spec["jobTemplate"].get("spec") or {}
@@ -291,7 +301,8 @@ def _schedule(spec: Object, before: Object | None) -> list[FieldError]:
 
 
 def _time_zone(spec: Object, before: Object | None) -> list[FieldError]:
-    zone, path = spec.get("timeZone"), "spec.timeZone"
+    zone = spec.get("timeZone")
+    path = "spec.timeZone"
     if zone is None or (before is not None and before.get("timeZone") == zone):
         return []
     if not zone:

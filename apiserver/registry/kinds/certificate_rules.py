@@ -32,7 +32,8 @@ _USAGES = (
 _LEGACY_SIGNER = "kubernetes.io/legacy-unknown"
 _DECISIONS = ("Approved", "Denied")
 _FINAL = (*_DECISIONS, "Failed")
-_SUBDOMAIN_LENGTH, _SIGNER_LENGTH = 253, 571
+_SUBDOMAIN_LENGTH = 253
+_SIGNER_LENGTH = 571
 _SHORTEST = 600
 _DAY = 24 * 3600
 _FORGED = {
@@ -199,10 +200,13 @@ def _conditions(csr: Object, old: Object | None) -> list[FieldError]:
     undecided = old is None or not all(_of_type(old, kind) for kind in _DECISIONS)
     kinds = [c.get("type", "") for c in (csr.get("status") or {}).get("conditions") or ()]
     before = [c.get("type", "") for c in ((old or {}).get("status") or {}).get("conditions") or ()]
-    again, distinct = repeated(kinds), len(set(before)) == len(before)
+    again = repeated(kinds)
+    distinct = len(set(before)) == len(before)
     decided: set[str] = set()
     for i, condition in enumerate((csr.get("status") or {}).get("conditions") or ()):
-        where, kind, status = f"status.conditions[{i}]", kinds[i], condition.get("status", "")
+        where = f"status.conditions[{i}]"
+        kind = kinds[i]
+        status = condition.get("status", "")
         if not kind and "" not in before:
             found.append(required(f"{where}.type"))
         allowed = ("True",) if kind in _FINAL else ("False", "True", "Unknown")
@@ -232,7 +236,8 @@ def validate_request_update(new: Object, old: Object, *, decides: bool, signs: b
         if len(_of_type(new, kind)) < len(_of_type(old, kind)):
             found.append(forbidden_field(where, f"updates may not remove a condition of type {quote(kind)}"))
     for kind in () if decides else _DECISIONS:
-        now, before = _of_type(new, kind), _of_type(old, kind)
+        now = _of_type(new, kind)
+        before = _of_type(old, kind)
         if len(now) > len(before):
             found.append(forbidden_field(where, f"updates may not add a condition of type {quote(kind)}"))
         elif len(now) == len(before) and now != before:

@@ -16,7 +16,8 @@ _BAD_REASON = (
     "'MyName',  or 'ReasonA,ReasonB',  or 'ReasonA:ReasonB', regex used for validation is "
     "'[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?')"
 )
-_MAX_REASON, _MAX_MESSAGE = 1024, 32 * 1024
+_MAX_REASON = 1024
+_MAX_MESSAGE = 32 * 1024
 
 
 def _reason(reason: str, path: str) -> list[FieldError]:

@@ -25,10 +25,12 @@ from minik8s.apiserver.registry.rules import Field, Items, Table
 
 PROTOCOLS = ("SCTP", "TCP", "UDP")
 PULL_POLICIES = ("Always", "IfNotPresent", "Never")
-_RESIZE_RESOURCES, _RESIZE_POLICIES = ("cpu", "memory"), ("NotRequired", "RestartContainer")
+_RESIZE_RESOURCES = ("cpu", "memory")
+_RESIZE_POLICIES = ("NotRequired", "RestartContainer")
 _INIT_FORBIDDEN = "may not be set for init containers without restartPolicy=Always"
 _EPHEMERAL = "cannot be set for an Ephemeral Container"
-_MAX_RULES, _MAX_CODES = 20, 255
+_MAX_RULES = 20
+_MAX_CODES = 255
 _NOT_EPHEMERAL = ("ports", "resources", "resizePolicy", "restartPolicy", "restartPolicyRules", *PROBES, "lifecycle")
 
 
@@ -89,7 +91,8 @@ class PodContext:
 
 def validate_containers(spec: Object, volumes: Volumes, path: str) -> list[FieldError]:
     """Validate all containers and init containers of a pod spec."""
-    containers, around = spec.get("containers") or [], PodContext(spec, volumes)
+    containers = spec.get("containers") or []
+    around = PodContext(spec, volumes)
     found = [] if containers else [required(f"{path}.containers")]
     seen: set[str] = set()
     for i, container in enumerate(containers):
@@ -240,7 +243,8 @@ def _env_files(variables: list[Object], volumes: Volumes, path: str) -> list[Fie
         reference = (variable.get("valueFrom") or {}).get("fileKeyRef")
         if reference is None:
             continue
-        name, where = reference.get("volumeName", ""), f"{path}[{i}].valueFrom.fileKeyRef.volumeName"
+        name = reference.get("volumeName", "")
+        where = f"{path}[{i}].valueFrom.fileKeyRef.volumeName"
         if name not in volumes:
             found.append(not_found_value(where, name))
         elif "emptyDir" not in volumes[name]:
@@ -252,7 +256,8 @@ def _resize(policies: list[Object], restart_policy: str, path: str) -> list[Fiel
     found: list[FieldError] = []
     seen: set[str] = set()
     for i, entry in enumerate(policies):
-        name, policy = entry.get("resourceName", ""), entry.get("restartPolicy", "")
+        name = entry.get("resourceName", "")
+        policy = entry.get("restartPolicy", "")
         if name in seen:
             found.append(duplicate(f"{path}[{i}]", name))
         seen.add(name)

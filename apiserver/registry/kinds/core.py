@@ -109,7 +109,8 @@ class ConfigMapStrategy(Strategy):
     )  # fmt: skip
 
     def rules(self, obj: Object) -> list[FieldError]:
-        data, binary = obj.get("data") or {}, obj.get("binaryData") or {}
+        data = obj.get("data") or {}
+        binary = obj.get("binaryData") or {}
         found: list[FieldError] = []
         size = 0
         for key, value in data.items():
@@ -214,7 +215,8 @@ def _endpoints_cell(subsets: Sequence[Object]) -> str:
     shown: list[str] = []
     count = 0
     for subset in subsets:
-        addresses, ports = subset.get("addresses") or (), subset.get("ports") or ()
+        addresses = subset.get("addresses") or ()
+        ports = subset.get("ports") or ()
         count += len(addresses) * max(len(ports), 1)
         # Of all address and port combinations, only those that are shown are built.
         shown += itertools.islice(_endpoints(addresses, ports), _SHOWN)
@@ -249,7 +251,8 @@ def _subset(subset: Object, path: str) -> list[FieldError]:
         found += Items(field, rule=_ADDRESS)(subset, path)
     ports = subset.get("ports") or []
     for i, port in enumerate(ports):
-        where, name = f"{path}.ports[{i}]", port.get("name", "")
+        where = f"{path}.ports[{i}]"
+        name = port.get("name", "")
         if not name and len(ports) > 1:
             found.append(required(f"{where}.name"))
         found += [invalid_value(f"{where}.name", name, p) for p in names.dns1123_label(name) if name]

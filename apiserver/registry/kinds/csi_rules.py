@@ -21,7 +21,8 @@ from minik8s.apiserver.registry.kinds.volumes import csi_driver_name
 from minik8s.apiserver.registry.objectmeta import IMMUTABLE, NON_NEGATIVE
 from minik8s.apiserver.registry.rules import Field, Table, unchanged
 
-_MAX_METADATA, _MAX_MESSAGE = 256 * 1024, 1024
+_MAX_METADATA = 256 * 1024
+_MAX_MESSAGE = 1024
 _MAX_NODE_ID = 256
 _LIFECYCLES = ("Persistent", "Ephemeral")
 _ONE_SOURCE = "must specify exactly one of inlineVolumeSpec and persistentVolumeName"
@@ -31,7 +32,8 @@ _ONE_SOURCE = "must specify exactly one of inlineVolumeSpec and persistentVolume
 
 
 def validate_attachment(obj: Object) -> list[FieldError]:
-    spec, status = obj.get("spec") or {}, obj.get("status") or {}
+    spec = obj.get("spec") or {}
+    status = obj.get("status") or {}
     found = [] if spec.get("attacher") else [required("spec.attacher")]
     source = spec.get("source") or {}
     if ("inlineVolumeSpec" in source) == ("persistentVolumeName" in source):
@@ -119,7 +121,9 @@ def validate_csi_node(drivers: list[Object], path: str) -> list[FieldError]:
     found: list[FieldError] = []
     seen: set[str] = set()
     for i, driver in enumerate(drivers):
-        where, name, node = f"{path}[{i}]", driver.get("name", ""), driver.get("nodeID", "")
+        where = f"{path}[{i}]"
+        name = driver.get("name", "")
+        node = driver.get("nodeID", "")
         found += csi_driver_name(name, f"{where}.name")
         if not node:
             found.append(required(f"{where}.nodeID"))

@@ -24,10 +24,14 @@ from minik8s.apiserver.registry.kinds.volumes import csi_driver_name
 from minik8s.apiserver.registry.rules import Field, Rule, Table
 
 MAX_RESULTS = 32
-_MAX_SELECTORS = _MAX_CONSTRAINTS = _MAX_CONFIG = 32
+_MAX_SELECTORS = 32
+_MAX_CONSTRAINTS = 32
+_MAX_CONFIG = 32
 _MAX_ALTERNATIVES = 8
-_MAX_EXPRESSION, MAX_PARAMETERS = 10 * 1024, 10 * 1024
-_MAX_ID, _MAX_POOL = 32, 253
+_MAX_EXPRESSION = 10 * 1024
+MAX_PARAMETERS = 10 * 1024
+_MAX_ID = 32
+_MAX_POOL = 253
 _EFFECTS = ("NoExecute", "NoSchedule", "None")
 _IDENTIFIER = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 _NO_IDENTIFIER = (
@@ -49,7 +53,8 @@ def listed(
 
     A list with more than ``most`` items gets a single error, and its items are not checked.
     """
-    items, where = holder.get(name) or [], f"{path}.{name}"
+    items = holder.get(name) or []
+    where = f"{path}.{name}"
     if most is not None and len(items) > most:
         return [too_many(where, len(items), most)]
     found = [error for i, item in enumerate(items) for error in rule(item, f"{where}[{i}]")]
@@ -116,7 +121,8 @@ validate_taint = Table(
 
 def toleration(item: Object, path: str) -> list[FieldError]:
     found = label_name(item["key"], f"{path}.key") if item.get("key") else []
-    operator, value = item.get("operator", ""), item.get("value", "")
+    operator = item.get("operator", "")
+    value = item.get("value", "")
     if operator == "Exists":
         if value:
             found.append(invalid_value(f"{path}.value", value, "must be empty for operator `Exists`"))
@@ -149,7 +155,8 @@ def selectors(holder: Object, path: str) -> list[FieldError]:
 def _selector(selector: Object, path: str) -> list[FieldError]:
     if "cel" not in selector:
         return [required(f"{path}.cel")]
-    expression, where = selector["cel"].get("expression", ""), f"{path}.cel.expression"
+    expression = selector["cel"].get("expression", "")
+    where = f"{path}.cel.expression"
     if len(expression) > _MAX_EXPRESSION:
         return [too_long(where, _MAX_EXPRESSION)]
     from minik8s.apimachinery.cel.devices import selector_error  # loads the type checker
@@ -161,7 +168,8 @@ def _selector(selector: Object, path: str) -> list[FieldError]:
 def _opaque(config: Object, path: str) -> list[FieldError]:
     if "opaque" not in config:
         return [required(f"{path}.opaque")]
-    opaque, where = config["opaque"], f"{path}.opaque"
+    opaque = config["opaque"]
+    where = f"{path}.opaque"
     return csi_driver_name(opaque.get("driver", ""), f"{where}.driver") + json_object(
         opaque.get("parameters"), f"{where}.parameters"
     )
@@ -204,7 +212,8 @@ def requests(holder: Object, path: str, known: Names) -> list[FieldError]:
 
 
 def validate_claim(spec: Object, path: str) -> list[FieldError]:
-    devices, where = spec.get("devices") or {}, f"{path}.devices"
+    devices = spec.get("devices") or {}
+    where = f"{path}.devices"
     known = request_names(devices)
     found = listed(devices, "requests", where, MAX_RESULTS, _request, _name)
     found += listed(
@@ -230,7 +239,8 @@ def _attribute(constraint: Object, path: str) -> list[FieldError]:
 
 def _request(request: Object, path: str) -> list[FieldError]:
     found = short_name(request.get("name", ""), f"{path}.name")
-    exactly, first = request.get("exactly"), request.get("firstAvailable")
+    exactly = request.get("exactly")
+    first = request.get("firstAvailable")
     if exactly is None and not first:
         return [*found, required(path, _ONE_KIND)]
     if exactly is not None and first:
@@ -245,10 +255,12 @@ def _alternative(request: Object, path: str) -> list[FieldError]:
 
 
 def _validate_device_request(request: Object, path: str) -> list[FieldError]:
-    name, where = request.get("deviceClassName", ""), f"{path}.deviceClassName"
+    name = request.get("deviceClassName", "")
+    where = f"{path}.deviceClassName"
     found = [invalid_value(where, name, p) for p in names.dns1123_subdomain(name)] if name else [required(where)]
     found += selectors(request, path)
-    mode, count = request.get("allocationMode", ""), request.get("count", 0)
+    mode = request.get("allocationMode", "")
+    count = request.get("count", 0)
     if mode == "All":
         if count:
             detail = "must not be specified when allocationMode is 'All'"

@@ -37,7 +37,8 @@ class DeviceClassStrategy(Strategy):
 
 
 class DeviceTaintRuleStrategy(Strategy):
-    has_status = has_generation = True
+    has_status = True
+    has_generation = True
     table = Table(
         Field(
             "spec",
@@ -50,7 +51,8 @@ class DeviceTaintRuleStrategy(Strategy):
 
     def prepare_for_update(self, new: Object, old: Object) -> None:
         """Reset the taint's ``timeAdded`` to now when its effect changes, unless the client sets a new time."""
-        taint, before = new["spec"]["taint"], (old.get("spec") or {}).get("taint") or {}
+        taint = new["spec"]["taint"]
+        before = (old.get("spec") or {}).get("taint") or {}
         if taint.get("effect") != before.get("effect") and taint.get("timeAdded") == before.get("timeAdded"):
             taint["timeAdded"] = meta.now_rfc3339()
         super().prepare_for_update(new, old)
@@ -64,7 +66,8 @@ class DeviceTaintRuleStrategy(Strategy):
 
 
 def _state(claim: Object, now: float) -> str:
-    gone, status = bool(claim["metadata"].get("deletionTimestamp")), claim.get("status") or {}
+    gone = bool(claim["metadata"].get("deletionTimestamp"))
+    status = claim.get("status") or {}
     states = ["deleted"] if gone else []
     if "allocation" in status:
         states += ["allocated", "reserved"] if status.get("reservedFor") else ["allocated"]

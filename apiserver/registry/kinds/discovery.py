@@ -14,8 +14,11 @@ from minik8s.apiserver.registry.rules import Field, Table
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
 _ADDRESS_TYPE = Table(Field("addressType", need=True, choices=("FQDN", "IPv4", "IPv6")))
-_MAX_TOPOLOGY, _MAX_HINTS = 16, 8
-_MAX_ENDPOINTS, _MAX_ADDRESSES, _MAX_PORTS = 1000, 100, 20000
+_MAX_TOPOLOGY = 16
+_MAX_HINTS = 8
+_MAX_ENDPOINTS = 1000
+_MAX_ADDRESSES = 100
+_MAX_PORTS = 20000
 
 
 def _ports_cell(ports: Sequence[Object]) -> str:
@@ -51,7 +54,9 @@ class EndpointSliceStrategy(Strategy):
             new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
 
     def rules(self, obj: Object) -> list[FieldError]:
-        kind, endpoints, ports = obj.get("addressType", ""), obj.get("endpoints") or [], obj.get("ports") or []
+        kind = obj.get("addressType", "")
+        endpoints = obj.get("endpoints") or []
+        ports = obj.get("ports") or []
         found = _ADDRESS_TYPE(obj)
         if len(endpoints) > _MAX_ENDPOINTS:
             return [*found, too_many("endpoints", len(endpoints), _MAX_ENDPOINTS)]
@@ -133,7 +138,8 @@ def _ports(ports: list[Object]) -> list[FieldError]:
     found: list[FieldError] = []
     seen: set[str] = set()
     for i, port in enumerate(ports):
-        name, where = port.get("name", ""), f"ports[{i}]"
+        name = port.get("name", "")
+        where = f"ports[{i}]"
         if name:
             found += [invalid_value(f"{where}.name", name, p) for p in names.dns1123_label(name)]
         if name in seen:

@@ -65,7 +65,8 @@ def _value_from(variable: Object, path: str) -> list[FieldError]:
 
 def validate_field_ref(ref: Object, allowed: Iterable[str], path: str) -> list[FieldError]:
     """Validate a ``fieldRef``, which names a field, label or annotation of the pod."""
-    version, field = ref.get("apiVersion", ""), ref.get("fieldPath", "")
+    version = ref.get("apiVersion", "")
+    field = ref.get("fieldPath", "")
     if not version:
         return [required(f"{path}.apiVersion")]
     if not field:
@@ -123,7 +124,8 @@ _KEY = Table(
 def validate_env_from(sources: list[Object], path: str) -> list[FieldError]:
     found: list[FieldError] = []
     for i, source in enumerate(sources):
-        where, prefix = f"{path}[{i}]", source.get("prefix")
+        where = f"{path}[{i}]"
+        prefix = source.get("prefix")
         if prefix:
             found += [invalid_value(f"{where}.prefix", prefix, p) for p in names.env_var_name(prefix)]
         given = [f for f in ("configMapRef", "secretRef") if f in source]

@@ -106,7 +106,8 @@ class EventStrategy(Strategy):
             last = duration.age(series.get("lastObservedTime"), now)
             count = series.get("count", 0)
         involved = event.get("involvedObject") or {}
-        kind, name = involved.get("kind", "").lower(), involved.get("name", "")
+        kind = involved.get("kind", "").lower()
+        name = involved.get("name", "")
         return [
             last,
             event.get("type", ""),

@@ -27,7 +27,8 @@ _HASH_BITS = 60
 
 
 def validate_flow_schema(spec: Object, name: str, path: str) -> list[FieldError]:
-    where, precedence = f"{path}.matchingPrecedence", spec["matchingPrecedence"]
+    where = f"{path}.matchingPrecedence"
+    precedence = spec["matchingPrecedence"]
     found: list[FieldError] = []
     if precedence <= 0:
         found.append(invalid_value(where, precedence, "must be a positive value"))
@@ -71,7 +72,8 @@ def _subject(subject: Object, path: str) -> list[FieldError]:
     if kind not in _SUBJECTS:
         return [not_supported(f"{path}.kind", kind, tuple(_SUBJECTS))]
     field = _SUBJECTS[kind]
-    given, where = subject.get(field), f"{path}.{field}"
+    given = subject.get(field)
+    where = f"{path}.{field}"
     if given is None:
         found = [required(where, f"{field} is required when subject kind is '{kind}'")]
     else:
@@ -86,7 +88,8 @@ def _subject(subject: Object, path: str) -> list[FieldError]:
 
 
 def _account(account: Object, path: str) -> list[FieldError]:
-    name, namespace = account.get("name", ""), account.get("namespace", "")
+    name = account.get("name", "")
+    namespace = account.get("namespace", "")
     problems = names.dns1123_subdomain(name) if name not in ("", "*") else []
     found = [invalid_value(f"{path}.name", name, p) for p in problems]
     if not namespace:
@@ -115,7 +118,8 @@ def _resource_rule(rule: Object, path: str) -> list[FieldError]:
     for field, what, one in (("apiGroups", "api groups", "api group"), ("resources", "resources", "resource")):
         when_empty = f"resource rules must supply at least one {one}"
         found += _validate_wildcard_list(rule.get(field) or [], f"{path}.{field}", what, when_empty)
-    namespaces, where = rule.get("namespaces") or [], f"{path}.namespaces"
+    namespaces = rule.get("namespaces") or []
+    where = f"{path}.namespaces"
     if namespaces or not rule.get("clusterScope"):
         when_empty = "resource rules that are not cluster scoped must supply at least one namespace"
         found += _validate_wildcard_list(namespaces, where, "namespaces", when_empty)
@@ -128,7 +132,8 @@ def _resource_rule(rule: Object, path: str) -> list[FieldError]:
 
 
 def _url_rule(rule: Object, path: str) -> list[FieldError]:
-    urls, where = rule.get("nonResourceURLs") or [], f"{path}.nonResourceURLs"
+    urls = rule.get("nonResourceURLs") or []
+    where = f"{path}.nonResourceURLs"
     found = _verbs(rule.get("verbs") or [], f"{path}.verbs")
     found += _validate_wildcard_list(
         urls, where, "non-resource URLs", "nonResourceURLs must contain at least one value"
@@ -157,7 +162,8 @@ def _url_problem(url: str) -> str:
 
 
 def validate_priority_level(spec: Object, name: str, path: str) -> list[FieldError]:
-    kind, found = spec.get("type", ""), list[FieldError]()
+    kind = spec.get("type", "")
+    found = list[FieldError]()
     if (name == "exempt") != (kind == "Exempt"):
         detail = "must be 'Exempt' if and only if `name` is 'exempt'"
         found.append(invalid_value(f"{path}.type", kind, detail))
@@ -187,7 +193,8 @@ _LENDING = Table(
 
 def _limited(limited: Object, path: str) -> list[FieldError]:
     found = _SHARES(limited, path)
-    response, where = limited.get("limitResponse") or {}, f"{path}.limitResponse"
+    response = limited.get("limitResponse") or {}
+    where = f"{path}.limitResponse"
     if response.get("type") == "Reject":
         if "queuing" in response:
             detail = "must be nil if limited.limitResponse.type is not Limited"

@@ -96,7 +96,8 @@ def _ingress_rule(rule: Object, path: str) -> list[FieldError]:
 
 
 def _http_path(entry: Object, path: str) -> list[FieldError]:
-    route, kind = entry.get("path", ""), entry.get("pathType")
+    route = entry.get("path", "")
+    kind = entry.get("pathType")
     if kind is None:
         return [required(f"{path}.pathType", "pathType must be specified")]
     found: list[FieldError] = []
@@ -112,14 +113,16 @@ def _http_path(entry: Object, path: str) -> list[FieldError]:
 
 
 def _backend(backend: Object, path: str) -> list[FieldError]:
-    service, resource = backend.get("service"), backend.get("resource")
+    service = backend.get("service")
+    resource = backend.get("resource")
     if service is None and resource is None:
         return [invalid_value(path, "", "resource or service backend is required")]
     if service is not None and resource is not None:
         return [invalid_value(path, "", "cannot set both resource and service backends")]
     if service is None:
         return _REFERENCE(resource or {}, f"{path}.resource")
-    found, port = _SERVICE(service, f"{path}.service"), service.get("port") or {}
+    found = _SERVICE(service, f"{path}.service")
+    port = service.get("port") or {}
     if port.get("name") and port.get("number"):
         found.append(invalid_value(path, "", "cannot set both port name & port number"))
     elif port.get("name"):
@@ -167,7 +170,8 @@ class IngressClassStrategy(Strategy):
 
     def rules(self, obj: Object) -> list[FieldError]:
         spec = obj.get("spec") or {}
-        controller, found = spec.get("controller", ""), list[FieldError]()
+        controller = spec.get("controller", "")
+        found = list[FieldError]()
         if not controller:
             found.append(required("spec.controller"))
         else:
@@ -184,7 +188,8 @@ class IngressClassStrategy(Strategy):
 
 def _parameters(parameters: Object, path: str) -> list[FieldError]:
     found = _REFERENCE(parameters, path)
-    scope, namespace = parameters.get("scope"), parameters.get("namespace")
+    scope = parameters.get("scope")
+    namespace = parameters.get("namespace")
     if scope is None:
         found.append(required(f"{path}.scope"))
     elif scope not in ("Cluster", "Namespace"):

@@ -28,9 +28,14 @@ _NUMBERS = (
 )  # fmt: skip
 _MAX_INDEXED = 100_000
 #: Above this many completions, Jobs with per-index limits have tighter bounds.
-_MANY_COMPLETIONS, _FEW_AT_ONCE, _FEW_FAILED = 100_000, 10_000, 10_000
+_MANY_COMPLETIONS = 100_000
+_FEW_AT_ONCE = 10_000
+_FEW_FAILED = 10_000
 _MAX_FAILED_INDEXES = 100_000
-_MAX_RULES, _MAX_EXIT_CODES, _MAX_CONDITIONS, _MAX_SUCCESS_RULES = 20, 255, 20, 20
+_MAX_RULES = 20
+_MAX_EXIT_CODES = 255
+_MAX_CONDITIONS = 20
+_MAX_SUCCESS_RULES = 20
 _MAX_INDEXES_LENGTH = 64 * 1024
 _MANAGED_BY_LENGTH = 63
 _ACTIONS = ("Count", "FailIndex", "FailJob", "Ignore")
@@ -101,7 +106,8 @@ def domain_prefixed_path(value: str, path: str) -> list[FieldError]:
 
 
 def _indexed(spec: Object, path: str) -> list[FieldError]:
-    completions, parallelism = spec.get("completions"), spec.get("parallelism")
+    completions = spec.get("completions")
+    parallelism = spec.get("parallelism")
     failed = spec.get("maxFailedIndexes")
     found: list[FieldError] = []
     if completions is None:
@@ -141,7 +147,8 @@ def _failure_policy(spec: Object, pod: Object, path: str) -> list[FieldError]:
     found = [too_many(f"{path}.rules", len(rules), _MAX_RULES)] if len(rules) > _MAX_RULES else []
     known = {c.get("name") for f in ("containers", "initContainers") for c in pod.get(f) or ()}
     for i, rule in enumerate(rules):
-        where, action = f"{path}.rules[{i}]", rule.get("action", "")
+        where = f"{path}.rules[{i}]"
+        action = rule.get("action", "")
         if not action:
             found.append(required(f"{where}.action", _quoted(_ACTIONS)))
         elif action == "FailIndex" and "backoffLimitPerIndex" not in spec:
@@ -174,7 +181,8 @@ _OPERATOR = Table(Field("operator", need=_quoted(_OPERATORS), choices=_OPERATORS
 
 
 def _exit_codes(requirement: Object, known: set[str | None], path: str) -> list[FieldError]:
-    operator, values = requirement.get("operator", ""), requirement.get("values") or []
+    operator = requirement.get("operator", "")
+    values = requirement.get("values") or []
     found = _OPERATOR(requirement, path)
     name = requirement.get("containerName")
     if name is not None and name not in known:
@@ -198,7 +206,8 @@ def _exit_codes(requirement: Object, known: set[str | None], path: str) -> list[
 
 
 def _success_policy(spec: Object, mode: str, path: str) -> list[FieldError]:
-    policy, completions = spec["successPolicy"], spec.get("completions")
+    policy = spec["successPolicy"]
+    completions = spec.get("completions")
     if mode != "Indexed":
         return [invalid_value(path, policy, "requires indexed completion mode")]
     rules = policy.get("rules") or []
@@ -214,7 +223,8 @@ def _success_policy(spec: Object, mode: str, path: str) -> list[FieldError]:
 
 
 def _success_rule(rule: Object, completions: int, path: str) -> list[FieldError]:
-    count, indexes = rule.get("succeededCount"), rule.get("succeededIndexes")
+    count = rule.get("succeededCount")
+    indexes = rule.get("succeededIndexes")
     found: list[FieldError] = []
     if count is None and indexes is None:
         found.append(required(path, "at least one of succeededCount or succeededIndexes must be specified"))
@@ -244,7 +254,8 @@ def count_indexes(text: str, completions: int) -> int:
     """Count the indexes in a list such as ``1,3-5``. Raise ValueError if it is malformed or has an index not below
     ``completions``.
     """
-    total, last = 0, None
+    total = 0
+    last = None
     for interval in text.split(",") if text else ():
         low, *high = interval.split("-")
         if len(high) > 1:
@@ -258,7 +269,8 @@ def count_indexes(text: str, completions: int) -> int:
             raise ValueError(f"non-increasing order, previous: {start}, current: {end}")
         if last is not None and last >= start:
             raise ValueError(f"non-increasing order, previous: {last}, current: {start}")
-        total, last = total + end - start + 1, end
+        total = total + end - start + 1
+        last = end
     return total
 
 

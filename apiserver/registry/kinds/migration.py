@@ -34,20 +34,24 @@ class StorageVersionMigrationStrategy(Strategy):
         return [] if there else [required("spec.resource.resource", "resource is required")]
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
-        wanted, before = _resource(new), _resource(old)
+        wanted = _resource(new)
+        before = _resource(old)
         changed = (name for name in ("group", "resource") if wanted.get(name, "") != before.get(name, ""))
         return [invalid_value(name, wanted.get(name, ""), IMMUTABLE) for name in changed]
 
     def status_rules(self, new: Object, old: Object) -> list[FieldError]:
-        status, had = new.get("status") or {}, (old.get("status") or {}).get("resourceVersion")
-        version, where = status.get("resourceVersion", ""), "status.resourceVersion"
+        status = new.get("status") or {}
+        had = (old.get("status") or {}).get("resourceVersion")
+        version = status.get("resourceVersion", "")
+        where = "status.resourceVersion"
         found: list[FieldError] = []
         if version and not version.removeprefix("-").isdecimal():
             parsed = f'strconv.ParseInt: parsing "{version}": invalid syntax'
             found.append(invalid_value(where, version, f'failed to parse resource version "{version}": {parsed}'))
         elif version.startswith("-"):
             found.append(invalid_value(where, int(version), NON_NEGATIVE))
-        conditions, true = status.get("conditions") or [], _true(new)
+        conditions = status.get("conditions") or []
+        true = _true(new)
         found += validate_conditions(conditions, "status.conditions")
         if had and had != version:
             found.append(invalid_value(where, version, IMMUTABLE))

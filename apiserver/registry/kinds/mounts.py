@@ -24,7 +24,9 @@ def validate_mounts(container: Object, volumes: Volumes, path: str) -> list[Fiel
     found: list[FieldError] = []
     seen: set[str] = set()
     for i, mount in enumerate(container.get("volumeMounts") or ()):
-        where, name, at = f"{path}[{i}]", mount.get("name", ""), mount.get("mountPath", "")
+        where = f"{path}[{i}]"
+        name = mount.get("name", "")
+        at = mount.get("mountPath", "")
         if not name:
             found.append(required(f"{where}.name"))
         if name not in volumes:
@@ -91,7 +93,9 @@ def validate_devices(container: Object, volumes: Volumes, path: str) -> list[Fie
     seen: set[str] = set()
     paths: set[str] = set()
     for i, device in enumerate(container.get("volumeDevices") or ()):
-        where, name, at = f"{path}[{i}]", device.get("name", ""), device.get("devicePath", "")
+        where = f"{path}[{i}]"
+        name = device.get("name", "")
+        at = device.get("devicePath", "")
         if not name:
             found.append(required(f"{where}.name"))
         if name in seen:

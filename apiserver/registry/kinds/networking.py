@@ -88,7 +88,8 @@ def _policy_rule(rule: Object, peers: str, path: str) -> list[FieldError]:
 
 def _policy_port(port: Object, path: str) -> list[FieldError]:
     found: list[FieldError] = []
-    number, last = port.get("port"), port.get("endPort")
+    number = port.get("port")
+    last = port.get("endPort")
     if port.get("protocol", "TCP") not in _POLICY_PROTOCOLS:
         found.append(not_supported(f"{path}.protocol", port["protocol"], _POLICY_PROTOCOLS))
     if isinstance(number, int):

@@ -34,7 +34,8 @@ class NodeStrategy(Strategy):
     )  # fmt: skip
 
     def default(self, obj: Object) -> None:
-        spec, status = obj.setdefault("spec", {}), obj.get("status") or {}
+        spec = obj.setdefault("spec", {})
+        status = obj.get("status") or {}
         # ``podCIDR`` and the first of ``podCIDRs`` are one value; the older field wins.
         if spec.get("podCIDR") and (spec.get("podCIDRs") or [""])[0] != spec["podCIDR"]:
             spec["podCIDRs"] = [spec["podCIDR"]]
@@ -55,7 +56,8 @@ class NodeStrategy(Strategy):
         return _taints(spec) + _amounts(obj) + _pod_cidrs(spec)
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
-        spec, before = new.get("spec") or {}, old.get("spec") or {}
+        spec = new.get("spec") or {}
+        before = old.get("spec") or {}
         # Upstream's update validation repeats some of the checks for new objects.
         found = _amounts(new) + _addresses(new.get("status") or {})
         if before.get("podCIDRs") and spec.get("podCIDRs") != before["podCIDRs"]:

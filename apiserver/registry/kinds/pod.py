@@ -151,7 +151,8 @@ class PodStrategy(Strategy):
         """Return the deletion grace period: the requested one, else the pod's own; zero if the pod is unscheduled or
         finished.
         """
-        spec, status = obj.get("spec") or {}, obj.get("status") or {}
+        spec = obj.get("spec") or {}
+        status = obj.get("status") or {}
         period = requested if requested is not None else spec.get("terminationGracePeriodSeconds", 30)
         if not spec.get("nodeName") or status.get("phase") in ("Failed", "Succeeded"):
             return 0
@@ -163,7 +164,9 @@ class PodStrategy(Strategy):
         return super().check_field_label(label)
 
     def selectable_fields(self, obj: Object) -> dict[str, str]:
-        metadata, spec, status = obj["metadata"], obj.get("spec") or {}, obj.get("status") or {}
+        metadata = obj["metadata"]
+        spec = obj.get("spec") or {}
+        status = obj.get("status") or {}
         addresses = status.get("podIPs") or []
         return {
             "metadata.name": metadata.get("name", ""),
@@ -180,7 +183,8 @@ class PodStrategy(Strategy):
         }
 
     def cells(self, obj: Object, now: float) -> list[Any]:
-        spec, status = obj.get("spec") or {}, obj.get("status") or {}
+        spec = obj.get("spec") or {}
+        status = obj.get("status") or {}
         ready, total, reason, restarts = _summary(obj, now)
         addresses = status.get("podIPs") or []
         return [
@@ -210,7 +214,9 @@ _OVER = {
 
 def _summary(pod: Object, now: float) -> tuple[int, int, str, str]:
     """Return the ready count, container count, STATUS and RESTARTS of a pod, like upstream's ``printPod``."""
-    spec, status, metadata = pod.get("spec") or {}, pod.get("status") or {}, pod["metadata"]
+    spec = pod.get("spec") or {}
+    status = pod.get("status") or {}
+    metadata = pod["metadata"]
     phase = status.get("phase", "")
     reason = status.get("reason") or phase
     if any(
@@ -219,9 +225,12 @@ def _summary(pod: Object, now: float) -> tuple[int, int, str, str]:
         reason = "SchedulingGated"
     sidecars = {c["name"] for c in spec.get("initContainers") or () if c.get("restartPolicy") == "Always"}
     total = len(spec.get("containers") or ()) + len(sidecars)
-    ready, initializing = 0, False
-    restarts, last = 0, ""
-    sidecar_restarts, sidecar_last = 0, ""
+    ready = 0
+    initializing = False
+    restarts = 0
+    last = ""
+    sidecar_restarts = 0
+    sidecar_last = ""
     for i, container in enumerate(status.get("initContainerStatuses") or ()):
         restarts += container.get("restartCount", 0)
         last = max(last, _last_finish(container))
@@ -236,11 +245,13 @@ def _summary(pod: Object, now: float) -> tuple[int, int, str, str]:
         if sidecar and container.get("started"):
             ready += bool(container.get("ready"))
             continue
-        reason, initializing = _init_reason(state, i, len(spec.get("initContainers") or ())), True
+        reason = _init_reason(state, i, len(spec.get("initContainers") or ()))
+        initializing = True
         break
     if not initializing or meta.condition_is_true(pod, "Initialized"):
         running = False
-        restarts, last = sidecar_restarts, sidecar_last
+        restarts = sidecar_restarts
+        last = sidecar_last
         for container in reversed(status.get("containerStatuses") or ()):
             restarts += container.get("restartCount", 0)
             last = max(last, _last_finish(container))
@@ -268,7 +279,8 @@ def _last_finish(container: Object) -> str:
 
 
 def _reason(state: Object) -> str:
-    waiting, terminated = state.get("waiting"), state.get("terminated")
+    waiting = state.get("waiting")
+    terminated = state.get("terminated")
     if waiting is not None and waiting.get("reason"):
         return waiting["reason"]
     if terminated is None:

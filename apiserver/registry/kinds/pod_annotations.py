@@ -104,7 +104,8 @@ _FIELD = {"seccomp": "seccompProfile", "apparmor": "appArmorProfile"}
 def _validate_profile_match(annotation: str | None, profile: Object | None, what: str, path: str) -> list[FieldError]:
     if annotation is None or profile is None:
         return []
-    where, kind = f"{path}.{_FIELD[what]}", profile.get("type")
+    where = f"{path}.{_FIELD[what]}"
+    kind = profile.get("type")
     wrong = [forbidden_field(f"{where}.type", f"{what} type in annotation and field must match")]
     if kind in _VALUES:
         allowed = _VALUES[kind] if what == "seccomp" else _VALUES[kind][:1]

@@ -44,7 +44,8 @@ _MAX_HOST_NAME = 64
 
 def validate_template(template: Object, path: str) -> list[FieldError]:
     """Validate a ``PodTemplateSpec``."""
-    metadata, spec = template.get("metadata") or {}, template.get("spec") or {}
+    metadata = template.get("metadata") or {}
+    spec = template.get("spec") or {}
     found = validate_template_metadata(template, path)
     found += validate_pod_spec(spec, f"{path}.spec")
     found += validate_profile_annotations(metadata.get("annotations") or {}, spec, f"{path}.spec")
@@ -65,7 +66,8 @@ def validate_template_metadata(template: Object, path: str) -> list[FieldError]:
 
 def validate_pod(pod: Object) -> list[FieldError]:
     """Validate a pod on create and update, including checks that templates are exempt from."""
-    metadata, spec = pod["metadata"], pod["spec"]
+    metadata = pod["metadata"]
+    spec = pod["spec"]
     found = validate_annotations(metadata.get("annotations") or {}, spec, "metadata.annotations")
     found += validate_pod_spec(spec, "spec", metadata.get("name", ""), is_pod=True)
     if not spec.get("serviceAccountName"):
@@ -154,7 +156,8 @@ def _resource_claims(claims: list[Object], path: str) -> list[FieldError]:
     seen: set[str] = set()
     sources = ("resourceClaimName", "resourceClaimTemplateName")
     for i, claim in enumerate(claims):
-        where, name = f"{path}[{i}]", claim.get("name", "")
+        where = f"{path}[{i}]"
+        name = claim.get("name", "")
         if not name:
             found.append(required(f"{where}.name"))
         elif name in seen:
@@ -200,7 +203,8 @@ def _dns_config(spec: Object, path: str) -> list[FieldError]:
             return [required(f"{path}.nameservers", detail)]
     if not config:
         return []
-    servers, searches = config.get("nameservers") or [], config.get("searches") or []
+    servers = config.get("nameservers") or []
+    searches = config.get("searches") or []
     found: list[FieldError] = []
     if len(servers) > 3:
         found.append(invalid_value(f"{path}.nameservers", servers, "must not have more than 3 nameservers"))

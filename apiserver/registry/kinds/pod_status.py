@@ -12,7 +12,9 @@ _BUILT_IN_CONDITIONS = ("PodScheduled", "Ready", "Initialized")
 
 
 def validate_pod_status(new: Object, old: Object) -> list[FieldError]:
-    status, before, spec = new.get("status") or {}, old.get("status") or {}, old.get("spec") or {}
+    status = new.get("status") or {}
+    before = old.get("status") or {}
+    spec = old.get("spec") or {}
     found = _conditions(status.get("conditions") or [])
     nominated = status.get("nominatedNodeName", "")
     if nominated and nominated != before.get("nominatedNodeName"):
@@ -54,7 +56,8 @@ def _transitions(status: Object, before: Object, field: str, policy: str, contai
     alive = {c.get("name") for c in status.get(field) or () if "terminated" not in (c.get("state") or {})}
     specs = {c["name"]: c for c in containers}
     for i, container in enumerate(before.get(field) or ()):
-        terminated, name = (container.get("state") or {}).get("terminated"), container.get("name")
+        terminated = (container.get("state") or {}).get("terminated")
+        name = container.get("name")
         if terminated is None or name not in alive:
             continue
         if not restarts(specs.get(name, {}), policy, terminated.get("exitCode", 0)):

@@ -132,7 +132,8 @@ def _node_can_resize(pod: Object) -> bool:
 
 def _resize(container: Object, before: Object, path: str) -> list[FieldError]:
     """Validate one container's resize: requests and limits cannot be removed."""
-    wanted, had = container.get("resources") or {}, before.get("resources") or {}
+    wanted = container.get("resources") or {}
+    had = before.get("resources") or {}
     found: list[FieldError] = []
     for field in ("requests", "limits"):
         if (had.get(field) or {}).keys() - (wanted.get(field) or {}).keys():

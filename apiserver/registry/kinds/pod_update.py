@@ -24,11 +24,13 @@ _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
 def validate_pod_update(new: Object, old: Object) -> list[FieldError]:
-    spec, before = new.get("spec") or {}, old.get("spec") or {}
+    spec = new.get("spec") or {}
+    before = old.get("spec") or {}
     annotations = [(pod["metadata"].get("annotations") or {}) for pod in (new, old)]
     found = validate_annotations_update(annotations[0], annotations[1], "metadata.annotations")
     for field in ("containers", "initContainers"):
-        wanted, had = spec.get(field) or [], before.get(field) or []
+        wanted = spec.get(field) or []
+        had = before.get(field) or []
         if len(wanted) != len(had):
             return [*found, forbidden_field(f"spec.{field}", _ADD_REMOVE)]
         for i, container in enumerate(wanted):
@@ -91,7 +93,8 @@ def _with_node_affinity(affinity: Object | None, node: Object | None) -> Object 
 
 
 def _deadline(spec: Object, before: Object) -> list[FieldError]:
-    new, old = spec.get("activeDeadlineSeconds"), before.get("activeDeadlineSeconds")
+    new = spec.get("activeDeadlineSeconds")
+    old = before.get("activeDeadlineSeconds")
     path = "spec.activeDeadlineSeconds"
     if new is not None:
         if not 0 <= new <= _MAX_INT32:

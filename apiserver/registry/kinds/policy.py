@@ -78,7 +78,8 @@ class PriorityClassStrategy(Strategy):
         obj["metadata"]["generation"] = 1
 
     def rules(self, obj: Object) -> list[FieldError]:
-        name, value = obj["metadata"].get("name", ""), obj.get("value", 0)
+        name = obj["metadata"].get("name", "")
+        value = obj.get("value", 0)
         found: list[FieldError] = []
         if name.startswith("system-"):
             if problem := _system_class_problem(obj, name, value):

@@ -21,7 +21,8 @@ def validate_probes(container: Object, path: str) -> list[FieldError]:
         where = f"{path}.{kind}"
         found += _handler(probe, _PROBE_HANDLERS, where, None)
         found += [invalid_value(f"{where}.{n}", probe[n], NON_NEGATIVE) for n in _NUMBERS if probe.get(n, 0) < 0]
-        seconds, at = probe.get("terminationGracePeriodSeconds"), f"{where}.terminationGracePeriodSeconds"
+        seconds = probe.get("terminationGracePeriodSeconds")
+        at = f"{where}.terminationGracePeriodSeconds"
         if seconds is not None and seconds <= 0:
             found.append(invalid_value(at, seconds, "must be greater than 0"))
         if kind == "readinessProbe":

@@ -74,7 +74,8 @@ def normalize_data_sources(spec: Object) -> None:
     A lone ``dataSource`` that names neither a PersistentVolumeClaim nor a VolumeSnapshot is dropped instead. A
     ``dataSourceRef`` with a namespace is not copied.
     """
-    source, reference = spec.get("dataSource"), spec.get("dataSourceRef")
+    source = spec.get("dataSource")
+    reference = spec.get("dataSourceRef")
     if source is not None and reference is None:
         if (source.get("apiGroup") or "", source.get("kind")) in _OLD_SOURCES:
             spec["dataSourceRef"] = dict(source)
@@ -86,7 +87,8 @@ def normalize_data_sources(spec: Object) -> None:
 
 def _same_source(spec: Object, path: str) -> list[FieldError]:
     """Validate that ``dataSource`` and ``dataSourceRef`` agree if both are set."""
-    source, reference = spec.get("dataSource"), spec.get("dataSourceRef")
+    source = spec.get("dataSource")
+    reference = spec.get("dataSourceRef")
     if source is None or reference is None:
         return []
     shown = Literal(f"{path}.dataSource")

@@ -73,7 +73,8 @@ class LimitRangeStrategy(Strategy):
         found: list[FieldError] = []
         seen: set[str] = set()
         for i, item in enumerate((obj.get("spec") or {}).get("limits") or ()):
-            where, kind = f"spec.limits[{i}]", item.get("type", "")
+            where = f"spec.limits[{i}]"
+            kind = item.get("type", "")
             found += [invalid_value(f"{where}.type", kind, p) for p in names.qualified_name(kind)]
             if (
                 not names.qualified_name(kind)
@@ -123,7 +124,8 @@ def _limit_order(name: str, amounts: dict[str, str], path: str) -> list[FieldErr
             detail = f"{_WORDS[low]} value {amounts[low]} is greater than {above} value {amounts[high]}"
             found.append(invalid_value(f"{path}.{blamed}[{name}]", amounts[shown], detail))
     found += _ratio(amounts, f"{path}.maxLimitRequestRatio[{name}]")
-    default, request = amounts.get("default"), amounts.get("defaultRequest")
+    default = amounts.get("default")
+    request = amounts.get("defaultRequest")
     if default and request and not overcommits(name) and quantity.compare(default, request):
         detail = f"default value {default} must equal to defaultRequest value {request} in {name}"
         found.append(invalid_value(f"{path}.defaultRequest[{name}]", request, detail))
@@ -151,7 +153,8 @@ def _used(limits: bool) -> Cell:
     """
 
     def cell(obj: Object, now: float) -> str:
-        hard, used = at("status.hard", {})(obj, now), at("status.used", {})(obj, now)
+        hard = at("status.hard", {})(obj, now)
+        used = at("status.used", {})(obj, now)
         chosen = (name for name in sorted(hard) if name.startswith("limits.") == limits)
         return ", ".join(f"{name}: {used.get(name, '0')}/{hard[name]}" for name in chosen)
 
@@ -173,13 +176,16 @@ class ResourceQuotaStrategy(Strategy):
 
     def rules(self, obj: Object) -> list[FieldError]:
         spec = obj["spec"]
-        hard, scopes, selector = spec.get("hard") or {}, spec.get("scopes") or [], spec.get("scopeSelector")
+        hard = spec.get("hard") or {}
+        scopes = spec.get("scopes") or []
+        selector = spec.get("scopeSelector")
         found = _amounts(hard, "spec.hard")
         for scope in scopes:
             found += _scope(scope, hard, scopes, "spec.scopes", scopes)
         found += _conflicts(scopes, scopes, "spec.scopes")
         if selector is not None:
-            path, expressions = "spec.scopeSelector.matchExpressions", selector.get("matchExpressions") or ()
+            path = "spec.scopeSelector.matchExpressions"
+            expressions = selector.get("matchExpressions") or ()
             for expression in expressions:
                 found += _scope_expression(expression, hard, selector, path)
             found += _conflicts([e.get("scopeName", "") for e in expressions], scopes, path)
@@ -215,7 +221,8 @@ def _scope(scope: str, hard: dict[str, str], shown: Any, path: str, named: Any) 
 
 
 def _scope_expression(expression: Object, hard: dict[str, str], selector: Object, path: str) -> list[FieldError]:
-    scope, operator = expression.get("scopeName", ""), expression.get("operator", "")
+    scope = expression.get("scopeName", "")
+    operator = expression.get("operator", "")
     values = expression.get("values") or []
     found = _scope(scope, hard, selector, path, scope)
     if scope in _SCOPES - _SCOPES_WITH_VALUES and operator != "Exists":

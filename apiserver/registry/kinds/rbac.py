@@ -117,7 +117,9 @@ class BindingStrategy(_Rbac):
 
 
 def _subject(subject: Object, namespaced: bool, path: str) -> list[FieldError]:
-    kind, name, group = subject.get("kind", ""), subject.get("name", ""), subject.get("apiGroup", "")
+    kind = subject.get("kind", "")
+    name = subject.get("name", "")
+    group = subject.get("apiGroup", "")
     found: list[FieldError] = []
     if not name:
         found.append(required(f"{path}.name"))

@@ -79,7 +79,8 @@ def validate_resources(resources: Object, path: str, claims: frozenset[str] = fr
     """Validate requests and limits: no request above its limit, and both equal for resources that cannot be
     overcommitted.
     """
-    limits, requests = resources.get("limits") or {}, resources.get("requests") or {}
+    limits = resources.get("limits") or {}
+    requests = resources.get("requests") or {}
     found: list[FieldError] = []
     for name, amount in limits.items():
         found += _one(name, amount, f"{path}.limits[{name}]")
@@ -110,7 +111,8 @@ def validate_pod_resources(spec: Object, path: str) -> list[FieldError]:
     least what its containers need.
     """
     own = spec["resources"]
-    limits, requests = own.get("limits") or {}, own.get("requests") or {}
+    limits = own.get("limits") or {}
+    requests = own.get("requests") or {}
     found: list[FieldError] = []
     if own.get("claims"):
         found.append(forbidden_field(f"{path}.claims", "claims cannot be set for Resources at pod-level"))
@@ -158,7 +160,9 @@ def _claims(claims: list[Object], known: frozenset[str], path: str) -> list[Fiel
     missing = "must be one of the names in pod.spec.resourceClaims"
     missing += ": " + ", ".join(sorted(known)) if known else " which is empty"
     for i, claim in enumerate(claims):
-        where, name, request = f"{path}[{i}]", claim.get("name", ""), claim.get("request", "")
+        where = f"{path}[{i}]"
+        name = claim.get("name", "")
+        request = claim.get("request", "")
         if not name:
             found.append(required(where))
             continue

@@ -30,7 +30,8 @@ def at_most_all(value: int | str | None, path: str) -> list[FieldError]:
 
 def validate_rolling_update(rolling: Object, path: str) -> list[FieldError]:
     """Validate a Deployment's rolling update: ``maxUnavailable`` and ``maxSurge`` must be valid and not both zero."""
-    unavailable, surge = rolling.get("maxUnavailable"), rolling.get("maxSurge")
+    unavailable = rolling.get("maxUnavailable")
+    surge = rolling.get("maxSurge")
     found = validate_int_or_percent(unavailable, f"{path}.maxUnavailable")
     found += validate_int_or_percent(surge, f"{path}.maxSurge")
     if not amount(unavailable) and not amount(surge):
@@ -41,7 +42,8 @@ def validate_rolling_update(rolling: Object, path: str) -> list[FieldError]:
 
 def validate_rolling_daemons(rolling: Object, path: str) -> list[FieldError]:
     """Validate a DaemonSet's rolling update: exactly one of ``maxUnavailable`` and ``maxSurge`` must be non-zero."""
-    unavailable, surge = rolling.get("maxUnavailable"), rolling.get("maxSurge")
+    unavailable = rolling.get("maxUnavailable")
+    surge = rolling.get("maxSurge")
     found: list[FieldError] = []
     for check in (validate_int_or_percent, at_most_all):
         found += check(unavailable, f"{path}.maxUnavailable") + check(surge, f"{path}.maxSurge")
@@ -58,7 +60,8 @@ def validate_rolling_ordinals(rolling: Object, path: str) -> list[FieldError]:
     found = []
     if rolling.get("partition", 0) < 0:
         found.append(invalid_value(f"{path}.partition", rolling["partition"], NON_NEGATIVE))
-    unavailable, where = rolling.get("maxUnavailable"), f"{path}.maxUnavailable"
+    unavailable = rolling.get("maxUnavailable")
+    where = f"{path}.maxUnavailable"
     if unavailable is None:
         return found
     found += validate_int_or_percent(unavailable, where)

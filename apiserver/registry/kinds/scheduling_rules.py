@@ -64,7 +64,9 @@ def _node_term(term: Object, path: str, *, strict: bool) -> list[FieldError]:
 
 
 def _node_expression(expression: Object, path: str) -> list[FieldError]:
-    operator, values, key = expression.get("operator", ""), expression.get("values") or [], expression.get("key", "")
+    operator = expression.get("operator", "")
+    values = expression.get("values") or []
+    key = expression.get("key", "")
     found: list[FieldError] = []
     if operator in ("In", "NotIn"):
         if not values:
@@ -126,7 +128,9 @@ def _pod_term(term: Object, path: str) -> list[FieldError]:
 
 def _match_keys(term: Object, path: str) -> list[FieldError]:
     """Validate the ``matchLabelKeys`` and ``mismatchLabelKeys`` of a pod affinity term."""
-    match, mismatch, selector = term.get("matchLabelKeys") or [], term.get("mismatchLabelKeys") or [], "labelSelector"
+    match = term.get("matchLabelKeys") or []
+    mismatch = term.get("mismatchLabelKeys") or []
+    selector = "labelSelector"
     found: list[FieldError] = []
     for field, keys in (("matchLabelKeys", match), ("mismatchLabelKeys", mismatch)):
         if keys and selector not in term:
@@ -157,7 +161,8 @@ def validate_tolerations(tolerations: list[Object], path: str) -> list[FieldErro
     found: list[FieldError] = []
     for i, toleration in enumerate(tolerations):
         where = f"{path}[{i}]"
-        key, operator = toleration.get("key", ""), toleration.get("operator", "")
+        key = toleration.get("key", "")
+        operator = toleration.get("operator", "")
         if key:
             found += [invalid_value(f"{where}.key", key, p) for p in names.qualified_name(key)]
         elif operator != "Exists":
@@ -186,7 +191,9 @@ def validate_taints(taints: list[Object], path: str) -> list[FieldError]:
     seen: set[tuple[str, str]] = set()
     for i, taint in enumerate(taints):
         where = f"{path}[{i}]"
-        key, value, effect = taint.get("key", ""), taint.get("value", ""), taint.get("effect", "")
+        key = taint.get("key", "")
+        value = taint.get("value", "")
+        effect = taint.get("effect", "")
         found += [invalid_value(f"{where}.key", key, p) for p in names.qualified_name(key)]
         if problems := names.label_value(value):
             found.append(invalid_value(f"{where}.value", value, ";".join(problems)))
@@ -232,7 +239,8 @@ def validate_spreading(constraints: list[Object], path: str) -> list[FieldError]
 
 
 def _spread_keys(constraint: Object, path: str) -> list[FieldError]:
-    keys, selector = constraint.get("matchLabelKeys") or [], constraint.get("labelSelector")
+    keys = constraint.get("matchLabelKeys") or []
+    selector = constraint.get("labelSelector")
     if not keys:
         return []
     found: list[FieldError] = []
@@ -248,7 +256,8 @@ def _spread_keys(constraint: Object, path: str) -> list[FieldError]:
 
 
 def _min_domains(constraint: Object, path: str) -> list[FieldError]:
-    domains, action = constraint.get("minDomains"), constraint.get("whenUnsatisfiable", "")
+    domains = constraint.get("minDomains")
+    action = constraint.get("whenUnsatisfiable", "")
     if domains is None:
         return []
     found = [] if domains > 0 else [invalid_value(f"{path}.minDomains", domains, "must be greater than zero")]

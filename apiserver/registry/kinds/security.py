@@ -102,7 +102,8 @@ def _sysctls(spec: Object, sysctls: list[Object], path: str) -> list[FieldError]
     found: list[FieldError] = []
     seen: set[str] = set()
     for i, sysctl in enumerate(sysctls):
-        where, name = f"{path}[{i}].name", sysctl.get("name", "")
+        where = f"{path}[{i}].name"
+        name = sysctl.get("name", "")
         if not name:
             found.append(required(where))
         elif len(name) > 253 or not _SYSCTL.fullmatch(name):
@@ -136,7 +137,8 @@ _PROFILES = ("Localhost", "RuntimeDefault", "Unconfined")
 def validate_seccomp(profile: Object | None, path: str) -> list[FieldError]:
     if profile is None:
         return []
-    kind, local = profile.get("type", ""), profile.get("localhostProfile")
+    kind = profile.get("type", "")
+    local = profile.get("localhostProfile")
     found: list[FieldError] = []
     if not kind:
         found.append(required(f"{path}.type", "type is required when seccompProfile is set"))
@@ -156,7 +158,9 @@ def validate_seccomp(profile: Object | None, path: str) -> list[FieldError]:
 def _apparmor(profile: Object | None, path: str) -> list[FieldError]:
     if profile is None:
         return []
-    kind, local, where = profile.get("type", ""), profile.get("localhostProfile"), f"{path}.localhostProfile"
+    kind = profile.get("type", "")
+    local = profile.get("localhostProfile")
+    where = f"{path}.localhostProfile"
     if not kind:
         return [required(f"{path}.type", "type is required when appArmorProfile is set")]
     if kind not in _PROFILES:
@@ -182,7 +186,8 @@ def _windows_options(options: Object | None, path: str) -> list[FieldError]:
     if options is None:
         return []
     found: list[FieldError] = []
-    name, spec = options.get("gmsaCredentialSpecName"), options.get("gmsaCredentialSpec")
+    name = options.get("gmsaCredentialSpecName")
+    spec = options.get("gmsaCredentialSpec")
     if name is not None:
         found += [invalid_value(f"{path}.gmsaCredentialSpecName", name, p) for p in names.dns1123_subdomain(name)]
     if spec == "":
@@ -206,7 +211,8 @@ def _user_problems(name: str) -> list[str]:
         return [" cannot contain control characters"]
     if len(parts) > 2:
         return [" cannot contain more than one backslash"]
-    domain, user = parts[0] if len(parts) == 2 else None, parts[-1]
+    domain = parts[0] if len(parts) == 2 else None
+    user = parts[-1]
     found = []
     if domain is not None and len(domain) >= 256:
         found.append("'s Domain length must be under 256 characters")

@@ -85,7 +85,8 @@ class ServiceStrategy(Strategy):
 
     def prepare_for_update(self, new: Object, old: Object) -> None:
         new["status"] = old.get("status") or {"loadBalancer": {}}
-        spec, before = new["spec"], old["spec"]
+        spec = new["spec"]
+        before = old["spec"]
         if spec["type"] != "LoadBalancer":
             new["status"] = {**new["status"], "loadBalancer": {}}
         _normalize_cluster_ips(spec, before)
@@ -106,7 +107,8 @@ class ServiceStrategy(Strategy):
         return found + service_rules.validate_update(new["spec"], old["spec"]) + self.rules(new)
 
     def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
-        spec, found = obj["spec"], []
+        spec = obj["spec"]
+        found = []
         fields = {
             f"{name}[{i}]": address
             for name in ("clusterIPs", "externalIPs")
@@ -140,12 +142,14 @@ class ServiceStrategy(Strategy):
 
 def _normalize_cluster_ips(spec: Object, before: Object | None) -> None:
     """Synchronise ``clusterIP`` with the first of ``clusterIPs``; old clients set only the former."""
-    single, many = spec.get("clusterIP"), spec.get("clusterIPs")
+    single = spec.get("clusterIP")
+    many = spec.get("clusterIPs")
     if before is None:
         if single and not many:
             spec["clusterIPs"] = [single]
         return
-    had, had_many = before.get("clusterIP"), before.get("clusterIPs")
+    had = before.get("clusterIP")
+    had_many = before.get("clusterIPs")
     if single != had and many == had_many:
         if single:
             spec["clusterIPs"] = [single]
@@ -218,7 +222,8 @@ def _keep_node_ports(spec: Object, before: Object) -> None:
 
 def _external_ip(service: Object) -> str:
     spec = service.get("spec") or {}
-    kind, external = spec.get("type"), spec.get("externalIPs") or []
+    kind = spec.get("type")
+    external = spec.get("externalIPs") or []
     if kind in ("ClusterIP", "NodePort"):
         return ",".join(external) or "<none>"
     if kind == "LoadBalancer":

@@ -12,7 +12,9 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.registry.kinds.service_rules import validate_cluster_ips
 
 _OTHER = {"IPv4": "IPv6", "IPv6": "IPv4"}
-_PREFER, _REQUIRE, _SINGLE = "PreferDualStack", "RequireDualStack", "SingleStack"
+_PREFER = "PreferDualStack"
+_REQUIRE = "RequireDualStack"
+_SINGLE = "SingleStack"
 
 
 def family_of(address: str) -> str:
@@ -61,12 +63,14 @@ def _against_policy(spec: Object, before: Object | None) -> list[FieldError]:
     Two entries need a dual-stack policy, and removing the second needs SingleStack. If an update sets SingleStack
     and leaves both entries unchanged, the second is dropped in place.
     """
-    policy, found = spec["ipFamilyPolicy"], []
+    policy = spec["ipFamilyPolicy"]
+    found = []
     for field, released, several in (
         ("clusterIPs", "secondary cluster IP", "cluster IPs"),
         ("ipFamilies", "secondary IP family", "IP families"),
     ):
-        now, had = spec.get(field) or [], (before or {}).get(field) or []
+        now = spec.get(field) or []
+        had = (before or {}).get(field) or []
         if policy == _SINGLE and now == had and len(now) > 1:
             spec[field] = now[:1]
         elif policy == _SINGLE and len(now) > 1:
@@ -81,7 +85,8 @@ def _against_policy(spec: Object, before: Object | None) -> list[FieldError]:
 
 def _infer(spec: Object, cluster: Sequence[str]) -> list[FieldError]:
     """Derive missing ``ipFamilies`` entries from the Service's ClusterIPs."""
-    addresses, families = spec.get("clusterIPs") or [], list(spec.get("ipFamilies") or [])
+    addresses = spec.get("clusterIPs") or []
+    families = list(spec.get("ipFamilies") or [])
     found = []
     for i, address in enumerate(addresses):
         if address == "None" or i < len(families):

@@ -63,7 +63,8 @@ def externally_accessible(spec: Object) -> bool:
 
 def validate_service(obj: Object) -> list[FieldError]:
     spec = obj["spec"]
-    kind, ports = spec.get("type", ""), spec.get("ports") or []
+    kind = spec.get("type", "")
+    ports = spec.get("ports") or []
     found: list[FieldError] = []
     if not ports and not is_headless(spec) and kind != "ExternalName":
         found.append(required("spec.ports"))
@@ -145,7 +146,8 @@ def _port(port: Object, needs_name: bool, named: set[str], path: str) -> list[Fi
 
 
 def _affinity(spec: Object) -> list[FieldError]:
-    affinity, config = spec.get("sessionAffinity", ""), spec.get("sessionAffinityConfig")
+    affinity = spec.get("sessionAffinity", "")
+    config = spec.get("sessionAffinityConfig")
     if not affinity:
         return [required("spec.sessionAffinity")]
     if affinity not in ("ClientIP", "None"):
@@ -193,7 +195,8 @@ _FAMILIES = Table(
 
 def validate_cluster_ips(spec: Object) -> list[FieldError]:
     """Validate ``clusterIPs``, ``ipFamilies`` and ``ipFamilyPolicy``, independently of the cluster's own families."""
-    single, many = spec.get("clusterIP", ""), spec.get("clusterIPs") or []
+    single = spec.get("clusterIP", "")
+    many = spec.get("clusterIPs") or []
     families = spec.get("ipFamilies") or []
     found: list[FieldError] = []
     if single and not many:
@@ -269,7 +272,8 @@ _DISTRIBUTION = Table(Field("trafficDistribution", choices=("PreferClose", "Pref
 
 def _traffic_policies(kind: str, spec: Object) -> list[FieldError]:
     found: list[FieldError] = []
-    policy, port = spec.get("externalTrafficPolicy", ""), spec.get("healthCheckNodePort", 0)
+    policy = spec.get("externalTrafficPolicy", "")
+    port = spec.get("healthCheckNodePort", 0)
     if externally_accessible(spec):
         if not policy:
             found.append(required("spec.externalTrafficPolicy"))
@@ -314,8 +318,10 @@ def validate_update(spec: Object, before: Object) -> list[FieldError]:
 
 
 def _kept(spec: Object, before: Object, field: str, one: str) -> list[FieldError]:
-    had, many = before.get(field) or [], spec.get(field) or []
-    path, shown = f"spec.{field}", many or None
+    had = before.get(field) or []
+    many = spec.get(field) or []
+    path = f"spec.{field}"
+    shown = many or None
     if len(had) == len(many):
         changed = [i for i, old in enumerate(had) if old != many[i]]
         return [invalid_value(f"{path}[{i}]", shown, _SET_ONCE) for i in changed]
@@ -334,12 +340,15 @@ def _kept(spec: Object, before: Object, field: str, one: str) -> list[FieldError
 
 
 def validate_balancer(status: Object, spec: Object) -> list[FieldError]:
-    path, points = "status.loadBalancer.ingress", status.get("ingress") or ()
+    path = "status.loadBalancer.ingress"
+    points = status.get("ingress") or ()
     if points and spec.get("type") != "LoadBalancer":
         return [forbidden_field(path, "may only be used when `spec.type` is 'LoadBalancer'")]
     found: list[FieldError] = []
     for i, point in enumerate(points):
-        where, ip, mode = f"{path}[{i}]", point.get("ip"), point.get("ipMode")
+        where = f"{path}[{i}]"
+        ip = point.get("ip")
+        mode = point.get("ipMode")
         if ip:
             found += validate_ip(ip, f"{where}.ip")
         if mode is None:

@@ -34,13 +34,21 @@ from minik8s.apiserver.registry.kinds.volumes import csi_driver_name
 from minik8s.apiserver.registry.objectmeta import IMMUTABLE
 from minik8s.apiserver.registry.rules import Field, Table, unchanged
 
-_MAX_DEVICES, _MAX_RICH_DEVICES = 128, 64
-_MAX_PROPERTIES, _MAX_TEXT, _MAX_TAINTS = 32, 64, 16
-_MAX_COUNTER_SETS, _MAX_COUNTERS, _MAX_CONSUMED = 8, 32, 2
-_MAX_BINDING, _MAX_CONSUMERS, _MAX_CONDITIONS = 4, 256, 8
+_MAX_DEVICES = 128
+_MAX_RICH_DEVICES = 64
+_MAX_PROPERTIES = 32
+_MAX_TEXT = 64
+_MAX_TAINTS = 16
+_MAX_COUNTER_SETS = 8
+_MAX_COUNTERS = 32
+_MAX_CONSUMED = 2
+_MAX_BINDING = 4
+_MAX_CONSUMERS = 256
+_MAX_CONDITIONS = 8
 _MAX_CHOICES = 10
 _PLACES = ("nodeName", "nodeSelector", "allNodes")
-_NUMBER, _PART = r"(0|[1-9]\d*)", r"(0|[1-9]\d*|\d*[a-zA-Z-][0-9a-zA-Z-]*)"
+_NUMBER = r"(0|[1-9]\d*)"
+_PART = r"(0|[1-9]\d*|\d*[a-zA-Z-][0-9a-zA-Z-]*)"
 _VERSION = re.compile(
     rf"{_NUMBER}\.{_NUMBER}\.{_NUMBER}(-{_PART}(\.{_PART})*)?(\+[0-9a-zA-Z-]+(\.[0-9a-zA-Z-]+)*)?", re.ASCII
 )
@@ -53,9 +61,11 @@ def _places(holder: Object, path: str, fields: Sequence[str]) -> tuple[list[str]
     """Check the node selection ``fields`` of a ResourceSlice or device, such as ``nodeName`` and ``allNodes``. Return
     the names of those that are set, in backquotes for messages, and the errors in their values.
     """
-    said, found = [], list[FieldError]()
+    said = []
+    found = list[FieldError]()
     for name in fields:
-        value, where = holder.get(name), f"{path}.{name}"
+        value = holder.get(name)
+        where = f"{path}.{name}"
         if value is None:
             continue
         if not value and value != {}:
@@ -108,7 +118,8 @@ _POOL = Table(
 
 
 def validate_slice_update(spec: Object, before: Object, path: str) -> list[FieldError]:
-    pool, had = spec.get("pool") or {}, before.get("pool") or {}
+    pool = spec.get("pool") or {}
+    had = before.get("pool") or {}
     return unchanged(pool, had, f"{path}.pool", "name") + unchanged(spec, before, path, "driver", "nodeName")
 
 
@@ -118,7 +129,8 @@ def validate_slice_update(spec: Object, before: Object, path: str) -> list[Field
 def _device(device: Object, path: str, *, apart: bool) -> list[FieldError]:
     """Validate one device of a ResourceSlice. ``apart`` means that the slice uses per-device node selection."""
     found = short_name(device.get("name", ""), f"{path}.name")
-    attributes, capacity = device.get("attributes") or {}, device.get("capacity") or {}
+    attributes = device.get("attributes") or {}
+    capacity = device.get("capacity") or {}
     count = len(attributes) + len(capacity)
     if count > _MAX_PROPERTIES:
         detail = f"the total number of attributes and capacities must not exceed {_MAX_PROPERTIES}"
@@ -170,7 +182,8 @@ def _attribute(attribute: Object, path: str) -> list[FieldError]:
 
 def _counters(holder: Object, path: str, name: str) -> list[FieldError]:
     """Validate a counter set, or a device's consumption of one."""
-    called, counters = holder.get(name, ""), holder.get("counters") or {}
+    called = holder.get(name, "")
+    counters = holder.get("counters") or {}
     found = short_name(called, f"{path}.{name}") if called else [required(f"{path}.{name}")]
     where = f"{path}.counters"
     if not counters:
@@ -182,12 +195,14 @@ def _counters(holder: Object, path: str, name: str) -> list[FieldError]:
 
 def _capacity(capacity: Object, path: str, *, shared: bool) -> list[FieldError]:
     """Validate a device capacity and its request policy. ``shared`` means that the device allows multiple allocations."""
-    policy, where = capacity.get("requestPolicy"), f"{path}.requestPolicy"
+    policy = capacity.get("requestPolicy")
+    where = f"{path}.requestPolicy"
     if policy is None:
         return []
     if not shared:
         return [forbidden_field(where, "allowMultipleAllocations must be true")]
-    values, span = policy.get("validValues") or [], policy.get("validRange")
+    values = policy.get("validValues") or []
+    span = policy.get("validRange")
     if values and span is not None:
         detail = 'exactly one policy can be specified, cannot specify "validValues" and "validRange" at the same time'
         return [forbidden_field(where, detail)]
@@ -221,7 +236,9 @@ def _choices(default: str, most: str, values: list[str], path: str) -> Iterator[
 
 
 def _span(default: str, most: str, span: Object, path: str) -> Iterator[FieldError]:
-    low, high, step = span.get("min"), span.get("max"), span.get("step")
+    low = span.get("min")
+    high = span.get("max")
+    step = span.get("step")
     if low is None:
         yield required(f"{path}.min", "required when validRange is defined")
         return
@@ -250,9 +267,11 @@ def _span(default: str, most: str, span: Object, path: str) -> Iterator[FieldErr
 
 def _binding(holder: Object, path: str) -> list[FieldError]:
     """Validate a device's ``bindingConditions`` and ``bindingFailureConditions``."""
-    good, bad = ("bindingConditions", "bindingFailureConditions")
+    good = "bindingConditions"
+    bad = "bindingFailureConditions"
     found = [e for name in (good, bad) for e in listed(holder, name, path, _MAX_BINDING, label_name, str)]
-    wanted, failed = set(holder.get(good) or ()), holder.get(bad) or []
+    wanted = set(holder.get(good) or ())
+    failed = holder.get(bad) or []
     found += [
         invalid_value(f"{path}.{bad}[{i}]", name, f"{bad} must not overlap with {good}")
         for i, name in enumerate(failed)
@@ -268,7 +287,9 @@ def _binding(holder: Object, path: str) -> list[FieldError]:
 
 
 def validate_claim_status(new: Object, old: Object) -> list[FieldError]:
-    status, before, path = new.get("status") or {}, old.get("status") or {}, "status"
+    status = new.get("status") or {}
+    before = old.get("status") or {}
+    path = "status"
     found = listed(status, "reservedFor", path, _MAX_CONSUMERS, _CONSUMER, lambda c: c.get("uid", ""))
     allocation = status.get("allocation")
     results = ((allocation or {}).get("devices") or {}).get("results") or []
@@ -317,7 +338,9 @@ _NAMED = Table(
 
 
 def _allocation(allocation: Object, path: str, asked: Object) -> list[FieldError]:
-    devices, where, known = allocation.get("devices") or {}, f"{path}.devices", request_names(asked)
+    devices = allocation.get("devices") or {}
+    where = f"{path}.devices"
+    known = request_names(asked)
     reference = request_reference(known)
 
     def result(one: Object, at: str) -> list[FieldError]:

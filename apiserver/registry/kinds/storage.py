@@ -123,7 +123,8 @@ class PersistentVolumeClaimStrategy(Strategy):
         - ``volumeName`` and ``storageClassName`` may be set if they were unset.
         - Once the claim is bound, its storage request and ``volumeAttributesClassName`` may change.
         """
-        spec, before = dict(new["spec"]), dict(old["spec"])
+        spec = dict(new["spec"])
+        before = dict(old["spec"])
         if spec != before:
             normalize_data_sources(before)  # an older server may have stored it without this defaulting
         found = _class_annotation_is_kept(new, old)
@@ -131,7 +132,8 @@ class PersistentVolumeClaimStrategy(Strategy):
             spec.pop("volumeName")
         if "storageClassName" not in before:
             spec.pop("storageClassName", None)
-        wanted, had = _storage(spec), _storage(before)
+        wanted = _storage(spec)
+        had = _storage(before)
         status = old.get("status") or {}
         if status.get("phase") == "Bound" and wanted is not None:
             spec["resources"] = _with_storage(spec["resources"], had)
@@ -181,7 +183,8 @@ def _volume_source(spec: Object) -> list[FieldError]:
     given = [s for s in _VOLUME_SOURCES if s in spec]
     if not given:
         return [required("spec", "must specify a volume type")]
-    kind, source = given[0], spec[given[0]]
+    kind = given[0]
+    source = spec[given[0]]
     if kind == "csi":
         found = _CSI(source, "spec.csi")
     elif kind == "local":
@@ -255,7 +258,9 @@ class PersistentVolumeStrategy(Strategy):
     def prepare_for_status_update(self, new: Object, old: Object) -> None:
         """Set ``lastPhaseTransitionTime`` when the phase changes, unless the client did."""
         super().prepare_for_status_update(new, old)
-        status, before, field = new["status"], old["status"], "lastPhaseTransitionTime"
+        status = new["status"]
+        before = old["status"]
+        field = "lastPhaseTransitionTime"
         if status["phase"] != before["phase"] and status.get(field) in (None, before.get(field)):
             status[field] = now_rfc3339()
         elif field in before:
@@ -295,7 +300,8 @@ class PersistentVolumeStrategy(Strategy):
         return found
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
-        spec, before = new["spec"], old["spec"]
+        spec = new["spec"]
+        before = old["spec"]
         found: list[FieldError] = []
         sources = (spec.keys() | before.keys()) - _BOOKKEEPING
         now, then = ({f: s[f] for f in sources if f in s} for s in (_without_late_secret(spec, before), before))

@@ -5,7 +5,8 @@ from minik8s.apimachinery.errors import FieldError, duplicate, invalid_value, re
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.registry.duplicates import repeated
 
-_MAX_PARAMETERS, _MAX_PARAMETERS_SIZE = 512, 256 * 1024
+_MAX_PARAMETERS = 512
+_MAX_PARAMETERS_SIZE = 256 * 1024
 
 
 def validate_parameters(parameters: Object, path: str) -> list[FieldError]:
@@ -22,9 +23,11 @@ def validate_topologies(terms: list[Object], path: str) -> list[FieldError]:
     found: list[FieldError] = []
     seen: set[frozenset[tuple[str, frozenset[str]]]] = set()
     for i, term in enumerate(terms):
-        where, chosen = f"{path}[{i}].matchLabelExpressions", dict[str, frozenset[str]]()
+        where = f"{path}[{i}].matchLabelExpressions"
+        chosen = dict[str, frozenset[str]]()
         for j, expression in enumerate(term.get("matchLabelExpressions") or ()):
-            key, values = expression.get("key", ""), expression.get("values") or []
+            key = expression.get("key", "")
+            values = expression.get("values") or []
             if not values:
                 found.append(required(f"{where}[{j}].values"))
             again = [k for k, is_again in enumerate(repeated(values)) if is_again]

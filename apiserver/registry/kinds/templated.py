@@ -66,7 +66,8 @@ def validate_workload_template(
     spec: Object, path: str, kind: str, validate: Callable[[Object, str], list[FieldError]] = validate_template
 ) -> list[FieldError]:
     """Validate a workload's pod template, that the selector matches its labels, and that it suits long-running pods."""
-    template, selector = spec.get("template") or {}, spec.get("selector")
+    template = spec.get("template") or {}
+    selector = spec.get("selector")
     labels = (template.get("metadata") or {}).get("labels") or {}
     found: list[FieldError] = []
     if not selects(selector, labels):
@@ -104,5 +105,6 @@ def validate_restart_policy(template: Object, path: str, allowed: tuple[str, ...
 
 
 def selector_is_immutable(new: Object, old: Object) -> list[FieldError]:
-    wanted, had = (new.get("spec") or {}).get("selector"), (old.get("spec") or {}).get("selector")
+    wanted = (new.get("spec") or {}).get("selector")
+    had = (old.get("spec") or {}).get("selector")
     return [] if wanted == had else [invalid_value("spec.selector", wanted, IMMUTABLE)]

@@ -37,7 +37,8 @@ class TrustBundleStrategy(Strategy):
         return []
 
     def rules(self, obj: Object) -> list[FieldError]:
-        name, signer = obj["metadata"].get("name", ""), _signer(obj)
+        name = obj["metadata"].get("name", "")
+        signer = _signer(obj)
         found = [invalid_value("metadata.name", name, p) for p in bundle_name(name, signer)] if name else []
         return found + (validate_signer_name(signer, "spec.signerName") if signer else [])
 
@@ -45,7 +46,8 @@ class TrustBundleStrategy(Strategy):
         return super().validate(obj) + validate_bundle(obj["spec"].get("trustBundle", ""), "spec.trustBundle")
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
-        spec, before = new["spec"], old["spec"]
+        spec = new["spec"]
+        before = old["spec"]
         found = unchanged(spec, before, "spec", "signerName")
         if spec.get("trustBundle") != before.get("trustBundle"):
             found += validate_bundle(spec.get("trustBundle", ""), "spec.trustBundle")

@@ -20,7 +20,8 @@ TRUST_FILES = {
 
 
 def validate_trust_bundle(source: Object, path: str) -> list[FieldError]:
-    name, signer = source.get("name"), source.get("signerName")
+    name = source.get("name")
+    signer = source.get("signerName")
     if name is not None and signer is not None:
         found = [invalid_value(path, source, "only one of name and signerName may be used")]
     elif name is not None:
@@ -41,7 +42,8 @@ def validate_trust_bundle(source: Object, path: str) -> list[FieldError]:
 
 
 def _lifetime(source: Object, path: str) -> list[FieldError]:
-    seconds, longest = source.get("maxExpirationSeconds", _SHORTEST), max_lifetime(source.get("signerName", ""))
+    seconds = source.get("maxExpirationSeconds", _SHORTEST)
+    longest = max_lifetime(source.get("signerName", ""))
     if _SHORTEST <= seconds <= longest:
         return []
     limit = f">= {_SHORTEST}" if seconds < _SHORTEST else f"<= {longest}"

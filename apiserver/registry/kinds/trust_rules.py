@@ -22,10 +22,15 @@ if TYPE_CHECKING:
     from cryptography.x509 import Certificate
 
 DECISIONS = ("Issued", "Denied", "Failed")
-_MAX_BUNDLE, _MAX_REQUEST, _MAX_CHAIN, _MAX_UID = 1024 * 1024, 10 * 1024, 100 * 1024, 128
+_MAX_BUNDLE = 1024 * 1024
+_MAX_REQUEST = 10 * 1024
+_MAX_CHAIN = 100 * 1024
+_MAX_UID = 128
 _SHORTEST = 3600
-_REQUEST, _CHAIN = "spec.stubPKCS10Request", "status.certificateChain"
-_MARGIN, _SKEW = timedelta(minutes=10), timedelta(minutes=5)
+_REQUEST = "spec.stubPKCS10Request"
+_CHAIN = "status.certificateChain"
+_MARGIN = timedelta(minutes=10)
+_SKEW = timedelta(minutes=5)
 
 
 # --- trust bundles ----------------------------------------------------------------------------------------------
@@ -83,13 +88,15 @@ def validate_pod_request(spec: Object) -> list[FieldError]:
     found = validate_signer_name(signer, "spec.signerName")
     found += validate_user_annotations(spec.get("unverifiedUserAnnotations") or {}, "spec.unverifiedUserAnnotations")
     for who in ("pod", "serviceAccount", "node"):
-        name, uid = spec.get(f"{who}Name", ""), spec.get(f"{who}UID", "")
+        name = spec.get(f"{who}Name", "")
+        uid = spec.get(f"{who}UID", "")
         found += [invalid_value(f"spec.{who}Name", name, p) for p in names.dns1123_subdomain(name)]
         if not uid:
             found.append(invalid_value(f"spec.{who}UID", uid, "must not be empty"))
         elif len(uid) > _MAX_UID:
             found.append(too_long(f"spec.{who}UID", _MAX_UID))
-    seconds, longest = spec.get("maxExpirationSeconds", 0), max_lifetime(signer)
+    seconds = spec.get("maxExpirationSeconds", 0)
+    longest = max_lifetime(signer)
     if not _SHORTEST <= seconds <= longest:
         detail = f"must be in the range [{_SHORTEST}, {longest}]"
         found.append(invalid_value("spec.maxExpirationSeconds", seconds, detail))
@@ -140,14 +147,16 @@ def _key_problem(key: Any) -> tuple[str, str] | None:
 
 
 def validate_pod_request_status(new: Object, old: Object) -> list[FieldError]:
-    status, before = new.get("status") or {}, old.get("status") or {}
+    status = new.get("status") or {}
+    before = old.get("status") or {}
     conditions = status.get("conditions") or []
     found = list(_decision_problems(conditions)) + validate_conditions(conditions, "status.conditions")
     if found:
         return found
     decision = conditions[0]["type"] if conditions else ""
     if before.get("conditions"):
-        same, detail = status == before, "immutable after PodCertificateRequest is issued, denied, or failed"
+        same = status == before
+        detail = "immutable after PodCertificateRequest is issued, denied, or failed"
     elif decision in ("Denied", "Failed"):
         same = status.keys() <= {"conditions"}
         detail = "non-condition status fields must be empty when denying or failing the PodCertificateRequest"
@@ -155,13 +164,15 @@ def validate_pod_request_status(new: Object, old: Object) -> list[FieldError]:
         problem = next(_issue_problems(status, old.get("spec") or {}), None)
         return [] if problem is None else [problem]
     else:
-        same, detail = status == before, 'status is immutable unless transitioning to "Issued", "Denied", or "Failed"'
+        same = status == before
+        detail = 'status is immutable unless transitioning to "Issued", "Denied", or "Failed"'
     return [] if same else [invalid_value("status", OMITTED, detail)]
 
 
 def _decision_problems(conditions: list[Object]) -> Iterator[FieldError]:
     for i, condition in enumerate(conditions):
-        kind, where = condition.get("type", ""), f"status.conditions.[{i}]"
+        kind = condition.get("type", "")
+        where = f"status.conditions.[{i}]"
         if kind not in DECISIONS:
             yield not_supported(f"{where}.type", kind, DECISIONS)
             continue

@@ -50,7 +50,8 @@ def validate_volumes(
     by_name: dict[str, Object] = {}
     found: list[FieldError] = []
     for i, volume in enumerate(volumes):
-        where, name = f"{path}[{i}]", volume.get("name", "")
+        where = f"{path}[{i}]"
+        name = volume.get("name", "")
         wrong = _source(volume, where, pod_name)
         if not name:
             wrong.append(required(f"{where}.name"))
@@ -263,7 +264,9 @@ def _iscsi_name(name: str, path: str) -> list[FieldError]:
 
 
 def _fc(source: Object, path: str) -> list[FieldError]:
-    targets, ids, lun = source.get("targetWWNs") or [], source.get("wwids") or [], source.get("lun")
+    targets = source.get("targetWWNs") or []
+    ids = source.get("wwids") or []
+    lun = source.get("lun")
     found = []
     if not targets and not ids:
         found.append(required(f"{path}.targetWWNs", "must specify either targetWWNs or wwids, but not both"))
@@ -292,7 +295,8 @@ def _flex(source: Object, path: str) -> list[FieldError]:
 
 
 def _flocker(source: Object, path: str) -> list[FieldError]:
-    name, uuid = source.get("datasetName"), source.get("datasetUUID")
+    name = source.get("datasetName")
+    uuid = source.get("datasetUUID")
     if not name and not uuid:
         return [required(path, "one of datasetName and datasetUUID is required")]
     found = []
@@ -306,7 +310,8 @@ def _flocker(source: Object, path: str) -> list[FieldError]:
 
 def _azure_disk(source: Object, path: str) -> list[FieldError]:
     found = _AZURE_DISK(source, path)
-    kind, uri = source.get("kind"), source.get("diskURI", "")
+    kind = source.get("kind")
+    uri = source.get("diskURI", "")
     if kind == "Managed" and not uri.startswith("/subscriptions/"):
         form = "/subscriptions/{sub-id}/resourcegroups/{group-name}/providers/microsoft.compute/disks/{disk-id}"
         found.append(not_supported(f"{path}.diskURI", uri, (form,)))

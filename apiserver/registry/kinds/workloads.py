@@ -271,7 +271,8 @@ class StatefulSetStrategy(Workload):
         spec.setdefault("replicas", 1)
         spec.setdefault("revisionHistoryLimit", 10)
         for claim in spec.get("volumeClaimTemplates") or ():
-            claim["apiVersion"], claim["kind"] = "v1", "PersistentVolumeClaim"
+            claim["apiVersion"] = "v1"
+            claim["kind"] = "PersistentVolumeClaim"
             claim.setdefault("spec", {}).setdefault("volumeMode", "Filesystem")
             claim.setdefault("status", {}).setdefault("phase", "Pending")
         default_template(spec.setdefault("template", {}))
@@ -323,7 +324,8 @@ def _stateful_pod(spec: Object) -> list[FieldError]:
 
 
 def _stateful_update(strategy: Object) -> list[FieldError]:
-    path, kind = "spec.updateStrategy", strategy.get("type", "")
+    path = "spec.updateStrategy"
+    kind = strategy.get("type", "")
     rolling = strategy.get("rollingUpdate")
     if kind == "OnDelete":
         if rolling is None:
@@ -410,7 +412,8 @@ class DaemonSetStrategy(Workload):
 
 
 def _daemon_update(strategy: Object) -> list[FieldError]:
-    path, kind = "spec.updateStrategy", strategy.get("type", "")
+    path = "spec.updateStrategy"
+    kind = strategy.get("type", "")
     if kind == "OnDelete":
         return []
     if kind != "RollingUpdate":

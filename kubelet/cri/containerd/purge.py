@@ -23,7 +23,8 @@ _SECONDS = 5.0
 
 def shims(places: ContainerdPaths) -> set[int]:
     """Return the pids of this containerd's per-pod shims, which outlive it."""
-    mark, found = f"\0-address\0{places.socket}\0".encode(), set()
+    mark = f"\0-address\0{places.socket}\0".encode()
+    found = set()
     for entry in os.scandir("/proc"):
         try:
             if entry.name.isdigit() and mark in Path(entry.path, "cmdline").read_bytes():
@@ -47,7 +48,8 @@ def purge(root_dir: str, home: Path) -> list[str]:
     """Kill a node's containers and shims, and return one message per failure. Nodes that share a containerd may purge
     concurrently.
     """
-    places, problems = ContainerdPaths(home), []
+    places = ContainerdPaths(home)
+    problems = []
     cgroups = Cgroups(detect(), cgroup_key(root_dir))
     if cgroups.available:
         cgroups.kill(seconds=_SECONDS)

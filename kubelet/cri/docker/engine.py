@@ -29,7 +29,9 @@ def _stream_error(message: dict[str, Any]) -> str:
 
 
 def _track(message: dict[str, Any], tracker: progress.PullProgress) -> None:
-    layer, status, detail = message.get("id", ""), message.get("status"), message.get("progressDetail") or {}
+    layer = message.get("id", "")
+    status = message.get("status")
+    detail = message.get("progressDetail") or {}
     if status == "Downloading" and detail.get("total"):
         tracker.expect(layer, detail["total"])
         tracker.advance(layer, detail.get("current", 0))
@@ -127,7 +129,8 @@ class Engine:
     async def pull(self, repository: str, tag: str, auth: dict[str, str] | None) -> None:
         """Pull on the event loop, so that a long pull holds no thread and cancelling it stops the download."""
         headers = await self._in_thread(self._registry_auth, repository, auth)
-        path, query = f"/v{self.api_version}/images/create", {"fromImage": repository, "tag": tag}
+        path = f"/v{self.api_version}/images/create"
+        query = {"fromImage": repository, "tag": tag}
         try:
             async with asyncio.timeout(_STALLED_SECONDS) as deadline:
                 stream = await request(self.endpoint, "POST", path, query, extra_headers=headers)
@@ -155,7 +158,8 @@ class Engine:
 
     @staticmethod
     async def _follow_pull(stream: EngineStream, deadline: asyncio.Timeout) -> None:
-        tracker, latest = progress.current(), dict[str, bytes]()
+        tracker = progress.current()
+        latest = dict[str, bytes]()
         async for line in stream.lines():
             if not line.strip():
                 continue

@@ -187,7 +187,8 @@ def container_host_config(
     if sandbox_config.pids_limit:  # the engine has no cgroup for the pod: each container has the limit
         wanted.setdefault("PidsLimit", sandbox_config.pids_limit)
     if not security.privileged:
-        wanted["MaskedPaths"], wanted["ReadonlyPaths"] = list(security.masked_paths), list(security.readonly_paths)
+        wanted["MaskedPaths"] = list(security.masked_paths)
+        wanted["ReadonlyPaths"] = list(security.readonly_paths)
     if sandbox_config.pid is NamespaceMode.NODE:
         wanted["PidMode"] = "host"
     elif sandbox_config.pid is NamespaceMode.POD or config.target:
@@ -269,7 +270,8 @@ def container(entry: dict[str, Any]) -> api.Container:
 
 def container_status(details: dict[str, Any]) -> api.ContainerStatus:
     """Convert the engine's container inspection to a ``ContainerStatus``."""
-    state, config = details["State"], details["Config"]
+    state = details["State"]
+    config = details["Config"]
     labels, annotations = given(config["Labels"])
     status = api.ContainerStatus(
         id=details["Id"],
@@ -294,7 +296,8 @@ def container_status(details: dict[str, Any]) -> api.ContainerStatus:
         status.finished_at = 0
     elif status.state is ContainerState.CREATED and state["ExitCode"]:
         # The engine failed to start it; report that as cri-dockerd does.
-        status.state, status.reason = ContainerState.EXITED, "ContainerCannotRun"
+        status.state = ContainerState.EXITED
+        status.reason = "ContainerCannotRun"
         status.started_at = status.finished_at = status.created_at
     elif status.state is ContainerState.EXITED:
         # The engine notes the start after the process may have ended already.

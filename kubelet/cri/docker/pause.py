@@ -19,6 +19,7 @@ def image_tar(architecture: str) -> bytes:
     with tarfile.open(fileobj=buffer, mode="w") as archive:
         binary = program(architecture)
         info = tarfile.TarInfo("pause")
-        info.size, info.mode = len(binary), 0o755
+        info.size = len(binary)
+        info.mode = 0o755
         archive.addfile(info, io.BytesIO(binary))
     return buffer.getvalue()

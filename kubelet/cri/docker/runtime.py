@@ -69,8 +69,10 @@ class DockerRuntime:
         self._images = images
         self._own = {objects.NODE: node_name, objects.ROOT_DIR: os.path.realpath(root_dir)}
         self._state_dir = Path(os.path.realpath(root_dir)) / "docker"
-        self._pod_cidr, self._cni = pod_cidr, cni
-        self._pause_image, self._hide = pause_image, hide
+        self._pod_cidr = pod_cidr
+        self._cni = cni
+        self._pause_image = pause_image
+        self._hide = hide
         self._log_limits = log_limits or api.LogLimits()
         self._pause_lock = asyncio.Lock()
         self._network: Network | None = None
@@ -175,7 +177,8 @@ class DockerRuntime:
             return
         if any(labels.get(name, value) != value for name, value in self._own.items()):  # Podman needs only one to match
             return
-        sandbox, kind = labels.get(objects.SANDBOX_ID, id), _EVENTS[action]
+        sandbox = labels.get(objects.SANDBOX_ID, id)
+        kind = _EVENTS[action]
         if kind != _EVENTS["die"] or (id not in self._pumps and id not in self._starting):
             self._events.publish(sandbox, id, kind)
             return
@@ -339,7 +342,8 @@ class DockerRuntime:
 
             config = cdi.inject(config)
 
-        own_paths, programs = await self._images.own_program_paths(config.image), []
+        own_paths = await self._images.own_program_paths(config.image)
+        programs = []
         if own_paths is not None:
             recursive = self._engine.recursive_read_only
             programs = hostimage.program_mounts(config.mounts, [*own_paths, *self._hide], recursive=recursive)

@@ -22,7 +22,8 @@ class EngineStream:
     def __init__(
         self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, status: int, headers: dict[str, str]
     ) -> None:
-        self.reader, self.writer = reader, writer
+        self.reader = reader
+        self.writer = writer
         self.status = status
         self.headers = headers
 

@@ -36,7 +36,8 @@ NAME = "hollow"
 NO_PROCESS = "the pod is on a hollow node, where containers run no process"
 #: The run time of a Job's containers unless their pod sets one: a Job is expected to end.
 _JOB_SECONDS = 1.0
-_CRASHED, _KILLED = 1, 137
+_CRASHED = 1
+_KILLED = 137
 #: The host parts of a node's pod addresses. In a /24, the network, gateway and broadcast addresses are left out.
 _HOSTS = range(2, 255)
 
@@ -74,7 +75,8 @@ class HollowRuntime:
     """
 
     def __init__(self, defaults: Behavior, pod: Callable[[str], Object | None]) -> None:
-        self._defaults, self._pod = defaults, pod
+        self._defaults = defaults
+        self._pod = pod
         self._sandboxes: dict[str, PodSandboxStatus] = {}
         self._containers: dict[str, ContainerStatus] = {}
         self._exits: dict[str, asyncio.TimerHandle] = {}
@@ -181,7 +183,8 @@ class HollowRuntime:
     ) -> str:
         """Record a container in a sandbox."""
         await self.pod_sandbox_status(pod_sandbox_id)
-        id, image = new_id(), config.image
+        id = new_id()
+        image = config.image
         self._containers[id] = ContainerStatus(
             id, pod_sandbox_id, config.metadata, image, _image(image).id, ContainerState.CREATED, _now(),
             config.labels, config.annotations,
@@ -193,7 +196,8 @@ class HollowRuntime:
         if seconds := self._behavior(await self.container_status(container_id)).start_time:
             await asyncio.sleep(seconds)
         created = await self.container_status(container_id)
-        running = self._containers[container_id] = replace(created, state=ContainerState.RUNNING, started_at=_now())
+        running = replace(created, state=ContainerState.RUNNING, started_at=_now())
+        self._containers[container_id] = running
         self._schedule_exit(running)
 
     async def stop_container(self, container_id: str, timeout: float) -> None:
@@ -279,7 +283,9 @@ class HollowRuntime:
             self._events.publish(container.pod_sandbox_id, id, "CONTAINER_STOPPED_EVENT")
 
     def _stats(self, container: ContainerStatus) -> ContainerStats:
-        behavior, now, name = self._behavior(container), _now(), container.metadata.name
+        behavior = self._behavior(container)
+        now = _now()
+        name = container.metadata.name
         spec = self._pod_of(container)["spec"]
         named = (c for c in (*spec.get("containers", ()), *spec.get("initContainers", ())) if c["name"] == name)
         requests = next((c.get("resources", {}).get("requests") or {} for c in named), {})

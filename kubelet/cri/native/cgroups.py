@@ -220,7 +220,8 @@ class Cgroups:
 
     def _delegate(self, path: str, controllers: Sequence[str] = ()) -> None:
         """v2: enable the controllers (by default all that exist) in every directory above ``path``."""
-        place, missing = Path(self.hierarchies.mounts[""]), self.hierarchies.missing()
+        place = Path(self.hierarchies.mounts[""])
+        missing = self.hierarchies.missing()
         names = [name for name in controllers or CONTROLLERS if name not in missing]
         if names and not controllers and "io" in (place / "cgroup.controllers").read_text().split():
             names.append("io")  # limits nothing, but counts disk I/O for the metrics

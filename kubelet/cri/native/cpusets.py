@@ -17,7 +17,8 @@ def limit(hierarchy: str, path: str, cpus: str, processes: Collection[int] = ())
     """
     place = Path(hierarchy)
     for part in path.split("/"):
-        above, place = place, place / part
+        above = place
+        place = place / part
         place.mkdir(exist_ok=True)
         for name in _MUST_SAY:
             if not (place / name).read_text().strip():

@@ -45,10 +45,20 @@ def rules(found: Iterable[Device]) -> list[Rule]:
 
 
 # linux/bpf.h
-_PROG_LOAD, _PROG_ATTACH = 5, 8
-_TYPE_CGROUP_DEVICE, _ATTACH_CGROUP_DEVICE, _ALLOW_MULTI = 15, 6, 2
-_KINDS, _ACCESS = {"b": 1, "c": 2}, {"m": 1, "r": 2, "w": 4}
-_LOAD, _COPY, _SET, _SHIFT_RIGHT, _AND, _JUMP_NOT_EQUAL, _EXIT = 0x61, 0xBF, 0xB7, 0x77, 0x57, 0x55, 0x95
+_PROG_LOAD = 5
+_PROG_ATTACH = 8
+_TYPE_CGROUP_DEVICE = 15
+_ATTACH_CGROUP_DEVICE = 6
+_ALLOW_MULTI = 2
+_KINDS = {"b": 1, "c": 2}
+_ACCESS = {"m": 1, "r": 2, "w": 4}
+_LOAD = 0x61
+_COPY = 0xBF
+_SET = 0xB7
+_SHIFT_RIGHT = 0x77
+_AND = 0x57
+_JUMP_NOT_EQUAL = 0x55
+_EXIT = 0x95
 
 
 def lines(more: Sequence[Rule] = ()) -> list[str]:
@@ -69,7 +79,12 @@ def program(more: Sequence[Rule] = ()) -> bytes:
     def step(code: int, target: int = 0, source: int = 0, offset: int = 0, constant: int = 0) -> bytes:
         return struct.pack("=BBhi", code, target | source << 4, offset, constant)
 
-    kind, access, major, minor, scratch, result = 2, 3, 4, 5, 6, 0
+    kind = 2
+    access = 3
+    major = 4
+    minor = 5
+    scratch = 6
+    result = 0
     code = [step(_LOAD, kind, 1, 0), step(_LOAD, major, 1, 4), step(_LOAD, minor, 1, 8)]
     code += [step(_COPY, access, kind), step(_SHIFT_RIGHT, access, constant=16), step(_AND, kind, constant=0xFFFF)]
     for wanted, first, second, allowed in [*ALLOWED, *more]:
@@ -87,7 +102,8 @@ def program(more: Sequence[Rule] = ()) -> bytes:
 def load(more: Sequence[Rule] = ()) -> int:
     """Load the eBPF device filter and return its file descriptor. Raises ``OSError`` without the privilege."""
     text = program(more)
-    code, license = ctypes.create_string_buffer(text), ctypes.create_string_buffer(b"Apache-2.0")
+    code = ctypes.create_string_buffer(text)
+    license = ctypes.create_string_buffer(b"Apache-2.0")
     count = len(text) // 8
     attributes = struct.pack("=IIQQ", _TYPE_CGROUP_DEVICE, count, ctypes.addressof(code), ctypes.addressof(license))
     return _bpf(_PROG_LOAD, attributes)

@@ -84,7 +84,8 @@ class NativeImages:
     def _host_files(self, image: str) -> ImageFiles:
         found = ImageFiles(id=_host_id(with_tag(image)), cmd=["/bin/sh"], is_host=True)
         if self._runtime_mode.mode != "plain":  # plain processes have the host itself
-            found.layers, found.lower = str(self._host.directory), (self._host.name,)
+            found.layers = str(self._host.directory)
+            found.lower = (self._host.name,)
             found.programs = tuple(programs())
         return found
 

@@ -46,7 +46,8 @@ def recorded_processes(state_dir: str) -> list[int]:
     its monitor.
     """
     boot_id = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
-    found, this_boot = set(), set()
+    found = set()
+    this_boot = set()
     for file in Path(state_dir, "sandboxes").glob("*/sandbox.json*"):
         try:
             record = orjson.loads(file.read_bytes())

@@ -106,7 +106,8 @@ class Records:
         self._unsynced |= {path, path.parent, path.parent.parent}
 
     def _sync(self) -> None:
-        paths, self._unsynced = self._unsynced, set()
+        paths = self._unsynced
+        self._unsynced = set()
         asyncio.get_running_loop().run_in_executor(None, _sync_all, paths)
 
     def sandbox_directory(self, id: str) -> Path:
@@ -168,7 +169,9 @@ class Records:
         try:
             statefile.write(self.container_directory(record.id) / "exit", text.encode(), durable=False)
         except OSError:  # a full disk, or the node is being purged under us: the next kubelet finds it dead as we did
-            record.exit_code, record.finished_at, record.message = code, finished_at, message
+            record.exit_code = code
+            record.finished_at = finished_at
+            record.message = message
             record.reason = reason(record)
             return
         self.refresh(record)

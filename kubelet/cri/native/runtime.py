@@ -49,7 +49,8 @@ class NativeRuntime:
 
     def __init__(self, node: NodeState, images: NativeImages, pod_cidr: str, cni: Plugins | None) -> None:
         self._node = node
-        self._pod_cidr, self._cni = pod_cidr, cni
+        self._pod_cidr = pod_cidr
+        self._cni = cni
         self._sandboxes = Sandboxes(node)
         self._containers = Containers(node, images, self._sandboxes)
 
@@ -78,7 +79,8 @@ class NativeRuntime:
         """Detect the cgroup hierarchies that this node may use, and record in the runtime's status message
         (``mode.note``) which resource limits cannot be enforced.
         """
-        mode, cgroups = self._node.mode, self._node.cgroups
+        mode = self._node.mode
+        cgroups = self._node.cgroups
         if mode.mode == "plain":
             return
         cgroups.hierarchies = detect() if mode.mode == "root" else detect_delegated()
@@ -194,7 +196,8 @@ class NativeRuntime:
         try:
             if not tty:
                 (in_read, in_write), (out, out_write), (error, error_write) = pipes(3)
-                theirs, ours = [in_read, out_write, error_write], [in_write, out, error]
+                theirs = [in_read, out_write, error_write]
+                ours = [in_write, out, error]
             answer, fds = await connection.request("exec", tuple(theirs), spec=spec.exec_spec(command, tty=tty))
         except BaseException:
             for fd in ours:

@@ -95,7 +95,8 @@ class Sandboxes:
         self._node.records.save_sandbox(sandbox)
 
     def _write_pod_files(self, sandbox: Sandbox) -> None:
-        directory, config = self._node.records.sandbox_directory(sandbox.id), sandbox.config
+        directory = self._node.records.sandbox_directory(sandbox.id)
+        config = sandbox.config
         directory.joinpath("hostname").write_text(config.hostname + "\n")
         own_network = config.network is not NamespaceMode.NODE
         hosts = podfiles.hosts(config.hostname, sandbox.ip) if own_network else podfiles.of_host("/etc/hosts")

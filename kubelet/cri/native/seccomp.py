@@ -36,9 +36,19 @@ _ACTIONS = {
     "SCMP_ACT_LOG": 0x7FFC0000,
     "SCMP_ACT_ALLOW": 0x7FFF0000,
 }
-_ERRNO, _EPERM, _ENOSYS = 0x00050000, 1, 38
-_LOAD, _AND, _JUMP, _EQUAL, _GREATER, _NOT_LESS, _RETURN = 0x20, 0x54, 0x05, 0x15, 0x25, 0x35, 0x06
-_NUMBER, _ARCHITECTURE, _ARGUMENTS = 0, 4, 16
+_ERRNO = 0x00050000
+_EPERM = 1
+_ENOSYS = 38
+_LOAD = 0x20
+_AND = 0x54
+_JUMP = 0x05
+_EQUAL = 0x15
+_GREATER = 0x25
+_NOT_LESS = 0x35
+_RETURN = 0x06
+_NUMBER = 0
+_ARCHITECTURE = 4
+_ARGUMENTS = 16
 _FAIL = -1  # a jump to behind the rule, until its length is known
 _MAX_INSTRUCTIONS = 4096
 
@@ -83,7 +93,8 @@ def _program(profile: dict[str, Any], machine: str, capabilities: int) -> list[I
 
 def _applies(entry: dict[str, Any], machine: str, capabilities: int) -> bool:
     held = {"CAP_" + name for number, name in enumerate(CAPABILITIES) if capabilities >> number & 1}
-    includes, excludes = entry.get("includes") or {}, entry.get("excludes") or {}
+    includes = entry.get("includes") or {}
+    excludes = entry.get("excludes") or {}
     names = _GO_NAMES[machine]
     if includes.get("caps") and not held.issuperset(includes["caps"]):
         return False
@@ -142,7 +153,8 @@ def _tree(segments: list[tuple[int, Leaf]]) -> list[Instruction]:
         leaf = segments[0][1]
         return [(_RETURN, 0, 0, leaf)] if isinstance(leaf, int) else [i for rule in leaf for i in _rule(rule)]
     middle = len(segments) // 2
-    below, above = _tree(segments[:middle]), _tree(segments[middle:])
+    below = _tree(segments[:middle])
+    above = _tree(segments[middle:])
     return [(_NOT_LESS, 1, 0, segments[middle][0]), (_JUMP, 0, 0, len(above)), *above, *below]
 
 
@@ -162,7 +174,8 @@ def _condition(index: int, operator: str, value: int, second: int) -> list[Instr
     """
     low: Instruction = (_LOAD, 0, 0, _ARGUMENTS + 8 * index)
     high: Instruction = (_LOAD, 0, 0, _ARGUMENTS + 8 * index + 4)
-    above, below = value >> 32, value & 0xFFFFFFFF
+    above = value >> 32
+    below = value & 0xFFFFFFFF
     match operator.removeprefix("SCMP_CMP_"):
         case "EQ":
             return [high, (_EQUAL, 0, _FAIL, above), low, (_EQUAL, 0, _FAIL, below)]

@@ -100,7 +100,8 @@ class ShimConnection:
             raise ShimGone("the container is not running")
         self._last += 1
         number = self._last
-        answer = self._answers[number] = self._loop.create_future()
+        answer = self._loop.create_future()
+        self._answers[number] = answer
         try:
             wire.send(self._socket, {"id": number, "op": op, **arguments}, fds)
             message, received = await asyncio.wait_for(answer, _ANSWER_SECONDS)

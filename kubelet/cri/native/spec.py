@@ -175,7 +175,8 @@ def container_spec(
     log_limits: api.LogLimits,
     target: int = 0,
 ) -> dict[str, Any]:
-    config, pod = record.config, sandbox.config
+    config = record.config
+    pod = sandbox.config
     security = config.security
     mounted = {_clean(mount.container_path) for mount in config.mounts}
     anonymous = sorted({_clean(path) for path in image.volumes} - {"/", *mounted, *pod_files})

@@ -78,7 +78,9 @@ def _of_processes(pid: int) -> Usage:
     """
     monitor = _stat(pid)[1]
     spent, rss = sum(_stat(monitor)[13:15]), 0  # by its children that have ended
-    todo, page, processes = _children(monitor), os.sysconf("SC_PAGE_SIZE"), 0
+    todo = _children(monitor)
+    page = os.sysconf("SC_PAGE_SIZE")
+    processes = 0
     while todo:
         child = todo.pop()
         try:

@@ -85,7 +85,8 @@ class Connection:
         return self._channel
 
     def _to_runtime_error(self, error: Any) -> RuntimeServiceError:
-        code, text = error.code(), error.details() or ""
+        code = error.code()
+        text = error.details() or ""
         if code is grpc.StatusCode.NOT_FOUND:
             return NotFound(text)
         if code is grpc.StatusCode.UNIMPLEMENTED:

@@ -34,7 +34,8 @@ class RemoteImages:
     """
 
     def __init__(self, connection: Connection, scratch: str | None = None) -> None:
-        self._connection, self._scratch = connection, scratch
+        self._connection = connection
+        self._scratch = scratch
         self._making = asyncio.Lock()
         self._made: set[str] = set()
 

@@ -19,7 +19,8 @@ PERIOD = 10.0  # seconds, as upstream's containerLogMonitorInterval
 
 class LogRotation:
     def __init__(self, connection: Connection, node: str, limits: LogLimits) -> None:
-        self._connection, self._limits = connection, limits
+        self._connection = connection
+        self._limits = limits
         self._running = pb.ListContainersRequest(filter=pb.ContainerFilter(label_selector={messages.NODE: node}))
         self._paths: dict[str, str] = {}
 

@@ -31,7 +31,8 @@ def namespaces(sandbox: api.PodSandboxConfig, target: str = "") -> Any:
 
 
 def sandbox_config(config: api.PodSandboxConfig, node: str, cgroup_parent: str, network: str) -> Any:
-    metadata, dns = config.metadata, config.dns_config
+    metadata = config.metadata
+    dns = config.dns_config
     return pb.PodSandboxConfig(
         metadata=pb.PodSandboxMetadata(
             name=metadata.name, uid=metadata.uid, namespace=metadata.namespace, attempt=metadata.attempt

@@ -31,7 +31,8 @@ class RemoteNetwork:
     """Serves CNI requests from our plugin on a unix socket. ``living`` returns the ids of all running sandboxes."""
 
     def __init__(self, state_dir: Path, living: Callable[[], Awaitable[set[str]]]) -> None:
-        self._state_dir, self._living = state_dir, living
+        self._state_dir = state_dir
+        self._living = living
         self.socket = str(state_dir / "network.sock")
         self.pod_cidr = ""
         self._pods = PodNetwork(state_dir / "network")
@@ -65,7 +66,8 @@ class RemoteNetwork:
 
     async def _do(self, question: dict[str, Any]) -> dict[str, Any]:
         """Handle a CNI ``ADD`` or ``DEL``, given its environment variables and runtime configuration."""
-        sandbox, namespace = question["CNI_CONTAINERID"], question["CNI_NETNS"]
+        sandbox = question["CNI_CONTAINERID"]
+        namespace = question["CNI_NETNS"]
         if question["CNI_COMMAND"] == "DEL":
             await self.leave(sandbox)
             return {}

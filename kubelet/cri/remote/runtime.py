@@ -50,8 +50,11 @@ class RemoteRuntime:
         log_limits: api.LogLimits | None = None,
         hide: tuple[str, ...] = (),
     ) -> None:
-        self._connection, self._images, self._pod_cidr = connection, images, pod_cidr
-        self._state_dir, self._node = state_dir, node
+        self._connection = connection
+        self._images = images
+        self._pod_cidr = pod_cidr
+        self._state_dir = state_dir
+        self._node = node
         self._network = RemoteNetwork(self._state_dir, self._ready_sandbox_ids)
         self._plugin = False  # whether the runtime uses our CNI plugin
         self._supports_cdi = False
@@ -64,7 +67,8 @@ class RemoteRuntime:
         self._systemd = False
         self._version = ("", "")
         self._strict_groups = False
-        self._features, self._hide = api.RuntimeFeatures(), hide
+        self._features = api.RuntimeFeatures()
+        self._hide = hide
         self._pins = Pins(connection.endpoint)
         self._events = EventHub()
         self._logs = LogRotation(connection, self._node, log_limits or api.LogLimits())
@@ -274,7 +278,8 @@ class RemoteRuntime:
             from minik8s.kubelet.cri import cdi
 
             config = cdi.inject(config)
-        own_paths, machine = await self._images.own_program_paths(image), []
+        own_paths = await self._images.own_program_paths(image)
+        machine = []
         if own_paths is not None:
             recursive = self._features.recursive_read_only_mounts
             machine = hostimage.program_mounts(config.mounts, [*own_paths, *self._hide], recursive=recursive)

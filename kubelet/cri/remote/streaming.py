@@ -30,7 +30,9 @@ class StreamingSession:
     def __init__(
         self, connection: SpdyConnection, writer: asyncio.StreamWriter, ended: Callable[[], Awaitable[int]] | None
     ) -> None:
-        self._connection, self._writer, self._ended = connection, writer, ended
+        self._connection = connection
+        self._writer = writer
+        self._ended = ended
         self._streams: dict[str, Stream] = {}
         self._reading = asyncio.create_task(connection.run(), name="streaming")
 

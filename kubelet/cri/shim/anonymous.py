@@ -12,7 +12,8 @@ import stat
 from . import paths, syscalls
 
 _CHUNK = 1 << 30
-_ENOTSUP, _EPERM = 95, 1
+_ENOTSUP = 95
+_EPERM = 1
 
 
 def create(root: str, path: str, directory: str, owner: int) -> int:

@@ -19,7 +19,10 @@ class _Exec:
 
     def __init__(self, number: int, request: int, client: Any, sync: Any) -> None:
         # sync is None once the launch has reported
-        self.number, self.request, self.client, self.sync = number, request, client, sync
+        self.number = number
+        self.request = request
+        self.client = client
+        self.sync = sync
         self.launcher = 0  # 0 once it has exited
         self.pid = 0
         self.master = -1
@@ -40,7 +43,9 @@ class Execs:
         unwatch: Callable[[int], None],
         send: Callable[..., None],
     ) -> None:
-        self._watch, self._unwatch, self._send = watch, unwatch, send
+        self._watch = watch
+        self._unwatch = unwatch
+        self._send = send
         self._running: dict[int, _Exec] = {}
         self._last = 0
 
@@ -85,7 +90,8 @@ class Execs:
     def finish(self) -> None:
         """Report all remaining execs as killed, because the container has exited."""
         for running in list(self._running.values()):
-            running.code, running.launcher = 137 if running.code is None else running.code, 0
+            running.code = 137 if running.code is None else running.code
+            running.launcher = 0
             self._ended(running)
 
     def _listen_to(self, running: _Exec) -> None:

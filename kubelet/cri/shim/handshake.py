@@ -67,14 +67,16 @@ def receive(sock: _socket.socket) -> Message | None:
     """Receive the next message, or None at EOF. Raises ``BlockingIOError`` if the socket would block."""
     space = _socket.CMSG_SPACE(_CREDENTIALS.size) + _socket.CMSG_SPACE(4)
     data, ancillary, _flags, _address = sock.recvmsg(1 + MAX_TEXT, space, _socket.MSG_CMSG_CLOEXEC)
-    speaker, fds = 0, []
+    speaker = 0
+    fds = []
     for _level, sort, packed in ancillary:
         if sort == _socket.SCM_CREDENTIALS:
             speaker = _CREDENTIALS.unpack(packed)[0]
         elif sort == _socket.SCM_RIGHTS:
             fds += [fd for (fd,) in struct.iter_unpack("i", packed[: len(packed) // 4 * 4])]
     message = Message()
-    kind, text = data[:1], data[1:].decode(errors="replace")
+    kind = data[:1]
+    text = data[1:].decode(errors="replace")
     if kind == _TERMINAL and fds and _is_master(fds[0]):
         message.master = fds.pop(0)
     for fd in fds:

@@ -93,7 +93,8 @@ def capability_mask(add: list[str], drop: list[str]) -> int:
         return 1 << CAPABILITIES.index(name)
 
     # In containerd's order: add ALL, drop ALL, add single ones, drop single ones.
-    added, dropped = [bit(name) for name in add], [bit(name) for name in drop]
+    added = [bit(name) for name in add]
+    dropped = [bit(name) for name in drop]
     mask = 0 if ALL in dropped else ALL if ALL in added else sum(bit(name) for name in DEFAULT)
     for bits in added:
         mask |= 0 if bits == ALL else bits
@@ -133,10 +134,16 @@ def resolve(user: str, group: int, extra: list[int], *, strict: bool) -> tuple[i
     home ``/``.
     """
     name, _, group_name = user.partition(":")
-    uid, gid, home, login = _number(name or "0"), 0, "/", ""
+    uid = _number(name or "0")
+    gid = 0
+    home = "/"
+    login = ""
     for row in _table("/etc/passwd"):
         if len(row) >= 6 and (row[0] == name if uid is None else row[2] == str(uid)):
-            login, uid, gid, home = row[0], _number(row[2]), _number(row[3]) or 0, row[5] or "/"
+            login = row[0]
+            uid = _number(row[2])
+            gid = _number(row[3]) or 0
+            home = row[5] or "/"
             break
     if uid is None:
         raise OSError(2, f"unable to find user {name}: no matching entries in passwd file")

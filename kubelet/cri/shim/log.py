@@ -18,7 +18,9 @@ class RotatingFile:
     """
 
     def __init__(self, path: str, max_size: int, max_files: int) -> None:
-        self._path, self._max_size, self._max_files = path, max_size, max_files
+        self._path = path
+        self._max_size = max_size
+        self._max_files = max_files
         self._fd = -1
         self._size = 0
         self._open()
@@ -103,7 +105,8 @@ class LogFile:
 
     def finish(self, stream: str) -> None:
         """Flush a closed stream's incomplete line as a partial (``P``) entry, as containerd does."""
-        line, self._unfinished[stream] = self._unfinished[stream], b""
+        line = self._unfinished[stream]
+        self._unfinished[stream] = b""
         if line and self._file is not None:
             self._file.append(self._stamp() + stream.encode() + b" P " + line + b"\n")
 

@@ -12,7 +12,8 @@ import stat
 
 O_PATH = 0o10000000
 _MAX_LINKS = 40
-_ELOOP, _EXDEV = 40, 18
+_ELOOP = 40
+_EXDEV = 18
 
 
 def beneath(root: str, path: str, *, make: int | None = None) -> int:

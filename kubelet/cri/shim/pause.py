@@ -76,7 +76,8 @@ def _namespaces(new: list[str], first_user: int, sync: Any) -> None:
     flags = 0
     for kind in new:
         flags |= launch.KINDS[kind]
-    uid, gid = posix.geteuid(), posix.getegid()
+    uid = posix.geteuid()
+    gid = posix.getegid()
     if flags:
         syscalls.unshare(flags & ~syscalls.CLONE_NEWPID)
     if "user" in new:

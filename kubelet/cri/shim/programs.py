@@ -38,7 +38,8 @@ def _make_placeholders(spec: dict[str, Any], root: str, targets: dict[str, bool]
     """Create an overlay layer with an empty file or directory for each mount point in ``targets`` that is missing from
     a read-only directory. Return the layer's path, or "" if none is needed.
     """
-    layer, needed = spec["directory"] + "/placeholders", False
+    layer = spec["directory"] + "/placeholders"
+    needed = False
     for target, is_directory in sorted(targets.items()):
         if path := _missing_below_programs(root, normpath("/" + target.lstrip("/"))):
             if not needed:
@@ -55,7 +56,8 @@ def _missing_below_programs(root: str, target: str) -> str:
     """If the mount point ``target`` is missing below ``root`` and its nearest existing parent is read-only, return its
     path with symlinks resolved. Otherwise return "".
     """
-    existing, missing = target, ""
+    existing = target
+    missing = ""
     while True:
         try:
             fd = paths.inside(root, existing)

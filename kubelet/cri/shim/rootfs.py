@@ -135,7 +135,8 @@ def _mount_layers(target: str, flags: int, layers: str, lower: list[str], option
     their names would exceed the kernel's limit on mount options, they are passed as file descriptor numbers instead.
     """
     posix.chdir(layers or "/")
-    names, opened = ":".join(map(_escape, lower)), []
+    names = ":".join(map(_escape, lower))
+    opened = []
     if len(f"lowerdir={names}{options}".encode(errors="surrogateescape")) > _MAX_OPTIONS:
         opened = [posix.open(name, paths.O_PATH | posix.O_CLOEXEC) for name in lower]
         names = ":".join(map(str, opened))
@@ -153,7 +154,8 @@ def _escape(path: str) -> str:
 
 def images(spec: dict[str, Any]) -> Trees:
     """Return the image volumes as detached mounts, keyed by target. Call in a private mount namespace."""
-    place, found = spec["directory"] + "/rootfs", {}
+    place = spec["directory"] + "/rootfs"
+    found = {}
     options = ",userxattr" if spec["mode"] == "user" else ""
     for target, (layers, lower, path) in spec["images"].items():
         # An overlay without an upper layer has two lower ones at least: what it is mounted over is empty.
@@ -318,7 +320,8 @@ def _dev(root: str, spec: dict[str, Any], shm: int, devices: Trees, note: Callab
 def _host_devices(source: str, target: str, skipped: tuple[str, ...] = ()) -> None:
     """Give a privileged container every device below the host's ``source``, ``/dev/net/tun`` and the like included."""
     for name in {*posix.listdir(source)}.difference(skipped):
-        theirs, ours = f"{source}/{name}", f"{target}/{name}"
+        theirs = f"{source}/{name}"
+        ours = f"{target}/{name}"
         try:
             info = posix.lstat(theirs)
             if stat.S_ISDIR(info.st_mode) and info.st_dev == posix.stat(source).st_dev:  # not what is mounted there

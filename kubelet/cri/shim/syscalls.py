@@ -272,14 +272,16 @@ _CAPABILITY_VERSION_3 = 0x20080522
 
 def capget() -> int:
     """The permitted capabilities of this process, as a bit mask."""
-    header, data = _CapHeader(_CAPABILITY_VERSION_3, 0), (_CapData * 2)()
+    header = _CapHeader(_CAPABILITY_VERSION_3, 0)
+    data = (_CapData * 2)()
     _check(_libc.capget(ctypes.byref(header), data), "capget")
     return data[0].permitted | data[1].permitted << 32
 
 
 def capset(mask: int) -> None:
     """Make ``mask`` the permitted and effective capabilities; none are inheritable (CVE-2022-24769)."""
-    header, data = _CapHeader(_CAPABILITY_VERSION_3, 0), (_CapData * 2)()
+    header = _CapHeader(_CAPABILITY_VERSION_3, 0)
+    data = (_CapData * 2)()
     for half in (0, 1):
         bits = mask >> 32 * half & 0xFFFFFFFF
         data[half] = _CapData(bits, bits, 0)

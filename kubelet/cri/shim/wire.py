@@ -64,7 +64,8 @@ def receive(sock: Any) -> tuple[dict[str, Any], list[int]] | None:
         memory = fds.pop(0)
         try:
             size = posix.fstat(memory).st_size
-            data, offset = b"", 0
+            data = b""
+            offset = 0
             while offset < size:
                 data += posix.pread(memory, size - offset, offset)
                 offset = len(data)

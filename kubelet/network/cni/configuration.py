@@ -52,7 +52,9 @@ def read(text: bytes) -> Configuration:
     found = orjson.loads(text)
     if not isinstance(found, dict):
         raise ValueError("want a mapping")
-    name, version, plugins = found.get("name"), found.get("cniVersion"), found.get("plugins", [found])
+    name = found.get("name")
+    version = found.get("cniVersion")
+    plugins = found.get("plugins", [found])
     if not isinstance(name, str) or not _NAME.fullmatch(name):
         raise ValueError("name: want letters, digits, and between them - _ .")
     if version not in _VERSIONS:

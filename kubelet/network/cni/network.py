@@ -19,7 +19,8 @@ from minik8s.kubelet.network.namespaces import entered
 logger = logging.getLogger(__name__)
 
 _NOT_YET = "cni plugin not initialized"  # upstream's words
-_LEAST_RATE, _MOST_RATE = 1000, 10**15
+_LEAST_RATE = 1000
+_MOST_RATE = 10**15
 _BURST = 2**32 - 1  # no limit, as containerd has it
 
 
@@ -78,10 +79,12 @@ class CNINetwork:
     """A pod network provided by CNI plugins. Calls for different sandboxes may run concurrently."""
 
     def __init__(self, state_dir: Path, plugins: Plugins) -> None:
-        self._directory, self._plugins = state_dir / "cni", plugins
+        self._directory = state_dir / "cni"
+        self._plugins = plugins
         self._attachments = load(self._directory)
         self._leaving: set[str] = set()
-        self._pod_cidr = self._problem = ""
+        self._pod_cidr = ""
+        self._problem = ""
 
     @property
     def ready(self) -> tuple[bool, str]:

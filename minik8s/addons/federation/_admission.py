@@ -60,9 +60,11 @@ class Admission:
 
     async def allow(self, template: Object, binding: Object | None, *, has_hub_pods: bool) -> Allowance:
         """Charge a workload to its namespace's quotas. Replicas are admitted as far as they fit, other kinds whole."""
-        ref, defaulted = Ref.of(template), copy.deepcopy(template)
+        ref = Ref.of(template)
+        defaulted = copy.deepcopy(template)
         _quota.apply_limit_ranges(defaulted, self._hub.limit_ranges.by_index("namespace", ref.namespace))
-        wanted, quotas = _quota.charge(defaulted), self._hub.quotas.by_index("namespace", ref.namespace)
+        wanted = _quota.charge(defaulted)
+        quotas = self._hub.quotas.by_index("namespace", ref.namespace)
         replaced = await self._hub_pods(template) if quotas and has_hub_pods else []
         charges = self._namespace_charges(ref.namespace) if quotas else {}
         held = charges.pop(ref, None)
@@ -86,12 +88,14 @@ class Admission:
 
     async def _hub_pods(self, template: Object) -> list[Object]:
         pods = (await self._hub.client.resource("v1", "pods").list(meta.namespace(template)))["items"]
-        selector, prefix = from_label_selector(template["spec"].get("selector")), f"{meta.name(template)}-"
+        selector = from_label_selector(template["spec"].get("selector"))
+        prefix = f"{meta.name(template)}-"
         return [pod for pod in pods if selector.matches(meta.labels(pod)) and meta.name(pod).startswith(prefix)]
 
     async def refusal(self, template: Object, manifest: Object, member: str) -> str:
         """Return why the hub would refuse the pods of a member's ``manifest``, or an empty string if it would not."""
-        ref, now = Ref.of(template), current_world().monotonic()
+        ref = Ref.of(template)
+        now = current_world().monotonic()
         try:
             samples = {"pods": [_quota.sample_pod(manifest, meta.uid(template))]}
             samples["persistentvolumeclaims"] = _quota.sample_claims(manifest)
@@ -101,7 +105,8 @@ class Admission:
         inputs = (samples, labels, template["metadata"].get("generation"))
         verdicts = self._verdicts.setdefault(ref, {})
         valid = (v for v in verdicts.values() if v.inputs == inputs and (not v.refusal or now < v.time + RETRY_DELAY))
-        verdict = verdicts[member] = next(valid, None) or _Verdict(inputs, await self._dry_run(ref, samples), now)
+        verdict = next(valid, None) or _Verdict(inputs, await self._dry_run(ref, samples), now)
+        verdicts[member] = verdict
         if verdict.refusal:
             self._hub.queue.add_after(str(ref), RETRY_DELAY)
         return verdict.refusal

@@ -83,11 +83,13 @@ class BindingController:
 
     async def _reconcile(self, key: str) -> None:
         ref = Ref.parse(key)
-        templates, resource = await self._hub.templates(ref.kind), await self._hub.resource(ref.kind)
+        templates = await self._hub.templates(ref.kind)
+        resource = await self._hub.resource(ref.kind)
         if templates is None or resource is None:
             await self._kind_unknown(ref)
             return
-        template, binding = templates.get(ref.key), self._hub.binding(ref)
+        template = templates.get(ref.key)
+        binding = self._hub.binding(ref)
         if self._is_stale(ref, binding) or (template and self._handover.is_stale(template)):
             self._hub.queue.add_after(key, 0.5)  # normally the watch event for our write comes first
             return
@@ -168,7 +170,8 @@ class BindingController:
         return self._hub.bindings.by_index("dependency", str(ref))
 
     async def _propagate(self, resource: ApiResource, template: Object, binding: Object | None, spec: Object) -> None:
-        ref, api = Ref.of(template), self._hub.client.resource(resource.api_version, resource.plural)
+        ref = Ref.of(template)
+        api = self._hub.client.resource(resource.api_version, resource.plural)
         members = dict(self._members)  # those that the decision is made for: one that returns meanwhile must not get it
         if [member for member in members.values() if not member.watch(resource)]:
             self._hub.queue.add_after(str(ref), 0.05)
@@ -207,7 +210,8 @@ class BindingController:
 
         Return the decision and, if the quotas refuse the template as it is, why.
         """
-        ref, pinned = Ref.of(template), binding["spec"].get("pinned") if binding else None
+        ref = Ref.of(template)
+        pinned = binding["spec"].get("pinned") if binding else None
         if obstacle := await self._handover.obstacle(template):
             self._admission.forget(ref)
             return Decision(targets_of(binding) if pinned else {}, "RunsInHub", obstacle, pinned), ""

@@ -65,7 +65,9 @@ class ClusterController:
 
     def __init__(self, hub: Hub, options: Options) -> None:
         self.members: dict[str, Member] = {}
-        self._hub, self._options, self._tasks = hub, options, Tasks()
+        self._hub = hub
+        self._options = options
+        self._tasks = Tasks()
         self._monitors: dict[str, asyncio.Task[None]] = {}
         self._closing: dict[str, asyncio.Task[None]] = {}
         #: The UIDs of the Clusters that are being unjoined and have no workload left, or whose workloads are given up.
@@ -114,7 +116,9 @@ class ClusterController:
         This runs in the informer's handler, so that scheduling never sees a Ready condition and a connection that
         disagree.
         """
-        cluster, old, config = self._hub.clusters.get(name), self.members.get(name), None
+        cluster = self._hub.clusters.get(name)
+        old = self.members.get(name)
+        config = None
         if cluster and meta.condition_is_true(cluster, "Ready") and meta.uid(cluster) not in self._drained:
             with contextlib.suppress(ConfigError):  # the monitor reports it
                 config = self._config(cluster)
@@ -146,11 +150,13 @@ class ClusterController:
             await connection.close()
 
     async def _check(self, cluster: Object, connection: "_Connection", streak: Streak, now: float) -> None:
-        api, name = self._hub.clusters.resource, meta.name(cluster)
+        api = self._hub.clusters.resource
+        name = meta.name(cluster)
         if not meta.is_deleting(cluster) and not meta.has_finalizer(cluster, FINALIZER):
             await self._set_finalizers(cluster, [*meta.finalizers(cluster), FINALIZER])
         found, version = await self._probe(cluster, connection)
-        healthy, old = found["status"] == "True", meta.get_condition(cluster, "Ready")
+        healthy = found["status"] == "True"
+        old = meta.get_condition(cluster, "Ready")
         remaining = []
         if meta.is_deleting(cluster) and healthy and meta.has_finalizer(cluster, FINALIZER):
             client = await connection.to(self._config(cluster))
@@ -164,7 +170,8 @@ class ClusterController:
         ):
             log.info("cluster %s: moved to %s", name, endpoint)
             await api.patch(name, {"spec": {"apiEndpoint": endpoint}})
-        generation, ready = cluster["metadata"]["generation"], old["status"] == "True" if old else None
+        generation = cluster["metadata"]["generation"]
+        ready = old["status"] == "True" if old else None
         if not streak.settles(ready, healthy, now):
             return
         before = cluster.get("status") or {}
@@ -280,6 +287,7 @@ class _Connection:
         return self._client
 
     async def close(self) -> None:
-        client, self._client = self._client, None
+        client = self._client
+        self._client = None
         if client:
             await client.close()

@@ -89,7 +89,8 @@ def merge(manifest: Object, live: Object) -> Object:
 
     A Service's addresses and node ports need no care here, because the API server keeps them on update.
     """
-    kind, merged = Kind.of(manifest), copy.deepcopy(manifest)
+    kind = Kind.of(manifest)
+    merged = copy.deepcopy(manifest)
     merged["metadata"] = {**live["metadata"], **merged["metadata"]}
     merged["metadata"].pop("managedFields", None)
     for field, note in _MANAGED_KEYS.items():

@@ -41,7 +41,8 @@ def find(workload: Object, services: Iterable[Object]) -> set[tuple[Kind, str]]:
     template = pod_template(workload)
     if template is None:
         return set()
-    spec, labels = template["spec"], (template.get("metadata") or {}).get("labels") or {}
+    spec = template["spec"]
+    labels = (template.get("metadata") or {}).get("labels") or {}
     containers = [spec.get("initContainers"), spec.get("containers")]
     found = {
         (kind, name)

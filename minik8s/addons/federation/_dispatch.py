@@ -31,7 +31,8 @@ class Dispatch:
 
     async def run(self, members: Mapping[str, Member]) -> dict[str, Observation]:
         """Submit the desired copy to each ready member, and return the state in each member that the binding names."""
-        ref, targets = self._ref, {one["name"]: one for one in self._binding["spec"]["clusters"]}
+        ref = self._ref
+        targets = {one["name"]: one for one in self._binding["spec"]["clusters"]}
         seen = dict.fromkeys(targets, Observation(reachable=False))
         for name, member in members.items():
             if (cluster := self._hub.clusters.get(name)) is None:
@@ -48,7 +49,8 @@ class Dispatch:
         return seen
 
     async def _submit(self, member: Member, cluster: Object, target: Object) -> Observation:
-        ref, copy = self._ref, member.copy(self._ref)
+        ref = self._ref
+        copy = member.copy(self._ref)
         if copy and meta.annotations(copy).get(TEMPLATE_UID) not in (meta.uid(self._template), ADOPTED):
             copy = None  # of an earlier template with this name
         try:
@@ -76,7 +78,9 @@ class Dispatch:
 
     def _work(self, cluster: Object, target: Object, copy: Object | None) -> Work:
         """Build what a member should have. Raises OverrideError."""
-        ref, spec, replicas = self._ref, self._binding["spec"], target.get("replicas")
+        ref = self._ref
+        spec = self._binding["spec"]
+        replicas = target.get("replicas")
         pruned = _copies.prune(self._template, replicas)
         if ref.kind == JOB and copy:  # its pod template is immutable, whatever the LimitRanges have become
             for container, existing in zip(_quota.containers(pruned), _quota.containers(copy), strict=False):
@@ -102,7 +106,8 @@ class Dispatch:
 
     def _hold(self, member: Member, target: Object, copy: Object | None, error: str) -> Observation:
         """Leave a member's copy as it is, except that it may lose replicas."""
-        replicas, scaled_from = target.get("replicas"), target.get("scaledFrom", 0)
+        replicas = target.get("replicas")
+        scaled_from = target.get("scaledFrom", 0)
         if error and copy and isinstance(replicas, int) and replicas < copy["spec"].get("replicas", 0):
             member.submit(self._ref, Work(_copies.scaled(copy, replicas), scaled_from=scaled_from))
         elif error or not member.is_pending(self._ref):
@@ -123,7 +128,9 @@ class Dispatch:
         for ref in sorted(declared.union(self._named(manifest))):
             if ref.kind in selected or self._hub.binding(ref):
                 await self._hub.templates(ref.kind)
-            template, binding, copy = self._hub.cached_template(ref), self._hub.binding(ref), member.copy(ref)
+            template = self._hub.cached_template(ref)
+            binding = self._hub.binding(ref)
+            copy = member.copy(ref)
             if template is None or not will_propagate(template) or (copy and meta.controller_of(copy) is None):
                 continue
             is_coming = member.name in targets_of(binding) if binding else best_policy(policies, template) is not None

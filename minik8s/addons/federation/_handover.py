@@ -95,7 +95,8 @@ class Handover:
 
     async def write_status(self, api: ResourceClient, template: Object, status: Object) -> None:
         """Write a template's summed status if it has changed, and note if someone else replaced the last one."""
-        ref, now = Ref.of(template), current_world().monotonic()
+        ref = Ref.of(template)
+        now = current_world().monotonic()
         if _status.differs(template.get("status"), status):
             stored = await api.update_status({**template, "status": status})
         else:
@@ -106,12 +107,14 @@ class Handover:
             record.overwrites += 1
             record.quiet_from = now + _QUIET
             self._hub.enqueue(ref)
-        record.status, record.version = stored.get("status") or {}, version
+        record.status = stored.get("status") or {}
+        record.version = version
 
     async def stop_in_hub(self, template: Object) -> None:
         """Delete what the hub's controllers created for a workload before it was claimed."""
         ref = Ref.of(template)
-        children, record = await self._children_of(template), self._records.get(ref)
+        children = await self._children_of(template)
+        record = self._records.get(ref)
         if not children or record is None:
             return
         if (wait := record.quiet_from - current_world().monotonic()) > 0:
@@ -131,7 +134,8 @@ class Handover:
             return []
         if resource not in self._children:
             api = self._hub.client.resource(*resource, metadata_only=True)
-            informer = self._children[resource] = Informer(api, transform=_identity_only)
+            informer = Informer(api, transform=_identity_only)
+            self._children[resource] = informer
             informer.add_index("owner", lambda child: [(meta.controller_of(child) or {}).get("uid", "")])
             informer.on(add=self._child_changed, delete=self._child_changed)
             self._hub.start(informer)

@@ -65,7 +65,8 @@ class Hub:
     """
 
     def __init__(self, client: Client) -> None:
-        self.client, self.id = client, ""
+        self.client = client
+        self.id = ""
         self.events = EventRecorder(client, "federation")
         self.queue: WorkQueue[str] = WorkQueue("binding", max_delay=MAX_RETRY_DELAY)
         self._tasks = Tasks()
@@ -142,7 +143,8 @@ class Hub:
             return None
         if kind not in self._templates:
             api = self.client.resource(resource.api_version, resource.plural)
-            informer = self._templates[kind] = Informer(api, transform=without_managed_fields)
+            informer = Informer(api, transform=without_managed_fields)
+            self._templates[kind] = informer
             informer.on_any(self._template_changed)
             self.start(informer)
         async with asyncio.timeout(5):

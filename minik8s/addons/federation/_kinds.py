@@ -63,10 +63,16 @@ class Ref(NamedTuple):
         return f"{readable or 'x'}-{hashlib.sha256(str(self).encode()).hexdigest()[:8]}"
 
 
-CONFIG_MAP, SECRET, SERVICE = Kind("", "ConfigMap"), Kind("", "Secret"), Kind("", "Service")
-SERVICE_ACCOUNT, CLAIM = Kind("", "ServiceAccount"), Kind("", "PersistentVolumeClaim")
-DEPLOYMENT, STATEFUL_SET = Kind("apps", "Deployment"), Kind("apps", "StatefulSet")
-DAEMON_SET, JOB, CRON_JOB = Kind("apps", "DaemonSet"), Kind("batch", "Job"), Kind("batch", "CronJob")
+CONFIG_MAP = Kind("", "ConfigMap")
+SECRET = Kind("", "Secret")
+SERVICE = Kind("", "Service")
+SERVICE_ACCOUNT = Kind("", "ServiceAccount")
+CLAIM = Kind("", "PersistentVolumeClaim")
+DEPLOYMENT = Kind("apps", "Deployment")
+STATEFUL_SET = Kind("apps", "StatefulSet")
+DAEMON_SET = Kind("apps", "DaemonSet")
+JOB = Kind("batch", "Job")
+CRON_JOB = Kind("batch", "CronJob")
 
 #: Workloads whose ``spec.replicas`` can be divided.
 SCALABLE = frozenset({DEPLOYMENT, STATEFUL_SET})

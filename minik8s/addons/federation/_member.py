@@ -64,8 +64,10 @@ class Member:
     """A connection to a member, which lasts while it is Ready. After an outage a new one lists everything afresh."""
 
     def __init__(self, hub: Hub, cluster: Object, config: Config) -> None:
-        self.name, self.config = meta.name(cluster), config
-        self._hub, self._tasks = hub, Tasks()
+        self.name = meta.name(cluster)
+        self.config = config
+        self._hub = hub
+        self._tasks = Tasks()
         self._client = Client(config, user_agent="federation", timeout=10.0)
         self._copies: dict[Kind, tuple[Informer, float]] = {}
         self._work: dict[Ref, Work] = {}
@@ -88,7 +90,8 @@ class Member:
     def _watch(self, api_version: str, name: str, plural: str) -> None:
         kind = Kind.of({"apiVersion": api_version, "kind": name})
         if kind not in self._copies:
-            api, ours = self._client.resource(api_version, plural), f"{HUB_LABEL}={self._hub.id}"
+            api = self._client.resource(api_version, plural)
+            ours = f"{HUB_LABEL}={self._hub.id}"
             informer = Informer(api, label_selector=ours, transform=without_managed_fields)
             informer.on_any(lambda copy: self._hub.enqueue(Ref.of(copy)))
             self._copies[kind] = informer, current_world().monotonic() + _SYNC_TIMEOUT
@@ -129,7 +132,8 @@ class Member:
 
     def in_sync(self, ref: Ref) -> bool:
         """Return whether the cached copy is what the last submitted Work made it."""
-        outcome, copy = self.outcome(ref), self.copy(ref)
+        outcome = self.outcome(ref)
+        copy = self.copy(ref)
         return outcome is not None and copy is not None and outcome.content == _copies.content(copy)
 
     def is_pending(self, ref: Ref) -> bool:
@@ -150,7 +154,8 @@ class Member:
     def submit(self, ref: Ref, work: Work) -> None:
         """Set what the member should have for a template. Call :meth:`watch` first, unless the manifest is None."""
         if work.manifest is None:
-            copy, last = self.copy(ref), self._work.get(ref)
+            copy = self.copy(ref)
+            last = self._work.get(ref)
             is_gone = copy is None or ref.kind == CLAIM or not _copies.is_copy(copy, self._hub.id)
             # A removal is remembered until the cache shows it, so that the copy's pods are not counted on.
             if is_gone and (last is None or (last.manifest is None and self.outcome(ref))):
@@ -223,7 +228,8 @@ class Member:
     async def _write(self, api: ResourceClient, work: Work, live: Object | None) -> Object:
         """Create or update the copy, and return what the member stored."""
         assert work.manifest is not None
-        manifest, kind = work.manifest, Kind.of(work.manifest)
+        manifest = work.manifest
+        kind = Kind.of(work.manifest)
         await self._record_kind(api, kind)
         await self._record_claims(manifest)
         await self._secure_namespace(meta.namespace(manifest), work.pod_security)
@@ -258,7 +264,8 @@ class Member:
 
     async def _create(self, api: ResourceClient, work: Work) -> Object:
         assert work.manifest is not None
-        manifest, namespace = work.manifest, meta.namespace(work.manifest)
+        manifest = work.manifest
+        namespace = meta.namespace(work.manifest)
         try:
             return await self._client.json("POST", api.path(namespace), body=manifest, params=_validation(work))
         except ApiError as error:

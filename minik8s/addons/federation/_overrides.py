@@ -145,7 +145,8 @@ def override_image(image: str, overrider: Object) -> str:
     registry, name = (first, rest) if slash and ("." in first or ":" in first or first == "localhost") else ("", image)
     end = min((name.index(separator) for separator in ":@" if separator in name), default=len(name))
     parts = {"Registry": registry, "Repository": name[:end], "Tag": name[end:].removeprefix(":")}
-    component, value = overrider["component"], overrider.get("value", "")
+    component = overrider["component"]
+    value = overrider.get("value", "")
     parts[component] = {"add": parts[component] + value, "replace": value, "remove": ""}[overrider["operator"]]
     registry, repository, tag = parts.values()
     return (registry and f"{registry}/") + repository + (f":{tag}" if tag and not tag.startswith("@") else tag)

@@ -84,7 +84,8 @@ def _first(order: Order, replicas: int) -> Order:
 
 def _extend(order: Order, size: int, weights: Mapping[str, int], seed: str, limits: Mapping[str, int] | None) -> Order:
     """Append replicas by Webster's method until there are ``size``, or every member has reached its limit."""
-    runs, counts = list(order), _counts(order)
+    runs = list(order)
+    counts = _counts(order)
     while (missing := size - counts.total()) > 0:
         room = {name: missing if limits is None else limits[name] - counts[name] for name in weights}
         claims = [(Fraction(2 * counts[n] + 1, weights[n]), draw(seed, n), n) for n in weights if room[n] > 0]
@@ -174,7 +175,9 @@ def schedule(
 
 def _resize(template: Object, members: Candidates, pins: Pins) -> Pins:
     """Pin the replicas that a Divided template has gained, and forget those whose volumes are deleted with them."""
-    total, weights, homes = pins.total(_size(template)), members.weights, _counts(pins.order)
+    total = pins.total(_size(template))
+    weights = members.weights
+    homes = _counts(pins.order)
     if _volumes.shared_claims(template) and homes:  # elsewhere, a new replica would not see what the others wrote
         weights = {name: weight for name, weight in weights.items() if name in homes} or dict.fromkeys(homes, 1)
     elif _volumes.deletes_claims(template, "whenScaled"):
@@ -215,7 +218,8 @@ def scaled_from(old: Object, new: Object, targets: Targets) -> dict[str, int]:
     if gains or "rescheduleTriggeredAt" in old or old.get("placement") != new.get("placement"):
         return {}
     marks = {one["name"]: one["scaledFrom"] for one in old.get("clusters", ()) if "scaledFrom" in one}
-    divided, was = is_divided(new.get("placement")), old.get("replicas", 0)
+    divided = is_divided(new.get("placement"))
+    was = old.get("replicas", 0)
     is_moving = divided and sum(before.values()) > was + old.get("pinned", {}).get("surplus", 0)
     if new["replicas"] < was and not is_moving:
         marks = {name: max(count, marks.get(name, 0)) for name, count in before.items()}

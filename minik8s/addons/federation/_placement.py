@@ -178,7 +178,9 @@ def schedule(
     ``failover``, a member that is not ready keeps what it has. If no member can take the template, it stays where it
     is: neither an outage nor a mistyped name deletes anything.
     """
-    ref, members, replicas = Ref.of(template), candidates(placement, clusters), replicas_of(template)
+    ref = Ref.of(template)
+    members = candidates(placement, clusters)
+    replicas = replicas_of(template)
     unchanged = {name: count for name, count in previous.items() if name in members.known}
     if is_finished(template):
         return Decision(unchanged)
@@ -197,7 +199,8 @@ def schedule(
     lost = {}
     for name in members.selected:
         if name in previous and name not in members.ready:
-            lost[name] = kept = 0 if failover else min(previous[name] or 0, replicas)
+            kept = 0 if failover else min(previous[name] or 0, replicas)
+            lost[name] = kept
             replicas -= kept
     shares = lost | divide(replicas, members.weights, str(ref))
     return Decision({**hold_surplus(shares, serving, unsettled)}, message=members.message)

@@ -141,7 +141,8 @@ def _mistakes(spec: Object) -> Iterator[str]:
 
 def _unknown_clusters(spec: Object, clusters: list[Object]) -> list[str]:
     """Return messages about the names, and the label selectors, with which a policy refers to no member."""
-    affinities, messages = _affinities(spec), []
+    affinities = _affinities(spec)
+    messages = []
     names = {name for one in affinities for field in ("clusterNames", "exclude") for name in one.get(field, ())}
     if unknown := sorted(names - set(map(meta.name, clusters))):
         messages.append(f"not a member: {', '.join(unknown)}")

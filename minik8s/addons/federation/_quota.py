@@ -14,7 +14,8 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.podresources import Amounts, add, amounts, qos_class
 from minik8s.apimachinery.resourcequota import ClaimEvaluator, PodEvaluator, in_all_scopes, total
 
-_PODS, _CLAIMS = PodEvaluator(), ClaimEvaluator()
+_PODS = PodEvaluator()
+_CLAIMS = ClaimEvaluator()
 _SCOPE_FIELDS = ("activeDeadlineSeconds", "priorityClassName", "affinity")
 #: The kinds whose pods belong to an object in between.
 _POD_OWNERS = {DEPLOYMENT: "ReplicaSet", CRON_JOB: "Job"}
@@ -41,7 +42,8 @@ def apply_limit_ranges(workload: Object, limit_ranges: Iterable[Object]) -> None
 
 def sample_pod(workload: Object, uid: str) -> Object:
     """Return a pod such as the hub's controllers would create for a workload with this UID."""
-    template, name = copy.deepcopy(pod_template(workload)), meta.name(workload)
+    template = copy.deepcopy(pod_template(workload))
+    name = meta.name(workload)
     assert template is not None
     kind = _POD_OWNERS.get(Kind.of(workload), workload["kind"])
     owner = {"apiVersion": workload["apiVersion"], "kind": kind, "name": name, "uid": uid, "controller": True}
@@ -72,7 +74,8 @@ def sample_claims(workload: Object) -> list[Object]:
 
 def _pods(workload: Object) -> int:
     """Return how many pods of a workload run at once in one cluster. A DaemonSet counts as one."""
-    kind, spec = Kind.of(workload), workload["spec"]
+    kind = Kind.of(workload)
+    spec = workload["spec"]
     if kind in SCALABLE:
         return int(spec.get("replicas", 1))
     if kind not in (JOB, CRON_JOB):
@@ -125,7 +128,8 @@ def fit(
     ``held`` is the workload's charge so far, which it may keep even if a quota has shrunk, and ``others`` are those of
     the namespace's other workloads. The hub's pods ``replaced`` are about to go, and do not count.
     """
-    pods, message = wanted["pods"], ""
+    pods = wanted["pods"]
+    message = ""
     for quota in sorted(quotas, key=meta.name):
         in_hub = _used_in_hub(quota, replaced)
         for name, each in _each(quota, wanted).items():

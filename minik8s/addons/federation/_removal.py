@@ -27,7 +27,8 @@ async def delete_copy(api: ResourceClient, copy: Object, *, keep_claims: bool = 
 
 async def _release_claims(api: ResourceClient, owner: Object) -> bool:
     """Take a StatefulSet out of its claims' ownerReferences. Return False while its controller might put it back."""
-    name, namespace = meta.name(owner), meta.namespace(owner)
+    name = meta.name(owner)
+    namespace = meta.namespace(owner)
     if _volumes.deletes_claims(owner, "whenDeleted"):
         patch = {"metadata": {"uid": meta.uid(owner)}, "spec": {_volumes.RETENTION: {"whenDeleted": "Retain"}}}
         await api.patch(name, patch, namespace)

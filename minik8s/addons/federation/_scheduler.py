@@ -44,7 +44,8 @@ class Scheduling:
 
     async def decide(self, resource: ApiResource, *, has_hub_pods: bool) -> Decision:
         """Place the template. The reason RunsInHub means that its data is there."""
-        template, placement = self._template, self._spec["placement"]
+        template = self._template
+        placement = self._spec["placement"]
         mounting = self._mounting() if self._spec.get("statefulReplicas") != "Movable" else None
         if mounting is None or is_finished(template):
             failover = self._rebalance or self._spec.get("failover", {}).get("enabled", True)
@@ -91,7 +92,8 @@ class Scheduling:
 
     def _serving(self) -> tuple[dict[str, int], set[str]]:
         """Return the ready replicas in each member, and the members in which that number may be out of date."""
-        serving, unsettled = {}, set()
+        serving = {}
+        unsettled = set()
         for name, member in self._members.items() if self._ref.kind in WORKLOADS else ():
             if (copy := member.copy(self._ref)) is None or meta.is_deleting(copy):
                 continue

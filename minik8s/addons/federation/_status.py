@@ -57,9 +57,11 @@ def is_healthy(obj: Object) -> bool:
     """Return whether a copy is fully rolled out and available. Kinds without pods are healthy if they exist."""
     kind = Kind.of(obj)
     if kind in SCALABLE:
-        wanted, fields = obj["spec"].get("replicas", 1), ("updatedReplicas", "availableReplicas")
+        wanted = obj["spec"].get("replicas", 1)
+        fields = ("updatedReplicas", "availableReplicas")
     elif kind == DAEMON_SET:
-        wanted, fields = count(obj, "desiredNumberScheduled"), ("updatedNumberScheduled", "numberAvailable")
+        wanted = count(obj, "desiredNumberScheduled")
+        fields = ("updatedNumberScheduled", "numberAvailable")
     else:
         return kind != JOB or not meta.condition_is_true(obj, "Failed")
     return is_observed(obj) and all(count(obj, field) >= wanted for field in fields)
@@ -78,7 +80,8 @@ def aggregate(template: Object, copies: Mapping[str, Object], *, current: bool) 
 
     ``current`` says that every copy has the template's present spec, and a status that describes it.
     """
-    kind, old = Kind.of(template), template.get("status") or {}
+    kind = Kind.of(template)
+    old = template.get("status") or {}
     if kind == CRON_JOB:
         sources = [old, *(one.get("status") or {} for one in copies.values())]
         times = {

@@ -50,14 +50,17 @@ class Backends:
         *,
         local: bool = False,
     ) -> None:
-        self._service_of, self._slices_of, self._local = service_of, slices_of, local
+        self._service_of = service_of
+        self._slices_of = slices_of
+        self._local = local
         self._known: dict[Target, Backend] = {}
         self._by_service: dict[str, set[Target]] = {}
 
     def get(self, target: Target) -> Backend:
         found = self._known.get(target)
         if found is None:
-            found = self._known[target] = Backend()
+            found = Backend()
+            self._known[target] = found
             self._by_service.setdefault(f"{target.namespace}/{target.service}", set()).add(target)
             self._fill(target, found)
         return found
@@ -113,7 +116,8 @@ def _port_name(service: Object | None, port: int | str, name: str) -> tuple[str,
 
 def _endpoints(slices: Iterable[Object], port_name: str, allowed: Callable[[IPv4Address], bool]) -> tuple[Address, ...]:
     """Return the port's ready endpoints or, if there are none, the terminating ones that still serve."""
-    ready, leaving = set[Address](), set[Address]()
+    ready = set[Address]()
+    leaving = set[Address]()
     for one in slices:
         ports = [p["port"] for p in one.get("ports") or () if (p.get("name") or "") == port_name and p.get("port")]
         for endpoint in one.get("endpoints") or () if one.get("addressType") == "IPv4" else ():

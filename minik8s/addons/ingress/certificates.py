@@ -98,7 +98,9 @@ class Certificates:
     """
 
     def __init__(self, default: TlsFiles, *, deep: bool = False) -> None:
-        self.front, self._default, self._deep = default.context(), default, deep
+        self.front = default.context()
+        self._default = default
+        self._deep = deep
         self._by_host: dict[str, ssl.SSLContext] = {}
         self._made: dict[str, tuple[str, ssl.SSLContext | BadSecret]] = {}
         self.front.sni_callback = self._choose

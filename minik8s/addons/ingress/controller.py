@@ -23,7 +23,8 @@ _REPORT_DELAY = 3.0
 #: The classes that most manifests name.
 _STAND_IN_CLASSES = ("nginx", "traefik")
 #: Events about annotations need no delay. Beyond this many, the recorder would merge them and lose names.
-_ANNOTATION_REASONS, _MAX_SIMILAR_EVENTS = (settings.IGNORED, settings.INVALID), 8
+_ANNOTATION_REASONS = (settings.IGNORED, settings.INVALID)
+_MAX_SIMILAR_EVENTS = 8
 Problem = tuple[str, str]  # (reason of the event, its message)
 
 
@@ -48,8 +49,11 @@ class IngressController:
     ):
         self._stand_in_classes = _STAND_IN_CLASSES if stand_in else ()
         self._ports = ports
-        self._controller, self._point, self._certificates = controller, point, certs
-        self.informers = informers = InformerFactory(client, transform=without_managed_fields)
+        self._controller = controller
+        self._point = point
+        self._certificates = certs
+        informers = InformerFactory(client, transform=without_managed_fields)
+        self.informers = informers
         self.ingresses = informers.informer(_API, "ingresses")
         self.classes = informers.informer(_API, "ingressclasses")
         self.services = informers.informer("v1", "services")
@@ -170,7 +174,8 @@ class IngressController:
         if auth is None:
             return
         served.waiting = not self._auth_secrets.is_known(auth.secret)
-        served.passwords = passwords = self._auth_secrets.passwords(auth)
+        passwords = self._auth_secrets.passwords(auth)
+        served.passwords = passwords
         problem = "there is no such Secret" if passwords is None else passwords.problem
         message = f"{NGINX}auth-secret: Secret {split_key(auth.secret)[1]}: {problem}"
         if not passwords:
@@ -179,7 +184,8 @@ class IngressController:
             served.settings.warnings.append((settings.INVALID, f"{message}; those users cannot log in"))
 
     async def reconcile(self, key: str) -> None:
-        ingress, served = self.ingresses.get(key), self._served.get(key)
+        ingress = self.ingresses.get(key)
+        served = self._served.get(key)
         if ingress is None:
             self._forget(key)
             return
@@ -229,7 +235,8 @@ class IngressController:
 
     def problems(self, ingress: Object) -> Iterable[Problem]:
         """Yield (reason, message) for everything that keeps part or all of the Ingress from being served."""
-        name, namespace = _class_name(ingress), ingress["metadata"]["namespace"]
+        name = _class_name(ingress)
+        namespace = ingress["metadata"]["namespace"]
         if not self.is_ours(ingress):
             if name and self.classes.get(name) is None:
                 ours = [

@@ -15,12 +15,16 @@ from minik8s.addons.ingress.routes import BadPath
 from minik8s.addons.ingress.upstream import Expiring, Pool
 
 #: Client timeouts: sending a request head, pausing in a body, idling, and leaving a response unread.
-_HEAD_SECONDS, _BODY_SECONDS, _IDLE_SECONDS, _UNREAD_SECONDS = 30.0, 60.0, 75.0, 60.0
+_HEAD_SECONDS = 30.0
+_BODY_SECONDS = 60.0
+_IDLE_SECONDS = 75.0
+_UNREAD_SECONDS = 60.0
 _MAX_HEAD = 1 << 16
 #: Limit on idle client connections; each may buffer up to the maximum head size.
 _MAX_IDLE_CLIENTS = 4096
 #: Bytes parsed at a time from input that may hold many pipelined requests.
-_PIECE, _PIECE_OF_CHUNKS = 1 << 12, 1 << 14
+_PIECE = 1 << 12
+_PIECE_OF_CHUNKS = 1 << 14
 #: Closing while the client still sends would reset the connection and lose the response.
 _LINGER_SECONDS = 1.0
 _SAFE_TO_REPEAT = frozenset((b"GET", b"HEAD", b"OPTIONS", b"PUT", b"DELETE", b"TRACE"))
@@ -68,20 +72,28 @@ class ClientProtocol(asyncio.Protocol):
     """
 
     def __init__(self, front: ProxyState, find: Find, scheme: str, port: int) -> None:
-        self._front, self._find, self._scheme, self._port = front, find, scheme, port
+        self._front = front
+        self._find = find
+        self._scheme = scheme
+        self._port = port
         self.carriers: BackendPool = front.pool
         self._parser = httptools.HttpRequestParser(self)
         self._transport: Any = None
         self._forwarded: list[bytes] = []
         self._address = ""
-        self._head, self._url = heads.Head(), b""
+        self._head = heads.Head()
+        self._url = b""
         self._reading: Exchange | None = None
         self._current: Exchange | None = None
         self._queue: deque[Exchange] = deque()
-        self._advancing = self._ending = self._unread = False
+        self._advancing = False
+        self._ending = False
+        self._unread = False
         self._holds: set[str] = set()
         self._unparsed = 0
-        self._early = self._announced = self._rest = b""
+        self._early = b""
+        self._announced = b""
+        self._rest = b""
         self._expected = 0  # bytes of the body that is being read
         self._tunnel: BackendConnection | None = None
         self.deadline = 0.0
@@ -114,7 +126,8 @@ class ClientProtocol(asyncio.Protocol):
         """
         while self._rest and not (self._ending or self.closed or "pipeline" in self._holds):
             size = max(self._expected, _PIECE)
-            piece, self._rest = self._rest[:size], self._rest[size:]
+            piece = self._rest[:size]
+            self._rest = self._rest[size:]
             self._read(piece)
         if self._ending or self.closed:
             self._rest = b""
@@ -150,7 +163,8 @@ class ClientProtocol(asyncio.Protocol):
         if not self._announced:
             # The rest is the upgraded protocol if the backend agrees; otherwise the connection closes after the
             # response.
-            self._early, self._rest = rest + self._rest, b""
+            self._early = rest + self._rest
+            self._rest = b""
             self.hold("upgrade")
             return
         # The parser treats the body as upgraded data, so a second parser reads just the body.
@@ -162,7 +176,8 @@ class ClientProtocol(asyncio.Protocol):
     def _handle_bad_request(self, error: heads.BadHead) -> None:
         """Handle a malformed request: discard further input, answer earlier requests, then send the error and close."""
         self._rest = b""
-        reading, self._reading = self._reading, None
+        reading = self._reading
+        self._reading = None
         if reading is not None and reading is self._current:
             self.abort()  # the end of its body is unknown
             reading.abandon()
@@ -209,7 +224,8 @@ class ClientProtocol(asyncio.Protocol):
     # --- the parser ---------------------------------------------------------------------------------------------
 
     def on_message_begin(self) -> None:
-        self._head, self._url = heads.Head(), b""
+        self._head = heads.Head()
+        self._url = b""
 
     def on_url(self, url: bytes) -> None:
         self._url += url
@@ -222,7 +238,8 @@ class ClientProtocol(asyncio.Protocol):
         if self._unparsed > _MAX_HEAD and len(self._url) + sum(map(len, self._head.lines)) > _MAX_HEAD:
             raise _too_long()  # else it was a body, or several requests
         self._unparsed = 0
-        self._reading = exchange = self._build_exchange()
+        exchange = self._build_exchange()
+        self._reading = exchange
         self._expected = _PIECE_OF_CHUNKS if exchange.chunked else int(self._head.length or 0)
         self._queue.append(exchange)
         if self._current is not None:
@@ -232,7 +249,8 @@ class ClientProtocol(asyncio.Protocol):
         """Validate and route the request whose headers were just parsed, and return the `Exchange` that tracks it and
         its response. Raises :class:`heads.BadHead` for an invalid request.
         """
-        head, method = self._head, self._parser.get_method()
+        head = self._head
+        method = self._parser.get_method()
         modern = self._parser.get_http_version() == "1.1"
         if method == b"CONNECT":
             raise heads.BadHead("CONNECT is not supported", 405)
@@ -250,9 +268,12 @@ class ClientProtocol(asyncio.Protocol):
             raise heads.BadHead("the path is ambiguous or contains dot segments") from None
         websocket = head.websocket
         backend, way = (found, None) if not isinstance(found, RouteAction) else (found.backend, found)
-        lines, own = head.passed(), [b"Host: " + host, b"X-Forwarded-Host: " + host]
+        lines = head.passed()
+        own = [b"Host: " + host, b"X-Forwarded-Host: " + host]
         if way is not None:
-            lines, own[0], url = changed(lines, way.request), b"Host: " + way.host, way.url
+            lines = changed(lines, way.request)
+            own[0] = b"Host: " + way.host
+            url = way.url
         framing = b"Transfer-Encoding: chunked" if chunked else b"Content-Length: " + (head.length or b"")
         if chunked or head.length is not None:
             own.append(framing)
@@ -266,9 +287,13 @@ class ClientProtocol(asyncio.Protocol):
         request = heads.join(b"%b %b HTTP/1.1" % (method, url), own, self._forwarded, lines)
         exchange = Exchange(self, backend, method, request)
         if way is not None:
-            exchange.response, exchange.refusal, exchange.timeout = way.response, way.refusal, way.timeout
+            exchange.response = way.response
+            exchange.refusal = way.refusal
+            exchange.timeout = way.timeout
             exchange.proxying = way.proxying
-        exchange.chunked, exchange.websocket, exchange.modern = chunked, websocket, modern
+        exchange.chunked = chunked
+        exchange.websocket = websocket
+        exchange.modern = modern
         exchange.repeatable = bodiless and not websocket and method in _SAFE_TO_REPEAT
         exchange.expects = modern and head.expect.lower() == b"100-continue"
         exchange.last = not modern or bool(head.upgrade) or b"close" in head.connection.lower()
@@ -287,7 +312,9 @@ class ClientProtocol(asyncio.Protocol):
             return  # its body is still to come
         self._unparsed = 0
         self.deadline = 0.0
-        exchange, self._reading, self._expected = self._reading, None, 0
+        exchange = self._reading
+        self._reading = None
+        self._expected = 0
         if exchange is not None:
             exchange.end()
 
@@ -313,7 +340,8 @@ class ClientProtocol(asyncio.Protocol):
 
     def done(self) -> None:
         """Mark the current request as answered, then start the next pipelined request or close the connection."""
-        exchange, self._current = self._current, None
+        exchange = self._current
+        self._current = None
         if exchange is None or self.closed:
             return
         for reason in ("connecting", "endpoint"):
@@ -339,7 +367,8 @@ class ClientProtocol(asyncio.Protocol):
         """Relay raw bytes between the client and the backend ``connection`` from now on, after a protocol upgrade.
         ``early`` is data that the backend sent right after its response headers.
         """
-        self._current, self._tunnel = None, connection
+        self._current = None
+        self._tunnel = connection
         self.deadline = 0.0
         if early:
             self.write(early)
@@ -398,7 +427,8 @@ class _Body:
     """Parser callbacks that forward only a request's body events."""
 
     def __init__(self, client: ClientProtocol) -> None:
-        self.on_body, self.on_message_complete = client.on_body, client.on_message_complete
+        self.on_body = client.on_body
+        self.on_message_complete = client.on_message_complete
 
 
 def _too_long() -> heads.BadHead:

@@ -12,7 +12,8 @@ from minik8s.addons.ingress.backends import Address, Backend
 #: Maximum attempts to send a request.
 _ATTEMPTS = 3
 #: How many times, and at what interval, all endpoints are retried when none accepts a connection.
-_WAITS, _WAIT_SECONDS = 12, 0.25
+_WAITS = 12
+_WAIT_SECONDS = 0.25
 #: Request body bytes buffered before a backend connection exists.
 _BODY_AHEAD = 1 << 16
 NO_ROUTE = DirectResponse(404, "no rule matches this host and path")
@@ -123,20 +124,32 @@ class Exchange:
     )
 
     def __init__(self, client: ClientConnection, backend: Backend | None, method: bytes, request: bytes) -> None:
-        self.client, self.backend, self.method, self.request = client, backend, method, request
+        self.client = client
+        self.backend = backend
+        self.method = method
+        self.request = request
         self.refusal = NO_ROUTE
         self.response: tuple[HeaderChanges, ...] = ()
         self.timeout: float | None = None
         self.proxying = DEFAULT_PROXYING
-        self._begun = self._connect_timed_out = False
+        self._begun = False
+        self._connect_timed_out = False
         self._body_size = 0
         self._timers: list[asyncio.TimerHandle | asyncio.Future[bool]] = []
-        self.chunked = self.websocket = self.repeatable = self.expects = self.last = False
+        self.chunked = False
+        self.websocket = False
+        self.repeatable = False
+        self.expects = False
+        self.last = False
         self.modern = True  # HTTP/1.1, which supports chunked encoding
-        self.complete = self.answered = self.over = False
+        self.complete = False
+        self.answered = False
+        self.over = False
         self.connection: BackendConnection | None = None
         self._waiting: list[bytes] = []
-        self._ahead = self._attempts = self._waits = 0
+        self._ahead = 0
+        self._attempts = 0
+        self._waits = 0
         self._tried: set[Address] = set()
 
     # --- from the client ----------------------------------------------------------------------------------------
@@ -165,7 +178,8 @@ class Exchange:
             self.backend = None
             self.refusal = TOO_LARGE
             return
-        connection, self.connection = self.connection, None
+        connection = self.connection
+        self.connection = None
         if connection is not None:
             connection.abort()
         self.broken(TOO_LARGE.text, TOO_LARGE.status)
@@ -215,7 +229,8 @@ class Exchange:
     def _on_timeout(self) -> None:
         """Fail the request on timeout, unless its response has already begun."""
         if not self.answered:
-            connection, self.connection = self.connection, None
+            connection = self.connection
+            self.connection = None
             if connection is not None:
                 connection.abort()
             self.refuse(504, "the route's timeout expired")

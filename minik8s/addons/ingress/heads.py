@@ -55,7 +55,8 @@ _KINDS = {
     "upgrade": Kind.UPGRADE,
     "expect": Kind.EXPECT,
 }
-_MOST_NAMES, _LONGEST_NAME = 1024, 64
+_MOST_NAMES = 1024
+_LONGEST_NAME = 64
 _HOST = re.compile(rb"[\w.~:\[\]-]+")
 
 
@@ -99,7 +100,9 @@ class Head:
         self.hosts: list[bytes] = []
         self.length: bytes | None = None
         self.coding: bytes | None = None
-        self.connection = self.upgrade = self.expect = b""
+        self.connection = b""
+        self.upgrade = b""
+        self.expect = b""
         self.client = ""
         self.secure = False
 
@@ -212,7 +215,8 @@ def plain(
     content = f"{status} {phrase}: {text}\n".encode()
     lines = [b"content-type: text/plain; charset=utf-8", b"content-length: %d" % len(content)]
     if status == HTTPStatus.NO_CONTENT:
-        lines, content = [], b""
+        lines = []
+        content = b""
     if location:
         lines.append(b"location: " + location)
     last = [b"connection: close"] if close else []

@@ -14,7 +14,8 @@ from minik8s.addons.ingress.heads import BadHead
 from minik8s.apimachinery.meta import Object
 
 #: Size of the lookup cache, and the longest URL cached.
-_REMEMBERED, _MEMORABLE = 4096, 256
+_REMEMBERED = 4096
+_MEMORABLE = 256
 #: Matches paths that need normalization before they are compared.
 _ODD = re.compile(rb"//|/\.|[%\\;#]|^[^/]")
 _SLASHES = re.compile(rb"/+")
@@ -81,7 +82,8 @@ class Routes(Generic[T]):
     """The routing table of all Ingresses, with a cache of recent lookups."""
 
     def __init__(self, hosts: dict[bytes, Paths[T]], default: T | None) -> None:
-        self._hosts, self._default = hosts, default
+        self._hosts = hosts
+        self._default = default
         self._known: dict[tuple[bytes, bytes], T | None] = {}
 
     def find(self, host: bytes, url: bytes) -> T | None:

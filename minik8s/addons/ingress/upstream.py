@@ -35,7 +35,8 @@ class BackendProtocol(asyncio.Protocol):
     """An HTTP/1.1 connection from the proxy to a backend endpoint. It handles one request and its response at a time."""
 
     def __init__(self, pool: "Pool", endpoint: Address, tls: bool = False) -> None:
-        self._pool, self.endpoint = pool, endpoint
+        self._pool = pool
+        self.endpoint = endpoint
         self.tls = tls
         self._timeouts: Timeouts | None = None
         self._blocked = False  # the backend does not read what we send
@@ -44,9 +45,16 @@ class BackendProtocol(asyncio.Protocol):
         self._exchange: Exchange | None = None
         self._tunnel: ClientConnection | None = None
         self._out: list[bytes] = []
-        self._head, self._reason = heads.Head(), b""
-        self._begun = self._bodiless = self._chunking = self._until_close = False
-        self._complete = self._poisoned = self._informational = self._paused = False
+        self._head = heads.Head()
+        self._reason = b""
+        self._begun = False
+        self._bodiless = False
+        self._chunking = False
+        self._until_close = False
+        self._complete = False
+        self._poisoned = False
+        self._informational = False
+        self._paused = False
         self._unparsed = 0
         self._timeout = RESPONSE_TIMEOUT
         self.deadline = 0.0
@@ -107,7 +115,8 @@ class BackendProtocol(asyncio.Protocol):
             exchange.client.write(self._out[0] if len(self._out) == 1 else b"".join(self._out))
             self._out.clear()
         if self._begun and exchange.websocket and self._parser.get_status_code() == 101:
-            self._exchange, self._tunnel = None, exchange.client
+            self._exchange = None
+            self._tunnel = exchange.client
             exchange.client.tunnel_to(self, early)
         elif self._complete:
             self._finish(exchange)
@@ -132,7 +141,8 @@ class BackendProtocol(asyncio.Protocol):
         self._pool.forget(self)
         if self._tunnel is not None:
             self._tunnel.close()
-        exchange, self._exchange = self._exchange, None
+        exchange = self._exchange
+        self._exchange = None
         if exchange is None:
             return
         if exc is None and self._begun and self._until_close:
@@ -165,7 +175,8 @@ class BackendProtocol(asyncio.Protocol):
         if self._complete:
             self._poisoned = True  # an extra response, which would be mistaken for the next request's
             return
-        self._head, self._reason = heads.Head(), b""
+        self._head = heads.Head()
+        self._reason = b""
 
     def on_status(self, reason: bytes) -> None:
         self._reason = reason
@@ -189,7 +200,8 @@ class BackendProtocol(asyncio.Protocol):
 
     def _begin(self, exchange: Exchange, status: int) -> None:
         """Serialize the response head for the client, with the proxy's own framing headers."""
-        head, framing = self._head, []
+        head = self._head
+        framing = []
         chunked = head.chunked
         self._bodiless = exchange.method == b"HEAD" or status in (101, 204, 304)
         self._until_close = not self._bodiless and not chunked and head.length is None
@@ -206,7 +218,8 @@ class BackendProtocol(asyncio.Protocol):
             framing.append(b"Connection: close")
         lines = changed(head.passed(), exchange.response) if exchange.response else head.passed()
         self._out.append(heads.join(b"HTTP/1.1 %d %b" % (status, self._reason), lines, framing))
-        self._begun = exchange.answered = True
+        self._begun = True
+        exchange.answered = True
         self.deadline = 0.0
         if self._bodiless and status != 101:
             self._complete = True
@@ -231,7 +244,10 @@ class BackendProtocol(asyncio.Protocol):
 
     def carry(self, exchange: Exchange) -> None:
         self._exchange = exchange
-        self._begun = self._complete = self._poisoned = self._informational = False
+        self._begun = False
+        self._complete = False
+        self._poisoned = False
+        self._informational = False
         self._unparsed = 0
         self._timeout = RESPONSE_TIMEOUT if exchange.timeout is None else exchange.timeout
         self._timeouts = exchange.proxying.timeouts
@@ -258,7 +274,8 @@ class BackendProtocol(asyncio.Protocol):
             self._restart_timeout()
 
     def _fail(self, why: str, status: int = 502) -> None:
-        exchange, self._exchange = self._exchange, None
+        exchange = self._exchange
+        self._exchange = None
         self._out.clear()
         self.abort()
         if exchange is not None:
@@ -296,7 +313,8 @@ class Pool:
 
     def __init__(self, clock: Callable[[], float], connections: set[Expiring]) -> None:
         """Create an empty pool. ``connections`` is the set of all open connections, shared with the client side."""
-        self.clock, self.connections = clock, connections
+        self.clock = clock
+        self.connections = connections
         self.failing: dict[Address, float] = {}
         self._idle: dict[tuple[Address, bool], list[BackendProtocol]] = {}
         self._connecting: set[asyncio.Task[None]] = set()
@@ -339,7 +357,8 @@ class Pool:
         task.add_done_callback(self._connecting.discard)
 
     async def _connect(self, endpoint: Address, exchange: Exchange) -> None:
-        tls, timeouts = exchange.proxying.tls, exchange.proxying.timeouts
+        tls = exchange.proxying.tls
+        timeouts = exchange.proxying.timeouts
         try:
             async with asyncio.timeout(timeouts.connect if timeouts else CONNECT_SECONDS):
                 _, connection = await asyncio.get_running_loop().create_connection(

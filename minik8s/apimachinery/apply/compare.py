@@ -21,7 +21,8 @@ def compare(old: dict[str, Any], new: dict[str, Any], shape: Shape) -> tuple[Fie
 
 
 def _map(old: dict[str, Any], new: dict[str, Any], shape: Shape, changed: FieldSet, removed: FieldSet) -> None:
-    known, typed = 0, shape.kind != DEDUCE
+    known = 0
+    typed = shape.kind != DEDUCE
     for name, after in new.items():
         before = old.get(name, MISSING)
         if before is not MISSING:
@@ -169,13 +170,15 @@ def _list(before: list[Any], after: list[Any], shape: Shape, changed: FieldSet, 
     """Record in ``changed`` and ``removed`` how two lists differ, matching their elements by key. Elements that share a
     key are compared together, as one value.
     """
-    old, new = _by_identity(before, shape), _by_identity(after, shape)
+    old = _by_identity(before, shape)
+    new = _by_identity(after, shape)
     element = shape.element
     assert element is not None
     for step, items in new.items():
         were = old.get(step, ())
         if len(items) == 1 and len(were) <= 1:
-            item, was = items[0], were[0] if were else MISSING
+            item = items[0]
+            was = were[0] if were else MISSING
             if was is MISSING or not (was is item or was == item):
                 _element(step, was, item, shape, changed, removed)
         elif len(items) > 1 and len(were) > 1:

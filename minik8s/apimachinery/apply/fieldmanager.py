@@ -191,7 +191,8 @@ class FieldManager:
         return _with_entries(merged, managed.encode(owners))
 
     def _check(self, config: Object) -> None:
-        given_version, given_kind = str(config.get("apiVersion") or ""), str(config.get("kind") or "")
+        given_version = str(config.get("apiVersion") or "")
+        given_kind = str(config.get("kind") or "")
         if (given_version, given_kind) != (self.api_version, self.kind):
             gvk = f"{given_version if '/' in given_version else '/' + given_version}, Kind={given_kind}"
             raise errors.bad_request(f"invalid object type: {gvk}")
@@ -302,7 +303,8 @@ class FieldManager:
         for owned in owners.values():
             by_version.setdefault(owned.api_version, []).append(owned.fields)
         for at, sets in by_version.items():
-            there, rest = self._between(merged, version, at), self._between(pruned, version, at)
+            there = self._between(merged, version, at)
+            rest = self._between(pruned, version, at)
             if there is None or rest is None:
                 continue
             shape = there[1]
@@ -340,7 +342,8 @@ class _Changes:
 
     def __init__(self, fields: FieldManager, old: Object, new: Object) -> None:
         self._manager = fields
-        self._old, self._new = old, new
+        self._old = old
+        self._new = new
         self._found: dict[str, tuple[FieldSet, FieldSet] | None] = {}
 
     def known(self, version: str) -> bool:
@@ -392,7 +395,8 @@ def _without_owners(obj: Object) -> Object:
 
 def _same_content(old: Object, new: Object) -> bool:
     """Report whether two objects are equal apart from managedFields. Unlike ``==``, this distinguishes 1 from true."""
-    old, new = _without_owners(old), _without_owners(new)
+    old = _without_owners(old)
+    new = _without_owners(new)
     return old == new and (orjson.dumps(old) == orjson.dumps(new) or same(old, new))
 
 

@@ -129,11 +129,13 @@ def union(a: FieldSet, b: FieldSet) -> FieldSet:
 
 
 def _merged(a: FieldSet, b: FieldSet) -> FieldSet:
-    out, grown = a, False
+    out = a
+    grown = False
     for step, theirs in b.items():
         ours = a.get(step)
         if ours is None:
-            joined, grown = theirs, True
+            joined = theirs
+            grown = True
         else:
             joined = _joined(ours, theirs)
         if joined is not ours:
@@ -158,7 +160,8 @@ def difference(a: FieldSet, b: FieldSet) -> FieldSet:
     out = a
     # Iterate over the smaller set: a write may touch thousands of fields while many managers own a few each.
     for step in a if len(a) < len(b) else b:
-        ours, theirs = a.get(step), b.get(step)
+        ours = a.get(step)
+        theirs = b.get(step)
         if ours is None or theirs is None:
             continue
         left = None if step == SELF else _reduced(ours, theirs)

@@ -12,7 +12,8 @@ from minik8s.apimachinery.apply.element import ElementError, json_text
 from minik8s.apimachinery.apply.fieldset import FieldSet
 from minik8s.apimachinery.errors import quote
 
-APPLY, UPDATE = "Apply", "Update"
+APPLY = "Apply"
+UPDATE = "Update"
 MAX_UPDATERS = 10
 ANCIENT = "ancient-changes"
 BEFORE_FIRST_APPLY = "before-first-apply"
@@ -77,7 +78,8 @@ def decode(entries: list[dict[str, Any]], *, trusted: bool = False) -> Managed:
     """
     managed: Managed = {}
     for i, entry in enumerate(entries):
-        operation, api_version = entry.get("operation"), entry.get("apiVersion")
+        operation = entry.get("operation")
+        api_version = entry.get("apiVersion")
         if operation != UPDATE and operation != APPLY:
             raise ManagedFieldsError("operation must be `Apply` or `Update`")
         if not api_version:
@@ -148,7 +150,8 @@ def capped(managed: Managed, limit: int = MAX_UPDATERS) -> Managed:
     for updater in updaters:
         if surplus <= 0:
             break
-        version, time = managed[updater].api_version, managed[updater].time
+        version = managed[updater].api_version
+        time = managed[updater].time
         bucket = manager_of(ANCIENT, UPDATE, version, "")
         if updater == oldest.setdefault(version, updater):
             continue

@@ -64,7 +64,8 @@ def _merge_lists(live: list[Any], config: list[Any], shape: Shape) -> list[Any]:
         out.append(merge(present.get(step, MISSING), wanted[step], element))
 
     steps = list(wanted)
-    left = right = 0
+    left = 0
+    right = 0
     while left < len(live_steps) or right < len(steps):
         here = live_steps[left] if left < len(live_steps) else None
         there = steps[right] if right < len(steps) else None
@@ -73,7 +74,9 @@ def _merge_lists(live: list[Any], config: list[Any], shape: Shape) -> list[Any]:
             left += 1
         elif here is not None and there is not None and here == there:
             take(here)
-            left, right, awaited = left + 1, right + 1, next(shared, None)
+            left = left + 1
+            right = right + 1
+            awaited = next(shared, None)
         elif here is not None and there is not None and awaited is not None and awaited != here:
             left += 1  # in both lists, but the configuration puts another element first
         else:

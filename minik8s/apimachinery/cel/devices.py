@@ -77,7 +77,8 @@ def device_variable(driver: str, device: Object) -> Object:
     """Convert a ResourceSlice device to the value of the ``device`` variable. Raises EvaluationError for an invalid
     device.
     """
-    attributes, capacity = _Domains(), _Domains()
+    attributes = _Domains()
+    capacity = _Domains()
     for name, attribute in (device.get("attributes") or {}).items():
         domain, _, own = name.rpartition("/")
         attributes.setdefault(domain or driver, {})[own] = _value(attribute)

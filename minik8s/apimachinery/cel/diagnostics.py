@@ -40,7 +40,9 @@ def format_checker_error(text: str, expression: str) -> str:
     lines = expression.split("\n")
 
     def reworded(found: re.Match[str]) -> str:
-        line, column, what = int(found[1]), int(found[2]), found[3]
+        line = int(found[1])
+        column = int(found[2])
+        what = found[3]
         for pattern, words in _REWORDED:
             what = pattern.sub(words, what)
         what = strip_packages(what)
@@ -72,7 +74,8 @@ def _with_receiver(what: str, before: str) -> str:
     if not before.rstrip().removesuffix(call[1]).rstrip().endswith("."):
         return what
     end = _first_comma(call[2])
-    receiver, rest = call[2][:end], call[2][end:].removeprefix(", ")
+    receiver = call[2][:end]
+    rest = call[2][end:].removeprefix(", ")
     return f"found no matching overload for '{call[1]}' applied to '{receiver}.({rest})'"
 
 

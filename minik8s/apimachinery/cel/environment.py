@@ -54,7 +54,8 @@ class Pool:
         enables ``cel.bind``, which upstream offers only to device selectors.
         """
         self._descriptors = descriptors
-        self._making, self._more = making, ", {name: bindings}" if bindings else ""
+        self._making = making
+        self._more = ", {name: bindings}" if bindings else ""
         self._environments: dict[tuple[Declared, bool], Any] = {}
         self._names = {text: f"_{place}" for place, text in enumerate(dict.fromkeys((*types, "dyn")))} if types else {}
 

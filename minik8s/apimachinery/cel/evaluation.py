@@ -198,7 +198,8 @@ class _Builder:
 
     def choose(self, condition: Node, yes: Node, no: Node) -> Piece:
         test, cost = self.piece(condition)
-        then, otherwise = _with_cost(self.piece(yes)), _with_cost(self.piece(no))
+        then = _with_cost(self.piece(yes))
+        otherwise = _with_cost(self.piece(no))
 
         def run(frame: Frame) -> Any:
             value = test(frame)
@@ -225,7 +226,8 @@ class _Builder:
         self._places = {**outer, node.accumulator: accumulator}
         result, last = self.piece(node.result)
         self._places = outer
-        enter, pairs = _entering(body, places), bool(node.second)
+        enter = _entering(body, places)
+        pairs = bool(node.second)
 
         def run_fold(frame: Frame) -> Any:
             items = values(frame)

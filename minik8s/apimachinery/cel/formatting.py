@@ -60,9 +60,11 @@ def parse_duration(text: str) -> Duration | None:
         return Duration(0)
     if len(text) > 100 or not _DURATION(text):
         return None
-    total, at = 0, int(text[0] in "+-")
+    total = 0
+    at = int(text[0] in "+-")
     while part := _PART(text, at):
-        total, at = total + int(Decimal(part[1]) * _UNITS[part[2]]), part.end()
+        total = total + int(Decimal(part[1]) * _UNITS[part[2]])
+        at = part.end()
     return duration(-total if text[0] == "-" else total)
 
 

@@ -23,7 +23,8 @@ from minik8s.apimachinery.cel.values import Duration, Struct, Timestamp, type_na
 
 _Field = descriptor_pb2.FieldDescriptorProto
 #: Limits on the object types in one expression: their number and their depth. Types beyond them stay undeclared.
-_MOST, _DEEPEST = 500, 50
+_MOST = 500
+_DEEPEST = 50
 _ANY: Final = (_Field.TYPE_MESSAGE, ".google.protobuf.Value")
 _PATCH: Final = {**dict.fromkeys(("op", "path", "from"), (_Field.TYPE_STRING, "")), "value": _ANY}
 

@@ -89,7 +89,9 @@ class Types:
             return "dyn"
         if schema.get("x-kubernetes-embedded-resource"):
             schema = as_resource(schema)
-        kind, items, extra = schema.get("type"), schema.get("items"), schema.get("additionalProperties")
+        kind = schema.get("type")
+        items = schema.get("items")
+        extra = schema.get("additionalProperties")
         if kind == "array":
             inner = self._of(items) if isinstance(items, dict) else ""
             return f"list<{inner}>" if inner else ""
@@ -106,7 +108,8 @@ class Types:
         message = descriptor_pb2.DescriptorProto()
         message.options.deprecated_legacy_json_field_conflicts = True  # see `_field`
         for name, schema in properties.items():
-            identifier, kind = self._name(name), self._of(schema)
+            identifier = self._name(name)
+            kind = self._of(schema)
             if identifier and kind:
                 _add(message, identifier, kind)
                 if name in RESERVED and identifier != name:  # a reserved word needs no escape after a dot
@@ -128,7 +131,8 @@ def _add(message: Any, name: str, kind: str) -> None:
     _field(entry, "key", "string")
     _field(entry, "value", inner[:-1].partition(",")[2])
     field = message.field.add(name=name, json_name=name, number=len(message.field) + 1, type=_Field.TYPE_MESSAGE)
-    field.label, field.type_name = _Field.LABEL_REPEATED, entry_name
+    field.label = _Field.LABEL_REPEATED
+    field.type_name = entry_name
 
 
 def _field(message: Any, name: str, kind: str, repeated: bool = False) -> None:
@@ -151,7 +155,9 @@ def view(schema: Object) -> View | None:
     """Return a function that converts JSON values of this schema to CEL values, or None if no conversion is needed."""
     if schema.get("x-kubernetes-int-or-string"):
         return None
-    kind, items, extra = schema.get("type"), schema.get("items"), schema.get("additionalProperties")
+    kind = schema.get("type")
+    items = schema.get("items")
+    extra = schema.get("additionalProperties")
     if kind == "number":
         return lambda value: float(value) if type(value) is int else value
     if kind == "string":

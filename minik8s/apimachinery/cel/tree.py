@@ -155,7 +155,8 @@ class Reader:
         return Select(self.node(known[1]), name, 3 in known)
 
     def call(self, data: bytes) -> Node:
-        function, arguments = "", []
+        function = ""
+        arguments = []
         for number, _, value in wire(data):
             if number == 2:
                 function = value.decode()

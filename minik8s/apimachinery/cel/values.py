@@ -23,7 +23,8 @@ MIN_INT = -(1 << 63)
 MAX_UINT = (1 << 64) - 1
 
 #: The first and the last second that a timestamp can name: the years 1 to 9999.
-_FIRST, _LAST = -62135596800, 253402300799
+_FIRST = -62135596800
+_LAST = 253402300799
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 

@@ -45,7 +45,8 @@ class _Limits:
     """Enforces the limits on the bytes that a patch copies and the list elements that it shifts."""
 
     def __init__(self) -> None:
-        self._size = self._moved = 0
+        self._size = 0
+        self._moved = 0
 
     def move(self, elements: int) -> None:
         self._moved += elements
@@ -146,7 +147,8 @@ def _lacks_member(document: Json, path: list[str]) -> bool:
 def _set(document: Json, path: list[str], value: Json, spent: _Limits, *, insert: bool) -> Json:
     if not path:
         return value
-    container, token = _get(document, path[:-1]), path[-1]
+    container = _get(document, path[:-1])
+    token = path[-1]
     if isinstance(container, dict):
         if not insert and token not in container:
             raise _missing(path)
@@ -167,7 +169,8 @@ def _set(document: Json, path: list[str], value: Json, spent: _Limits, *, insert
 def _remove(document: Json, path: list[str], spent: _Limits) -> tuple[Json, Json]:
     if not path:
         raise PatchError("remove operation: the whole document cannot be removed", code=422)
-    container, token = _get(document, path[:-1]), path[-1]
+    container = _get(document, path[:-1])
+    token = path[-1]
     if isinstance(container, dict) and token in container:
         return document, container.pop(token)
     if isinstance(container, list):

@@ -268,7 +268,8 @@ def _merge_ordered_lists(original: dict[str, Json], patch: dict[str, Json], sche
     for key in [k for k in patch if k.startswith(_ORDER)]:
         order = patch.pop(key)
         name = _directed_field(key, _ORDER, _BAD_ORDER)
-        live, change = original.get(name), patch.pop(name, None)
+        live = original.get(name)
+        change = patch.pop(name, None)
         for value in (order, live, change):
             if value is not None and not isinstance(value, list):
                 raise PatchError(f"expected a []interface {{}}, but received a {_go_type(value)}")
@@ -311,7 +312,8 @@ def _ordered(merged: list[Json], patch_order: list[Json], live_order: list[Json]
     Elements that occur in ``patch_order`` follow that order, and the others follow ``live_order``. The two groups
     are interleaved by their positions in the live list. ``key`` is the merge key, or "" for a list of scalars.
     """
-    wanted, live = _positions(patch_order, key), _positions(live_order, key)
+    wanted = _positions(patch_order, key)
+    live = _positions(live_order, key)
 
     def position(order: dict[str, int], value: Json) -> int:
         return order.get(repr(_identity(value, key)), -1)
@@ -319,7 +321,8 @@ def _ordered(merged: list[Json], patch_order: list[Json], live_order: list[Json]
     named = sorted((v for v in merged if position(wanted, v) >= 0), key=lambda v: position(wanted, v))
     others = sorted((v for v in merged if position(wanted, v) < 0), key=lambda v: position(live, v))
     out: list[Json] = []
-    i = j = 0
+    i = 0
+    j = 0
     while i < len(others) and j < len(named):
         if 0 <= position(live, others[i]) < position(live, named[j]):
             out.append(others[i])

@@ -33,7 +33,9 @@ def _maps(current: Map, modified: Map, owned: Map, schema: Schema, *, retain: bo
         if key not in current or type(current[key]) is not type(wanted):
             patch[key] = wanted
             continue
-        had, mine, field = current[key], owned.get(key), field_of(schema, key)
+        had = current[key]
+        mine = owned.get(key)
+        field = field_of(schema, key)
         if isinstance(wanted, dict):
             _map(patch, key, had, wanted, mine if isinstance(mine, dict) else {}, schema, field)
         elif isinstance(wanted, list):
@@ -90,7 +92,8 @@ def _merging_maps(
     patch: Map, key: str, had: list[Json], wanted: list[Json], mine: list[Json], schema: Schema, field: Field
 ) -> None:
     merge_key = field.merge_key
-    current, owned = _by_key(had, merge_key), _by_key(mine, merge_key)
+    current = _by_key(had, merge_key)
+    owned = _by_key(mine, merge_key)
     changes: list[Any] = []
     for name, element in _by_key(wanted, merge_key).items():
         if name not in current:

@@ -115,7 +115,8 @@ def decode_typed(value: dict[str, Any], resource: Resource, *, kind: tuple[str, 
     schema = schema_of_kind(group, version, expected)
     assert schema is not None, f"no schema for {api_version} {expected}"
     obj, unknown = decode(schema, value)
-    obj["apiVersion"], obj["kind"] = api_version, expected
+    obj["apiVersion"] = api_version
+    obj["kind"] = expected
     return Decoded(obj, [f"unknown field {quote(path)}" for path in unknown])
 
 

@@ -107,7 +107,8 @@ def definition(name: str) -> Schema:
     if node is None:
         package, short = name.rsplit(".", 2)[1:]
         # Cache the node before building its fields, because types can be recursive.
-        node = _nodes[name] = Schema("object", f"{package}.{short}")
+        node = Schema("object", f"{package}.{short}")
+        _nodes[name] = node
         node.name = name
         _fill(node, _parse(name))
     return node

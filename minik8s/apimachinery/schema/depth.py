@@ -23,7 +23,8 @@ def too_many(value: Any, text: bytes | None = None) -> bool:
     """Report whether a value has more than ``MAX_OBJECTS`` objects. Passing its JSON as ``text`` enables a fast path."""
     if text is not None and text.count(b"{") <= MAX_OBJECTS:
         return False
-    count, left = 0, [value]
+    count = 0
+    left = [value]
     while left and count <= MAX_OBJECTS:
         item = left.pop()
         if type(item) is dict:

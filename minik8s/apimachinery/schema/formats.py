@@ -49,7 +49,10 @@ def _parse(text: str, layout: str) -> tuple[str, str]:
 
 
 def _out_of_range(seconds: str) -> str:
-    month, day, hour, minute = int(seconds[5:7]), int(seconds[8:10]), int(seconds[11:13]), int(seconds[14:16])
+    month = int(seconds[5:7])
+    day = int(seconds[8:10])
+    hour = int(seconds[11:13])
+    minute = int(seconds[14:16])
     if not 1 <= month <= 12:
         return "month"
     if not 1 <= day <= 31 or (hour < 24 and minute < 60 and int(seconds[17:19]) < 60):
@@ -59,7 +62,8 @@ def _out_of_range(seconds: str) -> str:
 
 def _error_message(text: str, layout: str) -> str:
     """Return the error of Go's time.Parse, which names the first part of the layout that does not match."""
-    rest, expected = text, layout[19:]
+    rest = text
+    expected = layout[19:]
     for part, pattern in _LAYOUT:
         match = re.match(pattern, rest)
         if not match:

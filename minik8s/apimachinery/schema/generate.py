@@ -67,7 +67,8 @@ def _facts() -> dict[str, dict[str, tuple[str, str]]]:
         if line.startswith("#"):
             continue
         name, cells = line.split(": ", 1)
-        fields = facts[name] = {}
+        fields = {}
+        facts[name] = fields
         for cell in cells.split():
             field, _, go = cell.partition("=")
             mark = field[-1] if field[-1] in "?!-" else ""
@@ -183,7 +184,8 @@ def generate() -> dict[str, Any]:
     """Build the file's content: ``kinds`` maps "group/version/Kind" to a definition name, ``definitions`` maps that to
     its compact form.
     """
-    source, facts = load(), _facts()
+    source = load()
+    facts = _facts()
     kinds = {
         f"{g['group']}/{g['version']}/{g['kind']}": name
         for name, schema in source.items()
@@ -192,7 +194,8 @@ def generate() -> dict[str, Any]:
     wanted = {(r.group, r.version, r.kind) for r in RESOURCES} | set(MORE_KINDS)
     wanted |= {(r.group, r.version, r.list_kind) for r in RESOURCES}
     roots = {"/".join(w): kinds["/".join(w)] for w in sorted(wanted) if "/".join(w) in kinds}
-    todo, definitions = list(roots.values()), {}
+    todo = list(roots.values())
+    definitions = {}
     while todo:
         name = todo.pop()
         if name not in definitions and name not in _SPECIAL:

@@ -117,7 +117,8 @@ def facts(schemas: dict[str, Any], types: dict[str, list[Field]], off: frozenset
     """
     for definition in sorted(schemas.keys() & types.keys()):
         schema = schemas[definition]
-        properties, required = schema.get("properties", {}), set(schema.get("required", ()))
+        properties = schema.get("properties", {})
+        required = set(schema.get("required", ()))
         cells = []
         for field in sorted(whole(definition, types), key=lambda f: f.name):
             if field.name in properties:
@@ -157,7 +158,8 @@ def _cell(field: Field, schema: dict[str, Any], required: bool) -> str:
 
 def main(gates: str, folders: Iterable[str]) -> int:
     types = {name: fields for folder in folders for name, fields in read(Path(folder)).items()}
-    schemas, off = load(), gates_off(Path(gates))
+    schemas = load()
+    off = gates_off(Path(gates))
     _write(facts(schemas, types, off))
     # Only now can the definitions reachable from the served kinds be computed.
     served = generate.generate()["definitions"]

@@ -54,7 +54,8 @@ class LocalCloud:
     name = "local"
 
     def __init__(self, pools: str, node_networks: str = "", routers: str = "", instances: str = "") -> None:
-        nodes, ours = by_family(node_networks), by_family(routers)
+        nodes = by_family(node_networks)
+        ours = by_family(routers)
         self._families: dict[str, _Family] = {}
         for version, pool in by_family(pools).items():
             network = ipaddress.ip_network(nodes[version]) if version in nodes else None
@@ -78,7 +79,8 @@ class LocalCloud:
         return [{"ip": str(await self._ensure_address(family, service, nodes))} for family in served]
 
     async def _ensure_address(self, family: _Family, service: Object, nodes: Sequence[Object]) -> Address:
-        spec, wish = service["spec"], service["spec"].get("loadBalancerIP") or ""
+        spec = service["spec"]
+        wish = service["spec"].get("loadBalancerIP") or ""
         if family.nodes is None:
             _may_listen(spec.get("ports") or ())
         points = ((service.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()

@@ -26,7 +26,8 @@ log = logging.getLogger(__name__)
 _TEN_YEARS = datetime.timedelta(days=3650)
 _ONE_YEAR = 365 * 86_400.0
 #: A CA is renewed with less than 30 days left, a certificate with less than a third of its lifetime.
-_CA_MIN_REMAINING, _RENEW_DIVISOR = datetime.timedelta(days=30), 3
+_CA_MIN_REMAINING = datetime.timedelta(days=30)
+_RENEW_DIVISOR = 3
 #: Backdating, to allow for clock skew between hosts.
 _SKEW = datetime.timedelta(minutes=5)
 

@@ -167,7 +167,8 @@ def renew(home: Home, content: dict[str, Any]) -> None:
     save(home.kubeconfigs / OWN_KUBECONFIG, content)
     changed = [pair for pair in zip(before, _credentials(_encode(content)), strict=False) if len(set(pair)) > 1]
     for file in _user_files() if changed else ():
-        text = renewed = file.read_bytes()
+        text = file.read_bytes()
+        renewed = text
         for old, new in changed:
             renewed = renewed.replace(old, new)
         if renewed != text:

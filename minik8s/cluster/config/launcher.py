@@ -57,7 +57,8 @@ class ClusterConfigFile:
         if has_hollow_nodes and not system.LINUX and options.nodes is None and config.nodes is None:
             options.nodes = 0
         if options.nodes is not None:  # --nodes N keeps the file's first N nodes
-            kept = options.settings["names"] = options.settings["names"][: options.nodes]
+            kept = options.settings["names"][: options.nodes]
+            options.settings["names"] = kept
             options.settings["published"] = [way for way in options.settings["published"] if way[3] in kept]
         if options.settings["proxy"] == "nftables" and shutil.which("nft") is None:
             raise ClusterError("networking.kubeProxyMode: nftables needs the command nft (Debian package nftables)")
@@ -102,7 +103,8 @@ def _check_names(options: UpOptions) -> None:
     home = Home(options.name, options.parent)
     if not home.exists():
         return
-    before, names = Spec.load(home).all_node_names, options.settings["names"]
+    before = Spec.load(home).all_node_names
+    names = options.settings["names"]
     if before[: len(names)] != names[: len(before)]:
         raise ClusterError(
             f"cluster {home.name} has nodes {', '.join(before)}; nodes are not renamed: start over with "

@@ -32,7 +32,8 @@ def of(config: Cluster, cluster: str, folder: Path) -> Settings:
         flags.setdefault("kubelet", []).append(f"--machine-registries={','.join(config.registries)}")
     flags["upstream"] = _switches("feature-gates", config.featureGates)
     flags["upstream-apiserver"] = _switches("runtime-config", config.runtimeConfig)
-    about, divided = {}, any(node.role == "worker" for node in nodes)
+    about = {}
+    divided = any(node.role == "worker" for node in nodes)
     for name, node in zip(names, nodes, strict=True):
         _check_unique(name, node)
         about[name] = _labels_and_taints(node, divided=divided)
@@ -94,7 +95,8 @@ def _labels_and_taints(node: Node, *, divided: bool) -> dict[str, Any]:
     """Return a node's labels and taints. If the cluster has workers (``divided``), control-plane nodes get the
     NoSchedule taint, unless they have ``taints``, even empty ones.
     """
-    labels, taints = dict(node.labels), [taint.model_dump(exclude_defaults=True) for taint in node.taints]
+    labels = dict(node.labels)
+    taints = [taint.model_dump(exclude_defaults=True) for taint in node.taints]
     for name in ("zone", "region"):
         if value := getattr(node, name):
             labels[f"topology.kubernetes.io/{name}"] = value
@@ -143,7 +145,8 @@ def _flags(given: dict[str, str], folder: Path) -> list[str]:
 
 
 def _published(nodes: list[Node], names: list[str]) -> list[list[Any]]:
-    found, taken = [], set[tuple[str, int]]()
+    found = []
+    taken = set[tuple[str, int]]()
     for name, node in zip(names, nodes, strict=True):
         for port in node.extraPortMappings:
             if (port.protocol, port.hostPort) in taken:

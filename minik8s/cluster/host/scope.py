@@ -50,7 +50,8 @@ def cgroup_of(pid: int) -> list[str]:
 
 def _own_unit(home: Home, pid: int) -> tuple[str, str] | None:
     """Return the cluster's scope or boot service that contains the process, and the path of its cgroup inside that unit."""
-    path, stem = cgroup_of(pid), unit_stem(home)
+    path = cgroup_of(pid)
+    stem = unit_stem(home)
     for depth, name in enumerate(path):
         if name in (f"{stem}.scope", f"{stem}.service"):
             return name, "".join(f"/{part}" for part in path[depth + 1 :])
@@ -75,7 +76,9 @@ class Move:
     """
 
     def __init__(self, home: Home, pid: int) -> None:
-        self._home, self._pid, self._user = home, pid, outer_user()
+        self._home = home
+        self._pid = pid
+        self._user = outer_user()
         self._scope = f"{unit_stem(home)}.scope"
         self._wanted = os.environ.get(VARIABLE) != "no" and _systemd_manages_us() and not _own_unit(home, pid)
         self._error = ""
@@ -168,7 +171,8 @@ class Move:
         return call is None or (bool(call.communicate()[1]) and call.returncode != 0)
 
     def _failure_note(self) -> str:
-        lost, remedy = "the cluster may stop when this terminal or session ends", "install dbus"
+        lost = "the cluster may stop when this terminal or session ends"
+        remedy = "install dbus"
         if self._user:
             remedy = f"install dbus-user-session and run: sudo loginctl enable-linger {self._user_name()}"
         return f"{lost}: it got no systemd scope ({self._error}); {remedy}"

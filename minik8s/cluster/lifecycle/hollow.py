@@ -12,14 +12,16 @@ from minik8s.cluster.processes.health import HealthClient
 from minik8s.cluster.spec import Spec
 from minik8s.kubeclient import ApiError, Client
 
-_POLL_SECONDS, _REQUEST_TIMEOUT = 0.2, 60.0
+_POLL_SECONDS = 0.2
+_REQUEST_TIMEOUT = 60.0
 
 
 async def await_nodes(
     spec: Spec, home: Home, plan: Plan, client: Client, deadline: Deadline, progress: Progress
 ) -> None:
     """Wait until every hollow node has registered and runs its pods, then delete the Nodes beyond the wanted number."""
-    total, health = spec.hollow_nodes, HealthClient(home)
+    total = spec.hollow_nodes
+    health = HealthClient(home)
     processes = [process for process in plan.processes if process.name in spec.hollow_processes]
     async with progress.spinning("waiting for the hollow nodes"):
         while True:

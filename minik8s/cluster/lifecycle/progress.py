@@ -24,7 +24,8 @@ class Progress:
         self._terminal = self._stream.isatty()
         self._quiet = quiet
         self._began = self._updated = time.monotonic()
-        self._status = self._logged = ""
+        self._status = ""
+        self._logged = ""
 
     def _print(self, text: str, end: str = "\n") -> None:
         if not self._quiet:
@@ -50,7 +51,8 @@ class Progress:
         self._status, now = text, time.monotonic()
         due = not self._logged or now - self._updated >= _LOG_INTERVAL
         if log and not self._terminal and text != self._logged and due:
-            self._logged, self._updated = text, now
+            self._logged = text
+            self._updated = now
             self.note(text)
 
     def _clear(self) -> None:

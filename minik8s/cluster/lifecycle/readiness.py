@@ -168,7 +168,8 @@ async def all_healthy(
     from minik8s.cluster.processes.health import HealthClient
 
     health = HealthClient(home)
-    waiting, began = processes, time.monotonic()
+    waiting = processes
+    began = time.monotonic()
     while True:
         answers = await asyncio.gather(*(health.ask(p, _REQUEST_TIMEOUT) for p in waiting))
         waiting = [p for p, answer in zip(waiting, answers, strict=True) if answer != "ok" and p.name not in excused]

@@ -40,7 +40,8 @@ _NAME = re.compile(r"[A-Za-z0-9][-._A-Za-z0-9]{0,62}")
 _NEVER_RESTORED = ("masterleases/", "leases/kube-system/", "leases/kube-node-lease/")
 _PODS = 2  # the sort rank of pods: last
 #: Limits of one transaction, below the store's defaults of 128 operations and 1.5 MB.
-_OPERATIONS, _BYTES = 100, 1 << 20
+_OPERATIONS = 100
+_BYTES = 1 << 20
 #: Retries when another writer changes an object between our read and our write.
 _ATTEMPTS = 20
 
@@ -78,7 +79,8 @@ def restored_value(key: str, then: bytes | None, now: bytes | None) -> bytes | N
 
 
 def _pod(then: bytes, now: bytes | None) -> bytes | None:
-    saved, current = _parsed(then), _parsed(now)
+    saved = _parsed(then)
+    current = _parsed(now)
     if not saved or "deletionTimestamp" in saved["metadata"]:
         return then if not saved else None
     if _has_ended(saved):
@@ -101,7 +103,8 @@ def _has_ended(pod: dict[str, Any]) -> bool:
 
 def _with_status_of(then: bytes, now: bytes) -> bytes:
     """Return the saved object with the current status, or ``now`` itself if nothing else differs."""
-    saved, current = _parsed(then), _parsed(now)
+    saved = _parsed(then)
+    current = _parsed(now)
     if not saved or not current:
         return then
     merged = {**saved, "status": current.get("status", {})}
@@ -140,8 +143,11 @@ def changes(saved: Snapshot, present: dict[str, tuple[bytes, int]]) -> list[list
     create extra ones. Within a step, namespaces and CRDs precede their contents and owners precede dependents, which
     the garbage collector would otherwise delete as orphans.
     """
-    first, going, last = list[Change](), list[Change](), list[Change]()
-    making, late = list[tuple[Change, bool]](), set[str]()
+    first = list[Change]()
+    going = list[Change]()
+    last = list[Change]()
+    making = list[tuple[Change, bool]]()
+    late = set[str]()
     for key in sorted({*saved, *present}, key=_order):
         now, revision = present.get(key, (None, 0))
         value = restored_value(key, saved.get(key), now)
@@ -169,7 +175,8 @@ def _generations(made: list[Change]) -> dict[str, int]:
     sorter = TopologicalSorter({_uid(obj): _owners(obj) for obj in objects.values()})
     with contextlib.suppress(CycleError):
         sorter.prepare()
-    generation, found = 0, dict[str, int]()
+    generation = 0
+    found = dict[str, int]()
     while ready := sorter.get_ready():
         found.update(dict.fromkeys(ready, generation))
         sorter.done(*ready)
@@ -194,7 +201,8 @@ def store(home: Home, member: str = "") -> "Client":
     from minik8s.componentbase.kubeconfigfile import ConfigError
     from minik8s.kubeclient import Client, Config
 
-    spec, pki = Spec.load(home), home.pki
+    spec = Spec.load(home)
+    pki = home.pki
     if not spec.members:
         raise ClusterError(f"cluster {home.name} uses an external etcd: use etcdctl snapshot save")
     address = f"https://127.0.0.1:{spec.port(f'{member or spec.members[0]}/client')}"
@@ -232,7 +240,8 @@ def _batches(step: list[Change]) -> Iterator[list[Change]]:
         weight = len(change.key) + len(change.value or b"")
         if batch and (len(batch) == _OPERATIONS or size + weight > _BYTES):
             yield batch
-            batch, size = [], 0
+            batch = []
+            size = 0
         batch.append(change)
         size += weight
     if batch:
@@ -258,7 +267,8 @@ async def _write(client: "Client", batch: list[Change], saved: Snapshot) -> None
 
 
 async def _commit(client: "Client", batch: list[Change]) -> bool:
-    compare, success = [], []
+    compare = []
+    success = []
     for change in batch:
         key = _encoded(change.key.encode())
         compare.append({"key": key, "target": "MOD", "result": "EQUAL", "modRevision": str(change.revision)})

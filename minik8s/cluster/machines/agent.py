@@ -65,7 +65,8 @@ async def _sync_routes(home: Home, client: Client, nodes: Informer, here: Joined
     changed = asyncio.Event()
     nodes.on_any(lambda _: changed.set())
     await nodes.wait_synced()
-    known, told = None, list[str]()
+    known = None
+    told = list[str]()
     while True:
         changed.clear()
         spec = Spec.load(home)
@@ -74,7 +75,8 @@ async def _sync_routes(home: Home, client: Client, nodes: Informer, here: Joined
             known = None
         elif found != known:
             try:
-                problems, known = await asyncio.to_thread(routing.apply, spec, found), found
+                problems = await asyncio.to_thread(routing.apply, spec, found)
+                known = found
                 if found.encrypted and here:
                     await _publish_wireguard_peer(home, client, nodes, spec.node_names[0], here["first"])
                 if found.encrypted:
@@ -100,13 +102,13 @@ class JoinController:
     """
 
     def __init__(self, home: Home, client: Client, informers: InformerFactory, nodes: Informer) -> None:
-        self._home, self._nodes = home, nodes
+        self._home = home
+        self._nodes = nodes
         self._requests = informers.informer(_CSR, "certificatesigningrequests")
-        self._api, self._csrs = client.resource("v1", "nodes"), client.resource(_CSR, "certificatesigningrequests")
-        self._approving, self._leaving = (
-            Controller("request", self._approve),
-            Controller("node", self._delete_if_leaving),
-        )
+        self._api = client.resource("v1", "nodes")
+        self._csrs = client.resource(_CSR, "certificatesigningrequests")
+        self._approving = Controller("request", self._approve)
+        self._leaving = Controller("node", self._delete_if_leaving)
         self._requests.on_any(lambda request: self._approving.queue.add(request["metadata"]["name"]))
         nodes.on_any(self._on_node)
 
@@ -122,7 +124,8 @@ class JoinController:
                 self._approving.queue.add(request["metadata"]["name"])
 
     async def _delete_if_leaving(self, name: str) -> None:
-        node, spec = self._nodes.get(name), Spec.load(self._home)
+        node = self._nodes.get(name)
+        spec = Spec.load(self._home)
         if node is None or not (node["metadata"].get("annotations") or {}).get(LEAVES):
             return
         if name in routing.remote_nodes(spec, [node]) or wireguard.keys(spec, [node]):
@@ -165,10 +168,8 @@ async def _publish_wireguard_peer(home: Home, client: Client, nodes: Informer, n
     node = nodes.get(name)
     if node is None:
         return
-    about, said = (
-        await asyncio.to_thread(wireguard.node_annotations, home, first),
-        node["metadata"].get("annotations") or {},
-    )
+    about = await asyncio.to_thread(wireguard.node_annotations, home, first)
+    said = node["metadata"].get("annotations") or {}
     if any(said.get(what) != value for what, value in about.items()):
         await client.resource("v1", "nodes").patch(name, {"metadata": {"annotations": about}})
     if name not in podnetworks.granted(nodes.list(), None):

@@ -13,8 +13,11 @@ from typing import Any
 from cryptography import x509
 from cryptography.x509.oid import NameOID
 
-SERVING, CLIENT = "kubernetes.io/kubelet-serving", "kubernetes.io/kube-apiserver-client"
-_USER, _NODES, _PROXY = "system:node:", "system:nodes", "system:kube-proxy"
+SERVING = "kubernetes.io/kubelet-serving"
+CLIENT = "kubernetes.io/kube-apiserver-client"
+_USER = "system:node:"
+_NODES = "system:nodes"
+_PROXY = "system:kube-proxy"
 _OPTIONAL_USAGES = {"digital signature", "key encipherment"}
 
 
@@ -34,7 +37,8 @@ def should_approve(
     - ``inside``: the node's own address in those ranges, which it may claim.
     """
     spec = request["spec"]
-    user, usages = str(spec.get("username")), set(spec.get("usages") or ())
+    user = str(spec.get("username"))
+    usages = set(spec.get("usages") or ())
     node = user.removeprefix(_USER)
     if node == user or _NODES not in (spec.get("groups") or ()) or node in local:
         return False

@@ -122,7 +122,8 @@ async def _load_network_config(spec: Spec, home: Home, client: "Client") -> dict
     subnet is in use here.
     """
     said = dict((await client.resource("v1", "configmaps").get(NETWORK, "kube-system"))["data"])
-    nodes, pods = ipv4_network(said.get("nodes")), ipv4_network(said.get("pods"))
+    nodes = ipv4_network(said.get("nodes"))
+    pods = ipv4_network(said.get("pods"))
     slots = {f"10.{64 + slot}.0.0/16": slot for slot in range(SLOTS)}
     if (
         str(nodes) not in slots
@@ -157,7 +158,8 @@ async def _register_node(client: "Client", node: str, annotations: dict[str, str
     """Create the Node before its kubelet does, and return its allocated pod CIDR, which contains its WireGuard address."""
     from minik8s.kubeclient import ApiError
 
-    nodes, about = client.resource("v1", "nodes"), {"metadata": {"name": node, "annotations": annotations}}
+    nodes = client.resource("v1", "nodes")
+    about = {"metadata": {"name": node, "annotations": annotations}}
     try:
         await nodes.create(about)
     except ApiError as error:

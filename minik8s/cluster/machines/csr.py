@@ -35,7 +35,8 @@ def needs_renewal(file: Path, now: datetime.datetime) -> bool:
         found = x509.load_pem_x509_certificate(file.read_bytes())
     except (FileNotFoundError, ValueError):
         return True
-    begun, life = found.not_valid_before_utc, found.not_valid_after_utc - found.not_valid_before_utc
+    begun = found.not_valid_before_utc
+    life = found.not_valid_after_utc - found.not_valid_before_utc
     return not begun <= now < begun + life * _RENEW_FRACTION
 
 

@@ -18,7 +18,8 @@ from minik8s.cluster import ClusterError
 
 _PATH = f"/api/v1/namespaces/{tokens.INFO_NAMESPACE}/configmaps/{tokens.INFO}"
 #: Limits on the untrusted response: bytes and seconds.
-_MAX_BYTES, _TIMEOUT = 1 << 20, 10.0
+_MAX_BYTES = 1 << 20
+_TIMEOUT = 10.0
 
 
 def pin(certificate: x509.Certificate) -> str:

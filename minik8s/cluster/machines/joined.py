@@ -83,11 +83,13 @@ def plan(spec: Spec, home: Home) -> Plan:
 
     A worker gets these certificates by CSR (:mod:`.csr`); a control plane signs its own.
     """
-    here, result = local_view(spec), Plan()
+    here = local_view(spec)
+    result = Plan()
     if isinstance(here, JoinedControlPlaneSpec):
         from minik8s.cluster.machines import store
 
-        result, about = whole(here, home), spec.settings["joined"]
+        result = whole(here, home)
+        about = spec.settings["joined"]
         store.expose_members(result, here, about["address"], about["members"])
         result.processes = [replace(p, flags=(*p.flags, *JOINABLE.get(p.module, ()))) for p in result.processes]
     else:
@@ -188,7 +190,8 @@ def write_kubeconfigs(spec: Spec, home: Home) -> None:
     from minik8s.cluster.certs import kubeconfig
     from minik8s.cluster.certs.certificates import Pki
 
-    pki, identities = Pki(home.pki), plan(spec, home).identities
+    pki = Pki(home.pki)
+    identities = plan(spec, home).identities
     for identity in identities:
         access = kubeconfig.Access(spec.name, identity.server, identity.user, identity.certificate)
         kubeconfig.save(home.kubeconfigs / identity.file, kubeconfig.render(access, pki))

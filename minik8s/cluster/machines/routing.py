@@ -92,12 +92,14 @@ def for_joined_host(spec: Spec, nodes: list[dict[str, Any]]) -> RoutingState | N
 
     Only cluster traffic, replies and DNATed connections may reach its pods.
     """
-    [node], here = spec.node_names, spec.settings["joined"]
+    [node] = spec.node_names
+    here = spec.settings["joined"]
     granted = podnetworks.granted(nodes, ipv4_network(here["pods"]), first=node)
     own = granted.get(node)
     if own is None:
         return None
-    first, encrypted = here["first"], wireguard.spoke_interface(spec, nodes, granted) if "wireguard" in here else None
+    first = here["first"]
+    encrypted = wireguard.spoke_interface(spec, nodes, granted) if "wireguard" in here else None
     others = sorted({f"{ip}/32" for ip in remote_nodes(spec, nodes).values()} | {f"{first}/32", spec.subnet})
     sources = [f"-s {source}" for source in others]
     if encrypted:  # all cluster traffic arrives through WireGuard
@@ -140,7 +142,8 @@ def apply(spec: Spec, ways: RoutingState) -> list[str]:
         with network.configuring() as netlink:
             rejections = [f"-o {link} -j REJECT" for link in edge.uplinks(netlink, SERVICE_CIDR)]
         _ensure_chain("OUTPUT", f"-d {SERVICE_CIDR} ", _output_chain(spec), rejections)
-    behind, problems = dict[str, bool](), []
+    behind = dict[str, bool]()
+    problems = []
     for machine in sorted({*ways.routes.values()}):
         try:
             behind[machine] = tunnels.is_routed(machine)

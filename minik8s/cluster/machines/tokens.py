@@ -129,7 +129,8 @@ def _subject(kind: str, name: str) -> dict[str, str]:
 async def _ensure(client: "Client", api_version: str, plural: str, obj: dict[str, Any]) -> None:
     from minik8s.kubeclient import ApiError
 
-    api, metadata = client.resource(api_version, plural), obj["metadata"]
+    api = client.resource(api_version, plural)
+    metadata = obj["metadata"]
     try:
         await api.create(obj)
     except ApiError as error:
@@ -170,7 +171,8 @@ def secret(token: str, seconds: float, description: str, now: float) -> dict[str
 def row(obj: dict[str, Any], now: float) -> list[str]:
     """Format a token's Secret as a row of ``kubeadm token list``, without the groups."""
     data = tokens.data(obj)
-    left, usages = tokens.time_left(data.get("expiration", ""), now), "usage-bootstrap-"
+    left = tokens.time_left(data.get("expiration", ""), now)
+    usages = "usage-bootstrap-"
     shown = "<forever>" if left == float("inf") else str(datetime.timedelta(seconds=int(left))) if left else "<invalid>"
     does = sorted(key.removeprefix(usages) for key, value in data.items() if key.startswith(usages) and value == "true")
     token = f"{data.get('token-id')}.{data.get('token-secret')}"

@@ -28,7 +28,8 @@ def new_key() -> str:
 
 def secret(home: Home, key: str, token: dict[str, Any]) -> dict[str, Any]:
     """Build the ``kubeadm-certs`` Secret: the CA files encrypted with ``key``, owned by the bootstrap ``token`` Secret."""
-    cipher, data = AESGCM(bytes.fromhex(key)), {}
+    cipher = AESGCM(bytes.fromhex(key))
+    data = {}
     for file in _FILES:
         nonce = os.urandom(_NONCE)
         sealed = nonce + cipher.encrypt(nonce, (home.pki / file).read_bytes(), None)

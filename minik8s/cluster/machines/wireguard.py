@@ -36,7 +36,8 @@ from minik8s.cluster.spec import Spec
 from minik8s.componentbase import statefile
 
 #: Node annotations: the host's public key, and its address for direct peers.
-KEY, ADDRESS = "minik8s.io/wireguard-key", "minik8s.io/wireguard-address"
+KEY = "minik8s.io/wireguard-key"
+ADDRESS = "minik8s.io/wireguard-address"
 _FORM = re.compile(r"[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=")
 #: The first cluster's port; each cluster adds its slot number.
 _PORT = 8483
@@ -137,7 +138,8 @@ def rules(spec: Spec, end: WireGuardInterface, plain: list[str]) -> list[str]:
     ``plain`` lists the networks of hosts that do not use WireGuard. A peer's source address is trusted only inside
     the tunnel.
     """
-    link, refused = device(spec), "REJECT --reject-with icmp-admin-prohibited"
+    link = device(spec)
+    refused = "REJECT --reject-with icmp-admin-prohibited"
     sources = [f"-i {link}", f"-i {spec.bridge} -s {spec.subnet}", *(f"-s {source}" for source in plain)]
     found = [f"-i {link} -o {spec.bridge} -j ACCEPT"]
     for there in sorted({there for networks in end.peers.values() for there in networks}):
@@ -149,9 +151,11 @@ def spoke_interface(
     spec: Spec, nodes: Collection[dict[str, Any]] = (), granted: Mapping[str, IPv4Network] = _NO_CIDRS
 ) -> WireGuardInterface:
     """Compute a joined host's WireGuard configuration: the first host and any direct peers."""
-    [node], here = spec.node_names, spec.settings["joined"]
+    [node] = spec.node_names
+    here = spec.settings["joined"]
     first = here["wireguard"]
-    peers, dial = {first["key"]: frozenset({spec.subnet})}, {first["key"]: f"{here['first']}:{first['port']}"}
+    peers = {first["key"]: frozenset({spec.subnet})}
+    dial = {first["key"]: f"{here['first']}:{first['port']}"}
     near = _neighbours(nodes, first["key"])
     for name in near.keys() & granted.keys() - {node} if node in near else ():
         key, address = near[name]
@@ -212,7 +216,8 @@ def _hub_responds(spec: Spec) -> bool:
 
     This detects that the hub has rebooted, which WireGuard alone would take minutes to notice.
     """
-    inside, port = str(IPv4Network(spec.subnet)[1]), urlsplit(spec.settings["joined"]["server"]).port
+    inside = str(IPv4Network(spec.subnet)[1])
+    port = urlsplit(spec.settings["joined"]["server"]).port
     try:
         socket.create_connection((inside, port), timeout=_PROBE_TIMEOUT).close()
     except ConnectionRefusedError:

@@ -82,7 +82,8 @@ def allow(spec: Spec) -> list[str]:
     """Let the bridge through firewalld and native nftables rulesets. Returns the tables that might still block it."""
     if (netlink := _open()) is None:
         return []
-    into, out = iifname(spec.bridge) + ACCEPT, oifname(spec.bridge) + ACCEPT
+    into = iifname(spec.bridge) + ACCEPT
+    out = oifname(spec.bridge) + ACCEPT
     wanted = {nftables.INPUT: [into], nftables.OUTPUT: [out], nftables.FORWARD: [into, out]}
     with netlink:
         denying = list(_denying(netlink))

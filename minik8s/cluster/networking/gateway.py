@@ -71,7 +71,8 @@ def full_plan(spec: Spec, home: Home) -> Plan:
         from minik8s.cluster._upstream import plan as upstream
 
         upstream.apply(result, spec, home)
-    address, namespace = spec.node_address(NAME), spec.namespace(NAME) if spec.bridged else ""
+    address = spec.node_address(NAME)
+    namespace = spec.namespace(NAME) if spec.bridged else ""
     server = spec.api_url(host=spec.host_address)
     result.certificates += [
         Request("ingress", "minik8s:ingress-controller", client=True),
@@ -82,7 +83,8 @@ def full_plan(spec: Spec, home: Home) -> Plan:
         Identity("ingress", "minik8s:ingress-controller", "ingress", server),
         Identity("cloud", "system:cloud-controller-manager", "cloud", server),
     ]
-    health, cloud = spec.ports.get("ingress/health", 10254), spec.ports.get("cloud", 10258)
+    health = spec.ports.get("ingress/health", 10254)
+    cloud = spec.ports.get("cloud", 10258)
     ingress = flags_of(
         kubeconfig=home.kubeconfigs / "ingress",
         bind_address=address,

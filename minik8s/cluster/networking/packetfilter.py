@@ -32,7 +32,8 @@ def filter_rules(spec: Spec, version: int = 4, uplinks: Sequence[str] = ()) -> s
     A packet that still has a Service address was translated by no proxy, and is rejected; the host's own only on
     ``uplinks``.
     """
-    chain, bridge = f"MK8S-{spec.slot}", spec.bridge
+    chain = f"MK8S-{spec.slot}"
+    bridge = spec.bridge
     subnet, answer = (
         (spec.subnet, "icmp-admin-prohibited") if version == 4 else (ipv6.subnet(spec), "icmp6-adm-prohibited")
     )
@@ -71,7 +72,8 @@ def nftables_chains(spec: Spec, uplinks: Sequence[str] = ()) -> "dict[Chain, lis
     """
     from minik8s.componentbase import nftables as nft
 
-    bridge, subnet = spec.bridge, spec.subnet
+    bridge = spec.bridge
+    subnet = spec.subnet
     return {
         nft.Chain(bridge, "forward", nft.FORWARD): [
             nft.iifname(bridge) + nft.oifname(bridge) + nft.ACCEPT,

@@ -52,12 +52,19 @@ _TABLE = 100
 T = TypeVar("T")
 _is_inside = False
 
-_NEWNS, _NEWUSER = 0x20000, 0x10000000
-_REC, _SLAVE = 1 << 14, 1 << 19
+_NEWNS = 0x20000
+_NEWUSER = 0x10000000
+_REC = 1 << 14
+_SLAVE = 1 << 19
 _OPEN_TREE, _MOVE_MOUNT = 428, 429  # the same numbers on every architecture
-_HERE, _CLONE, _RECURSIVE, _CLOEXEC, _EMPTY_PATH = -100, 1, 0x8000, 0x80000, 4
+_HERE = -100
+_CLONE = 1
+_RECURSIVE = 0x8000
+_CLOEXEC = 0x80000
+_EMPTY_PATH = 4
 _IDS = (1 << 16) - 1
-_PR_CAP_AMBIENT, _RAISE = 47, 2
+_PR_CAP_AMBIENT = 47
+_RAISE = 2
 _CAPABILITY_VERSION = 0x20080522
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -158,7 +165,8 @@ def _run_in_fork(work: Callable[[], T]) -> T:
 
 def _send_result(work: Callable[[], T], writing: int) -> None:
     os.setpgid(0, 0)  # or Ctrl-C would arrive twice: from the terminal and from the parent
-    result, error = None, None
+    result = None
+    error = None
     try:
         result = work()
     except BaseException as raised:
@@ -236,13 +244,15 @@ def _make() -> None:
     They get a private ``/run``, so that an ordinary user can create named network namespaces in it. Symlinks keep
     the entries of the machine's ``/run`` reachable.
     """
-    user, group = os.geteuid(), os.getegid()
+    user = os.geteuid()
+    group = os.getegid()
     mapper = _mapper(user, group)
     _call("make a user namespace", _libc.unshare(_NEWUSER | _NEWNS))
     if mapper is None or (mapper.communicate(b"\n") and mapper.returncode):
         for name, text in (("setgroups", "deny"), ("uid_map", f"{user} {user} 1"), ("gid_map", f"{group} {group} 1")):
             Path("/proc/self", name).write_text(text)
-    user, group = os.geteuid(), os.getegid()
+    user = os.geteuid()
+    group = os.getegid()
     _raise_ambient_capabilities()
     _call("mount", _libc.mount(b"", b"/", None, _REC | _SLAVE, None))
     host = _libc.syscall(_OPEN_TREE, _HERE, b"/run", _CLONE | _RECURSIVE | _CLOEXEC)
@@ -269,7 +279,8 @@ def _mapper(user: int, group: int) -> "subprocess.Popen[bytes] | None":
     (users, user_count), (groups, group_count) = ids
     script = "read go && newuidmap $0 0 $1 1 1 $2 $3 && newgidmap $0 0 $4 1 1 $5 $6"
     words = map(str, (os.getpid(), user, users, user_count, group, groups, group_count))
-    pipe, null = subprocess.PIPE, subprocess.DEVNULL
+    pipe = subprocess.PIPE
+    null = subprocess.DEVNULL
     return subprocess.Popen(["sh", "-c", script, *words], stdin=pipe, stdout=null, stderr=null)
 
 
@@ -298,7 +309,8 @@ def _subordinate(file: str, names: set[str]) -> tuple[int, int]:
 
 def _raise_ambient_capabilities() -> None:
     """Make our capabilities ambient, so that child processes keep them even if their uid is not 0."""
-    header, sets = (ctypes.c_uint32 * 2)(_CAPABILITY_VERSION, 0), (ctypes.c_uint32 * 6)()
+    header = (ctypes.c_uint32 * 2)(_CAPABILITY_VERSION, 0)
+    sets = (ctypes.c_uint32 * 6)()
     _call("read our capabilities", _libc.capget(header, sets))
     sets[2], sets[5] = sets[1], sets[4]  # inheritable: all that is permitted
     _call("keep our capabilities", _libc.capset(header, sets))
@@ -341,7 +353,8 @@ def _make_host() -> None:
 
 
 def _redirect_by_iptables() -> None:
-    beyond, onward = f"! -d {_CLUSTERS} -m addrtype ! --dst-type LOCAL", f"-j REDIRECT --to-ports {EGRESS_PORT}"
+    beyond = f"! -d {_CLUSTERS} -m addrtype ! --dst-type LOCAL"
+    onward = f"-j REDIRECT --to-ports {EGRESS_PORT}"
     rules = f"""*nat
 :{_LOOPBACK} - [0:0]
 -A PREROUTING -d {SERVICE_CIDR} -j RETURN
@@ -359,9 +372,11 @@ def _redirect_by_nftables(own_ports: list[int] | None) -> None:
     """Write the egress redirect rules with nftables; with ``own_ports``, also those of :func:`share_loopback`."""
     from minik8s.componentbase import nftables as nft
 
-    loopback, onward = "127.0.0.0/8", nft.redirect(EGRESS_PORT)
+    loopback = "127.0.0.0/8"
+    onward = nft.redirect(EGRESS_PORT)
     beyond = nft.daddr(_CLUSTERS, negate=True) + nft.daddr(loopback, negate=True)
-    tcp, dns = nft.protocol("tcp"), nft.protocol("udp", 53)
+    tcp = nft.protocol("tcp")
+    dns = nft.protocol("udp", 53)
     output = [beyond + tcp + onward, dns + onward]
     if own_ports is not None:
         output += [nft.protocol("tcp", port) + nft.ACCEPT for port in own_ports]

@@ -97,7 +97,8 @@ def kill_unused_supervisor(home: Home) -> None:
 
     It may have no pid file yet, so ``down`` would not find it.
     """
-    child, move = _started.get(home.path), _moves.pop(home.path, None)
+    child = _started.get(home.path)
+    move = _moves.pop(home.path, None)
     if move:
         move.cancel()
     if child and (move or not supervisor_alive(home)):

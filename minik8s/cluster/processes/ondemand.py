@@ -24,14 +24,17 @@ if TYPE_CHECKING:
     import ssl
 
 #: Seconds before the first watches, to keep out of start-up's way, and before reopening a watch that ended or failed.
-_INITIAL_DELAY, _RETRY_DELAY = 2.0, 1.0
+_INITIAL_DELAY = 2.0
+_RETRY_DELAY = 1.0
 #: Seconds to wait for an API server. The supervisor does nothing else meanwhile, so it starts low and doubles after each timeout.
-_MIN_TIMEOUT, _MAX_TIMEOUT = 0.5, 16.0
+_MIN_TIMEOUT = 0.5
+_MAX_TIMEOUT = 16.0
 #: Components that elect a leader.
 _ELECTED = ("minik8s.scheduler", "minik8s.controllers", "minik8s.cloud")
 _FOUND = b'"type":"ADDED"'
 #: Seconds between the checks whether a process is needed, and how many in a row must say no.
-_CHECK_SECONDS, _UNUSED_CHECKS = 60.0, 5
+_CHECK_SECONDS = 60.0
+_UNUSED_CHECKS = 5
 
 
 class Supervisor(Protocol):
@@ -77,7 +80,8 @@ def api_ready(home: Home, port: int, timeout: float = _MIN_TIMEOUT) -> bool:
 
 def _is_empty(home: Home, watch_path: str) -> bool:
     """Return whether an API server confirms that no object matches a watch. Without an answer, return False."""
-    spec, path = Spec.load(home), watch_path.replace("watch=true", "limit=1")
+    spec = Spec.load(home)
+    path = watch_path.replace("watch=true", "limit=1")
     for server in spec.api_names:
         with contextlib.suppress(OSError), ask(home, spec.port(server), path) as connection:
             text = b""
@@ -103,7 +107,8 @@ class OnDemandStarter:
     """
 
     def __init__(self, home: Home, say: Callable[[str], None]) -> None:
-        self._home, self._say = home, say
+        self._home = home
+        self._say = say
         self._requested: set[str] = set()
         self._unused: dict[str, int] = {}  # process -> the checks in a row at which nothing needed it
         self._timeouts = Backoff(_MIN_TIMEOUT, _MAX_TIMEOUT).delays()
@@ -112,7 +117,8 @@ class OnDemandStarter:
 
     def plan(self, home: Home) -> tuple[list[Process], Callable[[], bool]]:
         spec = Spec.load(home)
-        ports, planned = [spec.port(name) for name in spec.api_names], gateway.full_plan(spec, home)
+        ports = [spec.port(name) for name in spec.api_names]
+        planned = gateway.full_plan(spec, home)
         # Keep the processes that an earlier supervisor started.
         self._requested |= {
             p.name
@@ -185,7 +191,8 @@ class OnDemandStarter:
 
         if path not in self._watches:
             return  # closed by an earlier event of this iteration
-        connection, text = self._watches[path], b""
+        connection = self._watches[path]
+        text = b""
         try:
             while piece := connection.recv(1 << 16):
                 text = text[-len(_FOUND) :] + piece

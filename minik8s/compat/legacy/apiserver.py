@@ -70,7 +70,9 @@ class Undecided(BaseException):
 
     def __init__(self, key: Any, ask: Callable[[], Awaitable[None]], refuse: Callable[[], None]) -> None:
         super().__init__()
-        self.key, self.ask, self.refuse = key, ask, refuse
+        self.key = key
+        self.ask = ask
+        self.refuse = refuse
 
 
 async def settled(step: Callable[[], Awaitable[T]]) -> T:

@@ -13,7 +13,8 @@ from minik8s.componentbase.reader.scalars import TAG, Dialect, json_key, json_nu
 from minik8s.componentbase.reader.source import MAX_DEPTH, TOO_DEEP, Limits
 
 #: go-yaml lets 99% of a document's nodes come from aliases up to the first size, and 10% from the second on.
-_SMALL, _LARGE = 400_000, 4_000_000
+_SMALL = 400_000
+_LARGE = 4_000_000
 #: Finding the shortest spelling of a float key takes as long as reading this many nodes.
 _FLOAT_KEY_NODES = 10
 _MERGE_TAGS = ("!", f"{TAG}merge")
@@ -34,8 +35,12 @@ class Builder:
     """
 
     def __init__(self, dialect: Dialect, limits: Limits) -> None:
-        self._dialect, self._limits = dialect, limits
-        self._written = self._characters = self.aliased = self._aliased_characters = 0
+        self._dialect = dialect
+        self._limits = limits
+        self._written = 0
+        self._characters = 0
+        self.aliased = 0
+        self._aliased_characters = 0
         #: Keys repeat from object to object: each is resolved and stored once.
         self._keys: dict[str, str] = {}
 
@@ -44,12 +49,15 @@ class Builder:
 
         Return its value and its duplicate mapping keys, each as ``(line, key, whether a merge key caused it)``.
         """
-        self._events, self._next = events, events.next
+        self._events = events
+        self._next = events.next
         #: None while the anchored collection is still open.
         self._anchors: dict[str, _Anchor | None] = {}
         self._duplicates: list[tuple[int, str, bool]] = []
-        self._written_before, self._aliased_before = self._written, self.aliased
-        self._deepest = self._flow = 0
+        self._written_before = self._written
+        self._aliased_before = self.aliased
+        self._deepest = 0
+        self._flow = 0
         value = self._value(self._next(), 0)
         #: The index in the text at which the document ends.
         self.end: int = self._next().end_mark.index
@@ -94,10 +102,13 @@ class Builder:
             raise self._events.error(event, TOO_DEEP)
         if event.anchor:
             self._anchors[event.anchor] = None
-            nodes, characters, deepest = self._written + self.aliased - 1, self._characters, self._deepest
+            nodes = self._written + self.aliased - 1
+            characters = self._characters
+            deepest = self._deepest
             self._deepest = 0
         self._deepest = max(self._deepest, depth + 1)
-        outer, self._flow = self._flow, event.flow_style
+        outer = self._flow
+        self._flow = event.flow_style
         value = self._mapping(depth + 1) if kind is MappingStartEvent else self._sequence(depth + 1)
         self._flow = outer
         if event.anchor:

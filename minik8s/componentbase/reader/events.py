@@ -15,7 +15,8 @@ MAX_TAG_DIRECTIVES = 100
 
 # go-yaml takes \' in double quotes and refuses \/, and ends no plain scalar at the colon of "[a:, b]". libyaml does the
 # opposite. Whether such a place is inside quotes is known only after scanning, so it is masked with a noncharacter first.
-_BACKSLASH, _COLON = "\ufdd0", "\ufdd1"
+_BACKSLASH = "\ufdd0"
+_COLON = "\ufdd1"
 _DIFFERS = re.compile(r"\\['/]|:[,\[\]{}]")
 _ESCAPE = re.compile(r"\\(?:\\|(?=['/]))")
 _FLOW_COLON = re.compile(r""":(?=[,\[\]{}])(?:(?<=[^\s"'\[\]{},]:)|(?<=[^\s"'\[\]{},] :))""")
@@ -40,7 +41,9 @@ class Events:
     """
 
     def __init__(self, text: str, source: str, first_line: int = 1) -> None:
-        self.text, self.source, self.first_line = text, source, first_line
+        self.text = text
+        self.source = source
+        self.first_line = first_line
         if text.count("%TAG") > MAX_TAG_DIRECTIVES and len(re.findall(r"(?<![ -~])%TAG", text)) > MAX_TAG_DIRECTIVES:
             raise ReadError(source, first_line, f"too many tag directives (the limit is {MAX_TAG_DIRECTIVES})")
         masked = bool(_DIFFERS.search(text)) and _BACKSLASH not in text and _COLON not in text
@@ -73,7 +76,8 @@ class Events:
                 return ReadError(self.source, self.first_line, str(error).splitlines()[0])
             line = self.first_line + self.text.count("\n", 0, found.start())
             return ReadError(self.source, line, f"control characters are not allowed (U+{ord(found[0]):04X})")
-        mark, cause = error.problem_mark, str(error.problem)
+        mark = error.problem_mark
+        cause = str(error.problem)
         if error.context_mark and cause in ("could not find expected ':'", "found unexpected end of stream"):
             mark = error.context_mark  # where the key or the quotation began
         if cause == "exceeded maximum nesting depth":  # libyaml's scanner looks ahead and meets its own limit first
@@ -90,7 +94,8 @@ class Events:
         for step in path:
             if not isinstance(node, yaml.CollectionStartEvent):
                 break
-            in_mapping, index = isinstance(node, yaml.MappingStartEvent), 0
+            in_mapping = isinstance(node, yaml.MappingStartEvent)
+            index = 0
             while not isinstance(head := self.next(), yaml.CollectionEndEvent):
                 node = self.next() if in_mapping else head
                 if getattr(head, "value", None) == str(step) if in_mapping else index == step:

@@ -34,7 +34,9 @@ class ReadError(ValueError):
 
     def __init__(self, source: str, line: int, cause: str) -> None:
         super().__init__(source, line, cause)
-        self.source, self.line, self.cause = source, line, cause
+        self.source = source
+        self.line = line
+        self.cause = cause
 
     @property
     def detail(self) -> str:
@@ -60,7 +62,8 @@ def read_bytes(path: str | os.PathLike[str]) -> bytes:
 
 def read_stream(file: IO[bytes], source: str) -> bytes:
     """Read to the end, but stop with a ReadError after MAX_BYTES."""
-    chunks, size = [], 0
+    chunks = []
+    size = 0
     while chunk := file.read(1 << 16):
         chunks.append(chunk)
         size += len(chunk)

@@ -87,7 +87,9 @@ def manifest_stream(
     """
     text = _text(data, source, warn)
     found: list[Document] = []
-    position, line, not_json = 0, 1, None
+    position = 0
+    line = 1
+    not_json = None
     if text.lstrip().startswith("{"):
         blanks = re.compile(r"[ \t\r\n]*")
         try:
@@ -135,7 +137,8 @@ def _split(text: str, source: str, line: int) -> Iterator[tuple[str, int]]:
             raise ReadError(source, line + part.count("\n"), cause)
         if part:
             yield part, line
-            start, line = separator.end(), line + part.count("\n") + 1
+            start = separator.end()
+            line = line + part.count("\n") + 1
     if part := text[start:]:
         yield part if part.endswith("\n") else part + "\n", line
 
@@ -157,7 +160,8 @@ def _parse(
     from minik8s.componentbase.reader.builder import Builder, unshared
     from minik8s.componentbase.reader.events import Events
 
-    builder, found = Builder(dialect, limits), []
+    builder = Builder(dialect, limits)
+    found = []
     for part, line in parts:
         text = part.removeprefix("\ufeff")
         events = Events(text, source, line)

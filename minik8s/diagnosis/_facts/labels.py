@@ -14,7 +14,8 @@ _SIMILAR = 0.6
 
 def _compare(selector: dict[str, str], labels: dict[str, str]) -> tuple[float, str]:
     """Return how nearly the labels match the selector, from 0 to 1, and how they differ."""
-    score, differences = 0.0, []
+    score = 0.0
+    differences = []
     for key, value in selector.items():
         if labels.get(key) == value:
             score += 1

@@ -54,7 +54,8 @@ def _fact(reason: str, pod: Object, node: Object) -> str:
             and not tolerations.matching(pod["spec"].get("tolerations") or (), taint)
         )
     if "node affinity/selector" in reason:
-        labels, wanted = meta.labels(node), pod["spec"].get("nodeSelector") or {}
+        labels = meta.labels(node)
+        wanted = pod["spec"].get("nodeSelector") or {}
         differing = [key for key, value in wanted.items() if labels.get(key) != value]
         return ", ".join(f"has {key}={labels[key]}" if key in labels else f"has no label {key}" for key in differing)
     return "cordoned" if "were unschedulable" in reason else ""

@@ -13,7 +13,8 @@ from minik8s.simulation.errors import Guarantee, Violation
 from minik8s.simulation.history import History, describe
 from minik8s.simulation.invariants.workloads import is_healthy, phase, selected
 
-_CLAIM_PROTECTION, _VOLUME_PROTECTION = "kubernetes.io/pvc-protection", "kubernetes.io/pv-protection"
+_CLAIM_PROTECTION = "kubernetes.io/pvc-protection"
+_VOLUME_PROTECTION = "kubernetes.io/pv-protection"
 #: The finalizers that our own components remove.
 _FINALIZERS = frozenset({
     meta.FOREGROUND_FINALIZER, meta.ORPHAN_FINALIZER, _CLAIM_PROTECTION, _VOLUME_PROTECTION,
@@ -45,7 +46,8 @@ def _status(obj: Object, field: str) -> int:
 
 class _State:
     def __init__(self, history: History) -> None:
-        self._history, self._all = history, history.everything()
+        self._history = history
+        self._all = history.everything()
         self._ready_nodes = {meta.name(n) for n in history.list("Node") if meta.condition_is_true(n, "Ready")}
         self._children: defaultdict[tuple[str, str], list[Object]] = defaultdict(list)
         for obj in self._all:
@@ -68,7 +70,8 @@ class _State:
         return self._children[meta.uid(owner), "Pod"]
 
     def orphans(self) -> Iterator[str]:
-        uids, objects = {meta.uid(obj) for obj in self._all}, self._history.objects
+        uids = {meta.uid(obj) for obj in self._all}
+        objects = self._history.objects
         custom = {definition["spec"]["names"]["kind"] for definition in objects["CustomResourceDefinition"].values()}
         for obj in self._all:
             if meta.is_deleting(obj):
@@ -108,7 +111,8 @@ class _State:
 
     def _replica_sets(self) -> Iterator[str]:
         for owner in (*self._live("ReplicaSet"), *self._live("ReplicationController")):
-            active, wanted = list(filter(_is_active, self._pods_of(owner))), owner["spec"]["replicas"]
+            active = list(filter(_is_active, self._pods_of(owner)))
+            wanted = owner["spec"]["replicas"]
             if len(active) > wanted or (len(active) < wanted and meta.uid(owner) not in self._refused):
                 yield f"{describe(owner)} has {len(active)} active pods, not {wanted}"
             yield from _compare(owner, replicas=len(active), readyReplicas=sum(map(is_healthy, active)))
@@ -118,7 +122,8 @@ class _State:
             sets = self._children[meta.uid(owner), "ReplicaSet"]
             total, ready = (sum(_status(one, field) for one in sets) for field in ("replicas", "readyReplicas"))
             yield from _compare(owner, replicas=total, readyReplicas=ready, observedGeneration=_generation(owner))
-            wanted, asked = owner["spec"]["replicas"], sum(one["spec"]["replicas"] for one in sets)
+            wanted = owner["spec"]["replicas"]
+            asked = sum(one["spec"]["replicas"] for one in sets)
             blocked = asked != ready or owner["spec"].get("paused") or self._has_terminating(sets)
             if not blocked and wanted != _status(owner, "updatedReplicas"):
                 yield f"{describe(owner)} has {_status(owner, 'updatedReplicas')} updated pods, not {wanted}"
@@ -128,7 +133,8 @@ class _State:
 
     def _stateful_sets(self) -> Iterator[str]:
         for owner in self._live("StatefulSet"):
-            pods, wanted = self._pods_of(owner), owner["spec"]["replicas"]
+            pods = self._pods_of(owner)
+            wanted = owner["spec"]["replicas"]
             if all(map(is_healthy, pods)) and len(pods) != wanted and meta.uid(owner) not in self._refused:
                 yield f"{describe(owner)} has {len(pods)} pods, not {wanted}"
             yield from _compare(owner, replicas=len(pods), observedGeneration=_generation(owner))
@@ -136,7 +142,8 @@ class _State:
     def _daemon_sets(self) -> Iterator[str]:
         for owner in self._live("DaemonSet"):
             yield from _compare(owner, observedGeneration=_generation(owner))
-            pods, wanted = self._pods_of(owner), _status(owner, "desiredNumberScheduled")
+            pods = self._pods_of(owner)
+            wanted = _status(owner, "desiredNumberScheduled")
             all_up = len(self._ready_nodes) == len(self._history.objects["Node"])
             if all_up and all(map(is_healthy, pods)) and len(pods) != wanted and meta.uid(owner) not in self._refused:
                 yield f"{describe(owner)} has {len(pods)} pods, not {wanted}"
@@ -157,7 +164,8 @@ class _State:
 
     def _pods(self) -> Iterator[str]:
         for pod in filter(_is_active, self._live("Pod")):
-            spec, containers = pod["spec"], pod["status"].get("containerStatuses")
+            spec = pod["spec"]
+            containers = pod["status"].get("containerStatuses")
             if "nodeName" not in spec:
                 if spec.get("schedulerName") == "default-scheduler" and not meta.get_condition(pod, "PodScheduled"):
                     yield f"the scheduler never tried {describe(pod)}"

@@ -61,7 +61,8 @@ class Durability:
         """Raise Violation unless the store still holds all that was seen or acknowledged. Waits while it is down."""
         history = self._history
         while True:
-            revision, expected = history.revision, dict(history.values)
+            revision = history.revision
+            expected = dict(history.values)
             promised = max(revision, *self._awaited, 0)
             try:
                 current = (await history.store.get(FIRST_KEY, count_only=True)).revision
@@ -83,8 +84,10 @@ class WatchProbe:
     """Watches one kind through an API server, resuming as an informer does, and compares each event with the history."""
 
     def __init__(self, history: History, client: Client, kind: str, plural: str) -> None:
-        self._history, self._kind = history, kind
-        self._api, self._server = client.resource("v1", plural), client.config.server
+        self._history = history
+        self._kind = kind
+        self._api = client.resource("v1", plural)
+        self._server = client.config.server
         self._expected: list[tuple[int, str, str]] = []  # revision, type and name
         #: Events that the history has not reached yet: the watch's revision before each, and the event.
         self._received: list[tuple[int, tuple[int, str, str]]] = []
@@ -122,7 +125,8 @@ class WatchProbe:
         while True:
             try:
                 if not listed:
-                    self._revision, listed = int((await self._api.list(limit=1))["metadata"]["resourceVersion"]), True
+                    self._revision = int((await self._api.list(limit=1))["metadata"]["resourceVersion"])
+                    listed = True
                 await self._watch()
             except (ApiError, TransportError) as error:
                 listed = listed and not (isinstance(error, ApiError) and error.expired)

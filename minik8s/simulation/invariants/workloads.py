@@ -129,8 +129,10 @@ class Budgets:
             self._update(budget, evicted)
 
     def _update(self, budget: Object, evicted: Object | None) -> None:
-        uid, pods = meta.uid(budget), selected(self._history, budget)
-        healthy, desired = sum(map(is_healthy, pods)), _desired_healthy(budget)
+        uid = meta.uid(budget)
+        pods = selected(self._history, budget)
+        healthy = sum(map(is_healthy, pods))
+        desired = _desired_healthy(budget)
         selector = selectors.from_label_selector(budget["spec"].get("selector"))
         if evicted is not None and uid in self._allowance and selector.matches(meta.labels(evicted)):
             self._allowance[uid] -= 1
@@ -142,8 +144,10 @@ class Budgets:
 
 
 def _desired_healthy(budget: Object) -> int:
-    spec, status = budget["spec"], budget.get("status") or {}
-    least, most = spec.get("minAvailable"), spec.get("maxUnavailable")
+    spec = budget["spec"]
+    status = budget.get("status") or {}
+    least = spec.get("minAvailable")
+    most = spec.get("maxUnavailable")
     if isinstance(least, int):
         return least
     # The pods' scale may come from any controller's scale subresource, so take the budget's word for it.
@@ -176,7 +180,8 @@ class JobCounts:
             self._check(change.obj)
 
     def _check(self, job: Object) -> None:
-        counted, uid = (job.get("status") or {}).get("succeeded", 0), meta.uid(job)
+        counted = (job.get("status") or {}).get("succeeded", 0)
+        uid = meta.uid(job)
         complete = meta.condition_is_true(job, "Complete") and job["spec"].get("completionMode") != "Indexed"
         if counted > len(self._succeeded[uid]) or (complete and counted < len(self._tracked[uid])):
             detail = f"{describe(job)} reports {counted} succeeded pods, but {len(self._succeeded[uid])} succeeded"

@@ -20,7 +20,8 @@ from minik8s.scheduler.plugins.devices.requests import Constraint, DeviceRequest
 
 #: The search budget per pod, about half a second, during which no other pod is scheduled.
 LIMIT = 1_000_000
-_STEP, _LOOK = 40, 4
+_STEP = 40
+_LOOK = 4
 _MOST = 32  # devices that a claim can have
 
 
@@ -42,7 +43,10 @@ class Allocator:
 
     def __init__(self, known: Devices, matching: SelectorCache, claims: Sequence[Object], budget: Budget) -> None:
         """Parse the claims' requests and constraints. Raises AllocationError if they are invalid."""
-        self._known, self._matching, self._claims, self._budget = known, matching, claims, budget
+        self._known = known
+        self._matching = matching
+        self._claims = claims
+        self._budget = budget
         self._requests = [list(requests(claim, known.classes.get)) for claim in claims]
         self._constraints = [constraints(claim) for claim in claims]
         self._pools: list[Pool] = []
@@ -60,7 +64,8 @@ class Allocator:
         self._pools = gather(self._known, node)
         self._devices = [device for pool in self._pools if not pool.problem for device in pool.devices]
         self._constraints = [constraints(claim) for claim in self._claims]
-        self._taken, self._new = [[] for _ in self._claims], {}
+        self._taken = [[] for _ in self._claims]
+        self._new = {}
         for claim, asked in enumerate(self._requests):
             for wanted in (one for alternatives in asked for one in alternatives if one.count is None):
                 wanted.everything = self._all(claim, wanted)
@@ -151,7 +156,8 @@ class Allocator:
     def _matches(self, claim: int, wanted: DeviceRequest, device: Device) -> bool:
         if device.spec.get("bindingConditions"):
             return False  # binding conditions are not supported
-        name, key = meta.name(wanted.device_class), meta.key(self._claims[claim])
+        name = meta.name(wanted.device_class)
+        key = meta.key(self._claims[claim])
         of_class = (wanted.device_class.get("spec") or {}).get("selectors") or []
         return self._matching.all_match(f"class {name}", of_class, device, self._budget) and self._matching.all_match(
             f"claim {key}", wanted.selectors, device, self._budget
@@ -185,7 +191,8 @@ class Allocator:
         share = self._share(wanted, device) if device.shared or wanted.capacity else {}
         if share is None:
             return False
-        left, consumes = device.pool.left, self._consumes(device)
+        left = device.pool.left
+        consumes = self._consumes(device)
         if any(left[key] < amount for key, amount in consumes.items()):
             return False
         added: list[Constraint] = []

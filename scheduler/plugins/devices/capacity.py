@@ -45,7 +45,9 @@ def _rounded(asked: str | None, capacity: Object) -> Quantity | None:
 
 
 def _in_range(amount: Quantity, among: Amounts) -> Quantity | None:
-    least, most, step = among.get("min", Quantity(0)), among.get("max"), among.get("step")
+    least = among.get("min", Quantity(0))
+    most = among.get("max")
+    step = among.get("step")
     if amount < least:
         amount = least
     elif step is not None:

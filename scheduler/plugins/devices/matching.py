@@ -8,7 +8,8 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resourceclaims import DeviceId
 from minik8s.scheduler.plugins.devices.pools import Device
 
-_SELECTORS, _MAX_RESULTS = 256, 100_000
+_SELECTORS = 256
+_MAX_RESULTS = 100_000
 
 
 class AllocationError(Exception):

@@ -13,7 +13,8 @@ from minik8s.scheduler.plugins.node_affinity import node_selector_matcher
 
 #: A counter, by its set and its own name: partitions of one piece of hardware share some.
 Counters = dict[tuple[str, str], Quantity]
-UPDATED, INVALID = "currently being updated", "currently invalid"
+UPDATED = "currently being updated"
+INVALID = "currently invalid"
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -31,7 +31,8 @@ _FORMAT_NAMES = "apr1, bcrypt up to cost 12, SHA-1, or crypt with fewer than 100
 _ALPHABET = b"./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 #: Larger than ``struct crypt_data`` in every C library.
 _CRYPT_DATA_SIZE = 1 << 18
-_MAX_CREDENTIALS, _MAX_REMEMBERED = 512, 256
+_MAX_CREDENTIALS = 512
+_MAX_REMEMBERED = 256
 
 
 class Passwords:

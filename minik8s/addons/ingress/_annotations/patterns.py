@@ -14,7 +14,8 @@ _MAX_PROGRAM_SIZE = 2500
 _TARGET = re.compile(r"(?:[\w.~/:?&=%+,@!*-]|\$[1-9])+", re.ASCII)
 _CAPTURE = re.compile(rb"\$([1-9])")
 #: What nginx leaves unescaped in a rewritten path, and in its query.
-_SAFE_IN_PATH, _SAFE_IN_QUERY = "/!$&'()*+,:;=@[]", "/!$'()*,:=@[]"
+_SAFE_IN_PATH = "/!$&'()*+,:;=@[]"
+_SAFE_IN_QUERY = "/!$'()*,:=@[]"
 
 
 @lru_cache(maxsize=1024)

@@ -52,9 +52,12 @@ class IngressRule:
             return RouteAction(None, _PREFLIGHT, host, url, response=cors)
         if (direct := self._direct_response(request, head)) is not None:
             return RouteAction(None, direct, host, url, response=cors)
-        refusal, changes, authentication = _NOT_SERVED, tuple[HeaderChanges, ...](), None
+        refusal = _NOT_SERVED
+        changes = tuple[HeaderChanges, ...]()
+        authentication = None
         if self.passwords:
-            refusal, changes = self._challenge(), _WITHOUT_CREDENTIALS
+            refusal = self._challenge()
+            changes = _WITHOUT_CREDENTIALS
             verdict = self.passwords.check(request.headers.get(b"authorization", b""))
             if verdict is False:
                 return RouteAction(None, refusal, host, url, response=cors)
@@ -89,7 +92,8 @@ class IngressRule:
         return b"https://%b%b%b" % (request.host, port, url)
 
     def _admits(self, client: str) -> bool:
-        allowed, denied = self.settings.allowed, self.settings.denied
+        allowed = self.settings.allowed
+        denied = self.settings.denied
         if not allowed and not denied:
             return True
         if not client:

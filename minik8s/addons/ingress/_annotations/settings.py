@@ -12,7 +12,8 @@ from minik8s.addons.ingress.actions import Timeouts
 from minik8s.apimachinery import names
 from minik8s.apimachinery.meta import Object
 
-IGNORED, INVALID = "AnnotationIgnored", "AnnotationInvalid"
+IGNORED = "AnnotationIgnored"
+INVALID = "AnnotationInvalid"
 _SIZE = re.compile(r"([0-9]{1,18})([kmg]?)")
 _UNITS = {"": 1, "k": 1 << 10, "m": 1 << 20, "g": 1 << 30}
 _CORS_METHODS = "GET, PUT, POST, DELETE, PATCH, OPTIONS"

@@ -49,7 +49,8 @@ def is_host_wide(name: str) -> bool:
 
 def controls_access(name: str, annotations: Mapping[str, str]) -> bool:
     """Return whether the foreign annotation ``name``, one of an object's ``annotations``, may keep clients out."""
-    short, value = _short(name), annotations[name].strip()
+    short = _short(name)
+    value = annotations[name].strip()
     if value.lower() in ("", "false"):
         return False
     if short in _SNIPPETS:

@@ -114,8 +114,10 @@ def key_of(obj: Object) -> str:
 
 
 def _add_listeners(gateway: Object, world: ClusterState, result: Attached) -> None:
-    key, listeners = key_of(gateway), gateway["spec"].get("listeners") or ()
-    doors = result.doors[key] = [_listener_state(gateway, listener, listeners, world) for listener in listeners]
+    key = key_of(gateway)
+    listeners = gateway["spec"].get("listeners") or ()
+    doors = [_listener_state(gateway, listener, listeners, world) for listener in listeners]
+    result.doors[key] = doors
     for door in doors:
         if not door.open:
             continue
@@ -130,7 +132,8 @@ def _add_listeners(gateway: Object, world: ClusterState, result: Attached) -> No
 def _listener_state(
     gateway: Object, listener: Object, all_of_them: Sequence[Object], world: ClusterState
 ) -> ListenerState:
-    protocol, port = listener["protocol"], listener["port"]
+    protocol = listener["protocol"]
+    port = listener["port"]
     accepted = Condition("Accepted", True, "Accepted")
     if protocol not in _SCHEMES:
         accepted = Condition("Accepted", False, "UnsupportedProtocol", f"{protocol} is not served, HTTP and HTTPS are")
@@ -266,7 +269,8 @@ def _attach_to(
 
 def _allows(gateway: str, listener: Object, route: Object, world: ClusterState) -> bool:
     namespaces = (listener.get("allowedRoutes") or {}).get("namespaces") or {}
-    namespace, where = route["metadata"]["namespace"], namespaces.get("from") or "Same"
+    namespace = route["metadata"]["namespace"]
+    where = namespaces.get("from") or "Same"
     if where == "Selector":
         return selectors.from_label_selector(namespaces.get("selector")).matches(world.labels_of(namespace))
     return where == "All" or (where == "Same" and gateway.startswith(f"{namespace}/"))

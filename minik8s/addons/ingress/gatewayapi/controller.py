@@ -55,10 +55,15 @@ class GatewayController:
         secrets: Informer,
         make_default: Callable[[], TlsFiles],
     ) -> None:
-        self._client, self._front, self._make_default = client, front, make_default
-        self._backends, self._services, self._secrets = backends, services, secrets
+        self._client = client
+        self._front = front
+        self._make_default = make_default
+        self._backends = backends
+        self._services = services
+        self._secrets = secrets
         self._pool = AddressPool(IPv4Network(pool))
-        self.informers = informers = InformerFactory(client, transform=without_managed_fields)
+        informers = InformerFactory(client, transform=without_managed_fields)
+        self.informers = informers
         self._classes = informers.informer(_VERSION, "gatewayclasses")
         self._gateways = informers.informer(_VERSION, "gateways")
         self._routes = informers.informer(_VERSION, "httproutes")
@@ -177,8 +182,10 @@ class GatewayController:
         return bool(self._unavailable)
 
     async def _open(self, place: Place, address: str) -> None:
-        certificates, port = self._certificates.get(place), place[1]
-        scheme, find = "https" if certificates else "http", self._find_at(place)
+        certificates = self._certificates.get(place)
+        port = place[1]
+        scheme = "https" if certificates else "http"
+        find = self._find_at(place)
         try:
             server = await asyncio.get_running_loop().create_server(
                 lambda: ClientProtocol(self._front, find, scheme, port),
@@ -201,7 +208,8 @@ class GatewayController:
     # --- status
 
     def _gateway_status(self, gateway: Object, address: str) -> Object:
-        doors, has_address = self._attached.doors[key_of(gateway)], ipv4(address) is not None
+        doors = self._attached.doors[key_of(gateway)]
+        has_address = ipv4(address) is not None
         sound = all(door.open for door in doors)
         accepted = Condition("Accepted", True, "Accepted" if sound else "ListenersNotValid")
         programmed = Condition("Programmed", any(door.open for door in doors), "Programmed")

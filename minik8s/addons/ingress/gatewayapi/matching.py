@@ -28,7 +28,10 @@ class Request:
     """A request parsed for route matching, with a decoded ``path``. Raises :class:`routes.BadPath` for path traversal."""
 
     def __init__(self, method: bytes, host: bytes, url: bytes, head: Head) -> None:
-        self.method, self.authority, self.url, self._head = method, host, url, head
+        self.method = method
+        self.authority = host
+        self.url = url
+        self._head = head
         self.host = host_name(host)
         raw, _, self.query = url.partition(b"?")
         self.path = clean_path(raw)
@@ -64,7 +67,8 @@ class Match:
     def read(cls, match: Object) -> "Match":
         """Parse an HTTPRouteMatch. Raises :class:`Unsupported` for an unknown match type."""
         path = match.get("path") or {}
-        kind, value = path.get("type") or "PathPrefix", (path.get("value") or "/").encode()
+        kind = path.get("type") or "PathPrefix"
+        value = (path.get("value") or "/").encode()
         if kind not in ("Exact", "PathPrefix", "RegularExpression"):
             raise Unsupported(f"path type {kind}")
         return cls(
@@ -106,7 +110,8 @@ def _tests(wanted: Any, fold: Callable[[str], str]) -> tuple[tuple[bytes, Test],
     """Build (name, predicate) pairs from header or query matches; of duplicate names, the first wins."""
     found: dict[bytes, Test] = {}
     for one in wanted:
-        kind, value = one.get("type") or "Exact", one.get("value") or ""
+        kind = one.get("type") or "Exact"
+        value = one.get("value") or ""
         if kind not in ("Exact", "RegularExpression"):
             raise Unsupported(f"match type {kind}")
         test = _pattern(value) if kind == "RegularExpression" else value.encode().__eq__

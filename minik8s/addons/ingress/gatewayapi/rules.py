@@ -56,7 +56,8 @@ class Rule:
         host = self.rewrite.get("hostname", "").encode() or asked.authority
         url = _with_query(_new_path(self.rewrite.get("path"), asked, match), asked) or asked.url
         own = choice or WeightedBackend(0, None)
-        request, response = self.request + own.request, self.response + own.response
+        request = self.request + own.request
+        response = self.response + own.response
         # _make bypasses the constructor, which minik8s.compat wraps; this runs for every request.
         return RouteAction._make((backend, _NO_BACKEND, host, url, request, response, self.timeout, DEFAULT_PROXYING))
 

@@ -14,7 +14,8 @@ Price = tuple[Bounds, Bounds | None]
 Arguments = Sequence[Estimate]
 
 #: Cost per character of a string, and of a regular expression.
-_TEXT, _PATTERN = 0.1, 0.25
+_TEXT = 0.1
+_PATTERN = 0.25
 #: The length of the longest regular expression behind a named format.
 _LONGEST_FORMAT: Final = 128
 _TEXTS: Final = ("string", "bytes")
@@ -120,7 +121,8 @@ def _concatenated(arguments: Arguments) -> Price:
 
 def _split(arguments: Arguments) -> Price:
     """Estimate the cost of ``split``: at worst one part per character, unless the call has a literal limit."""
-    size, most = arguments[0].length, arguments[2].literal if len(arguments) > 2 else None
+    size = arguments[0].length
+    most = arguments[2].literal if len(arguments) > 2 else None
     return size.scaled(2 * _TEXT), Bounds(0, size.most if type(most) is not int else most % (MOST + 1))
 
 

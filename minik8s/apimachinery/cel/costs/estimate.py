@@ -101,14 +101,17 @@ class _CostEstimator:
         """Estimate a call as the most expensive of its candidate overloads."""
         first = arguments[0] if arguments else VOID
         items = (self._size((*first.path, "@items")) if first.path else None) or UNKNOWN
-        cost, size, entries = NONE_YET, None, None
+        cost = NONE_YET
+        size = None
+        entries = None
         path: Path = ()
         for overload in overloads:
             paid, result = price(node.function, overload, arguments, items)
             cost |= paid
             size = size | result if size and result else result or size
             if overload in _INDEX:
-                path, size = (*first.path, _INDEX[overload]), first.entries.values if first.entries else None
+                path = (*first.path, _INDEX[overload])
+                size = first.entries.values if first.entries else None
             if overload.startswith("add_"):
                 entries = either(first.entries, arguments[1].entries) or entries
             size = size or self._found(node, path=path).size
@@ -117,7 +120,8 @@ class _CostEstimator:
     # --- macros -------------------------------------------------------------------------------------------------------
 
     def fold(self, node: Comprehension) -> Estimate:
-        values, start = self.known(node.range), self.known(node.start)
+        values = self.known(node.range)
+        start = self.known(node.start)
         outer = self._locals
         self._locals = {**outer, node.accumulator: start}
         if node.range == ListOf([], set()) and node.condition == Constant(False):  # a variable binding
@@ -126,7 +130,8 @@ class _CostEstimator:
             return replace(result, cost=values.cost + start.cost + result.cost, path=())
         accumulating = self._locals
         self._locals = {**accumulating, **_rounds(node, values)}
-        condition, step = self.known(node.condition), self.known(node.step)
+        condition = self.known(node.condition)
+        step = self.known(node.step)
         self._locals = accumulating
         result = self.known(node.result)
         self._locals = outer

@@ -49,7 +49,9 @@ def shape(schema: Object) -> Shape | None:
         return Shape(_length(schema), 1)
     if schema.get("x-kubernetes-embedded-resource"):
         schema = as_resource(schema)
-    kind, items, extra = schema.get("type") or "", schema.get("items"), schema.get("additionalProperties")
+    kind = schema.get("type") or ""
+    items = schema.get("items")
+    extra = schema.get("additionalProperties")
     if kind == "array":
         inner = shape(items) if isinstance(items, dict) else None
         return inner and Shape(_limit(schema, "maxItems", _LONGEST // (inner.least + 1)), 2, items=inner)
@@ -81,7 +83,8 @@ def _length(schema: Object) -> int:
 def _structure(schema: Object) -> Shape:
     """Compute the size limits of an object. Its minimum size counts the required fields that have no default."""
     fields: dict[str, Shape] = {}
-    least, needed = 2, schema.get("required") or ()
+    least = 2
+    needed = schema.get("required") or ()
     for name, below in (schema.get("properties") or {}).items():
         found = shape(below)
         if found is None:

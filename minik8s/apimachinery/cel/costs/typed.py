@@ -7,7 +7,13 @@ from minik8s.apimachinery.cel.tree import Node, Reader, fields, parts, read
 from minik8s.apimachinery.protowire import wire
 
 #: Field numbers of ``cel.expr.Type``.
-_PRIMITIVE, _WELL_KNOWN, _LIST, _MAP, _MESSAGE, _PARAMETER, _ABSTRACT = 3, 5, 6, 7, 9, 10, 14
+_PRIMITIVE = 3
+_WELL_KNOWN = 5
+_LIST = 6
+_MAP = 7
+_MESSAGE = 9
+_PARAMETER = 10
+_ABSTRACT = 14
 _NAMED: Final = {(_PRIMITIVE, 1): "bool", (_PRIMITIVE, 2): "int", (_PRIMITIVE, 3): "uint", (_PRIMITIVE, 4): "double",
                  (_PRIMITIVE, 5): "string", (_PRIMITIVE, 6): "bytes", (_WELL_KNOWN, 2): "timestamp",
                  (_WELL_KNOWN, 3): "duration"}  # fmt: skip

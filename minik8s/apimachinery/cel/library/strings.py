@@ -148,7 +148,8 @@ def format_text(budget: Budget, pattern: str, arguments: list[Any]) -> str:
     """Implement ``format`` with the verbs ``%s %d %f %e %b %x %X %o``, and a precision for ``%f`` and ``%e``."""
     budget.walk(len(pattern))
     found: list[str] = []
-    rest, used = pattern, 0
+    rest = pattern
+    used = 0
     while rest:
         plain, percent, rest = rest.partition("%")
         found.append(plain)
@@ -173,7 +174,8 @@ def _clause(rest: str) -> tuple[int, str, str]:
         digits = rest[1:4][: len(rest[1:4]) - len(rest[1:4].lstrip("0123456789"))]
         if not digits:
             raise Failure("could not parse formatting clause: error while parsing precision")
-        precision, rest = int(digits), rest[1 + len(digits) :]
+        precision = int(digits)
+        rest = rest[1 + len(digits) :]
     if not rest or rest[0] not in _CLAUSES:
         raise Failure(f'could not parse formatting clause: unrecognized formatting clause "{rest[:1]}"')
     return precision, rest[0], rest[1:]
