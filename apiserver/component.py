@@ -11,7 +11,7 @@ from minik8s.apiserver.context import Context
 from minik8s.apiserver.options import Options
 from minik8s.apiserver.server import build
 from minik8s.apiserver.storage.compactor import Compactor
-from minik8s.componentbase.connection import handed_over, listen
+from minik8s.componentbase.net.connection import handed_over, listen
 from minik8s.componentbase.world import MACHINE, World, enter
 
 log = logging.getLogger("apiserver")

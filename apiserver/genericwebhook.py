@@ -15,8 +15,8 @@ import orjson
 
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.auth.kubeconfig import Config, ConfigError
 from minik8s.componentbase.backoff import Backoff
-from minik8s.componentbase.kubeconfig import Config, ConfigError
 
 log = logging.getLogger(__name__)
 #: The largest response accepted, in bytes.

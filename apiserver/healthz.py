@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 from minik8s.apimachinery.errors import quote
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response, page_not_found, text_response
-from minik8s.componentbase._slis import HealthMetrics
+from minik8s.componentbase.slis import HealthMetrics
 
 Check = Callable[[], Awaitable[str | None]]
 HEALTH_PATHS = ("/healthz", "/livez", "/readyz")

@@ -6,10 +6,10 @@ from minik8s.apimachinery import errors, hollow
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.options import Options
-from minik8s.componentbase import httpstream
-from minik8s.componentbase.httprequest import Headers
-from minik8s.componentbase.httpstream import HttpError, Location, StreamedResponse
-from minik8s.componentbase.tlsfiles import TlsFiles
+from minik8s.componentbase.auth.tlsfiles import TlsFiles
+from minik8s.componentbase.net import httpstream
+from minik8s.componentbase.net.httprequest import Headers
+from minik8s.componentbase.net.httpstream import HttpError, Location, StreamedResponse
 
 _ADDRESS_TYPES = ("InternalIP", "ExternalIP", "Hostname", "InternalDNS", "ExternalDNS")
 _MAX_ERROR_BODY = 50 * 1024

@@ -12,7 +12,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, cast
 
-from minik8s.componentbase import system
+from minik8s.componentbase.host import system
 
 if TYPE_CHECKING:
     from prometheus_client import Metric

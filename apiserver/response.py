@@ -12,7 +12,7 @@ from minik8s.apimachinery.resources import RESOURCES
 from minik8s.apiserver.negotiation import PROTOBUF_TYPE
 from minik8s.apiserver.pieces import Pieces, whole
 from minik8s.apiserver.request import Request
-from minik8s.componentbase.httpstream import HttpError
+from minik8s.componentbase.net.httpstream import HttpError
 
 JSON = b"application/json"
 PROTOBUF = PROTOBUF_TYPE.encode()
@@ -44,7 +44,7 @@ class Response:
 
     def to_yaml(self) -> None:
         """Re-encode the JSON body as YAML, with keys sorted as upstream sorts them."""
-        from minik8s.componentbase import yamlwriter  # rarely needed
+        from minik8s.componentbase.formats import yamlwriter  # rarely needed
 
         self.body = yamlwriter.dump(orjson.loads(whole(self.body))).encode()
         self.content_type = b"application/yaml"

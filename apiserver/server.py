@@ -20,7 +20,7 @@ from uvicorn.protocols.http.httptools_impl import STATUS_LINE
 
 from minik8s.apiserver.pieces import Pieces
 from minik8s.apiserver.user import User
-from minik8s.componentbase import connection
+from minik8s.componentbase.net import connection
 from minik8s.componentbase.world import current_world
 
 log = logging.getLogger(__name__)

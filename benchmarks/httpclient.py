@@ -59,7 +59,7 @@ def _client(name: str, url: str) -> tuple[Any, Any, Any]:
             lean.close,
         )
     if name == "httpstream":
-        from minik8s.componentbase import httpstream
+        from minik8s.componentbase.net import httpstream
 
         location = httpstream.Location("127.0.0.1", int(url.rpartition(":")[2]))
 

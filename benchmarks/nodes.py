@@ -25,7 +25,7 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.cluster.processes import pidfile
-from minik8s.componentbase import netns
+from minik8s.componentbase.linux import netns
 from minik8s.kubeclient import Client, Config
 from minik8s.testing import Cluster
 

@@ -87,7 +87,7 @@ class TokensController(BaseController):
 
     def _token(self, secret: Object, account: Object) -> str:
         if self._key is None:
-            from minik8s.componentbase.tokenkeys import (
+            from minik8s.componentbase.auth.tokenkeys import (
                 Keys,  # cryptography costs 10 MB, and most clusters have no such secret
             )
 

@@ -6,7 +6,7 @@ import signal
 import sys
 from typing import TYPE_CHECKING
 
-from minik8s.componentbase import system
+from minik8s.componentbase.host import system
 
 if TYPE_CHECKING:
     from minik8s.etcd_raft.server.config import ServerConfig

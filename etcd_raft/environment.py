@@ -9,7 +9,7 @@ import random
 import time
 from contextvars import ContextVar
 
-from minik8s.componentbase import system
+from minik8s.componentbase.host import system
 
 
 class Environment:

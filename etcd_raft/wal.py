@@ -21,7 +21,7 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from pathlib import Path
 
-from minik8s.componentbase import system
+from minik8s.componentbase.host import system
 from minik8s.etcd_raft import bulkio, environment
 from minik8s.etcd_raft.histogram import Histogram
 from minik8s.etcd_raft.raft.codec import (

@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING
 from minik8s.apimachinery import hollow
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.release import BUILD
-from minik8s.componentbase import netns
 from minik8s.componentbase.backoff import Backoff
+from minik8s.componentbase.linux import netns
 from minik8s.componentbase.process import first_failure
 from minik8s.componentbase.world import MACHINE, World, enter
 from minik8s.kubeclient import Client, Config, EventRecorder, Informer
@@ -491,7 +491,7 @@ class _RouteSyncer:
 
 
 async def run(options: Options, world: World = MACHINE) -> int:
-    from minik8s.componentbase.privileges import has_root
+    from minik8s.componentbase.linux.privileges import has_root
 
     enter(world)
     config = Config.load(options.kubeconfig)

@@ -14,9 +14,10 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from minik8s.apimachinery.addresses import address, by_family
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase import netns, tracehooks
 from minik8s.componentbase.health import HealthServer
+from minik8s.componentbase.linux import netns
 from minik8s.componentbase.process import first_failure
+from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.world import MACHINE, World, enter
 from minik8s.kubeclient import Client, Config, InformerFactory
 from minik8s.kubeclient.informer import Informer, without_managed_fields

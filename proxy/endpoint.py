@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from minik8s.apimachinery.addresses import address
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.hollowaddress import is_hollow_endpoint
+from minik8s.componentbase.net.hollowaddress import is_hollow_endpoint
 from minik8s.proxy.service import ServicePort
 
 

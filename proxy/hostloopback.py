@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
-from minik8s.componentbase import resolvconf
+from minik8s.componentbase.net import resolvconf
 from minik8s.proxy.balancer import Balancer
 from minik8s.proxy.endpoint import Endpoint
 from minik8s.proxy.published.network import Network

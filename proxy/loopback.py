@@ -3,7 +3,7 @@
 import errno
 from ipaddress import ip_interface
 
-from minik8s.componentbase.rtnetlink import Rtnetlink
+from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 
 INTERFACE = "lo"
 _INDEX = 1  # in every network namespace

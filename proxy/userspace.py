@@ -10,7 +10,8 @@ import os
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from minik8s.componentbase import netns, tracehooks
+from minik8s.componentbase.linux import netns
+from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.world import current_world
 from minik8s.proxy import loopback
 from minik8s.proxy.balancer import Balancer

@@ -13,7 +13,7 @@ from contextlib import AbstractAsyncContextManager
 from typing import Any
 
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase import tracehooks
+from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, EventRecorder, TransportError
 from minik8s.scheduler import metrics

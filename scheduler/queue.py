@@ -12,8 +12,8 @@ import itertools
 from collections.abc import Callable
 from typing import Any
 
-from minik8s.componentbase import tracehooks
 from minik8s.componentbase.backoff import Backoff
+from minik8s.componentbase.tracing import tracehooks
 from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.framework import Plugin
 from minik8s.scheduler.pod import PodInfo

@@ -5,13 +5,13 @@ traced pod.
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from minik8s.componentbase.spans import now_micros
+from minik8s.componentbase.tracing.spans import now_micros
 from minik8s.scheduler.framework import ClusterView, Plugin, Rejection
 from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.pod import PodInfo
 
 if TYPE_CHECKING:
-    from minik8s.componentbase.tracehooks import OpenSpan
+    from minik8s.componentbase.tracing.tracehooks import OpenSpan
 
 #: How many of the best nodes are listed with their scores.
 _BEST = 10

@@ -5,8 +5,8 @@ import inspect
 import os
 import time
 
-from minik8s.componentbase import system
 from minik8s.componentbase.backoff import Backoff
+from minik8s.componentbase.host import system
 from minik8s.componentbase.world import current_world
 
 _MOST_SLOWDOWN = 5

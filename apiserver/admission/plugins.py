@@ -39,8 +39,8 @@ from minik8s.apiserver.admission.topologylabels import PodTopologyLabels
 from minik8s.apiserver.admission.webhooks.plugins import MutatingWebhooks, ValidatingWebhooks
 from minik8s.apiserver.admission_chain import Plugin
 from minik8s.apiserver.context import Context
-from minik8s.componentbase import reader
-from minik8s.componentbase.shapes import mismatch
+from minik8s.componentbase.formats import reader
+from minik8s.componentbase.formats.shapes import mismatch
 
 #: Upstream's names in upstream's order. Few of the plugins that upstream disables by default are implemented.
 ORDER = (

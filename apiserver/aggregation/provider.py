@@ -24,9 +24,9 @@ from minik8s.apiserver.handlers import commit
 from minik8s.apiserver.registry.kinds.apiservice import AVAILABLE
 from minik8s.apiserver.webhooks.client import CallFailed, read, trust
 from minik8s.apiserver.webhooks.services import find, resolve
-from minik8s.componentbase import httpstream
 from minik8s.componentbase.backoff import Backoff
-from minik8s.componentbase.httpstream import HttpError, Location
+from minik8s.componentbase.net import httpstream
+from minik8s.componentbase.net.httpstream import HttpError, Location
 
 log = logging.getLogger(__name__)
 MANAGER = "kube-apiserver"

@@ -19,7 +19,7 @@ from minik8s.apiserver.authentication.serviceaccount import InvalidToken
 from minik8s.apiserver.genericwebhook import WebhookError, fetch
 from minik8s.apiserver.identityoptions import IdentityOptions
 from minik8s.apiserver.user import AUTHENTICATED_GROUP, Identity, User
-from minik8s.componentbase import truststore
+from minik8s.componentbase.auth import truststore
 from minik8s.componentbase.world import current_world
 
 ALGORITHMS = ("ES256", "ES384", "ES512", "PS256", "PS384", "PS512", "RS256", "RS384", "RS512")

@@ -19,7 +19,7 @@ from minik8s.apiserver.authentication import x509
 from minik8s.apiserver.options import Options
 from minik8s.apiserver.request import Request
 from minik8s.apiserver.user import AUTHENTICATED_GROUP, User
-from minik8s.componentbase.tlsfiles import TlsFiles
+from minik8s.componentbase.auth.tlsfiles import TlsFiles
 
 _DER = 2
 

@@ -9,8 +9,8 @@ from urllib.parse import urlsplit
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.encryption.providers import ENCRYPTED, IDENTITY, PROVIDERS, Key
-from minik8s.componentbase import reader
 from minik8s.componentbase.flags import duration
+from minik8s.componentbase.formats import reader
 
 if TYPE_CHECKING:
     from minik8s.apiserver.encryption.kms import KMSPlugin

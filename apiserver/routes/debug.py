@@ -7,7 +7,7 @@ from minik8s.apiserver.context import Context
 from minik8s.apiserver.flowcontrol.metrics import PAGES
 from minik8s.apiserver.response import page_not_found
 from minik8s.apiserver.routes.base import FilteredRoute, ResponseAdapter, json_document
-from minik8s.componentbase._slis import MEDIA_TYPE
+from minik8s.componentbase.slis import MEDIA_TYPE
 
 _LISTED = ("/api", "/apis", "/metrics", "/metrics/slis", "/openapi/v2", "/openapi/v3", "/version", "/version/")
 

@@ -7,8 +7,8 @@ from typing import Any
 
 from minik8s.apiserver.admission_chain import Attributes, Step
 from minik8s.apiserver.endpoint import copy_of
-from minik8s.componentbase import tracehooks
-from minik8s.componentbase.spans import Span
+from minik8s.componentbase.tracing import tracehooks
+from minik8s.componentbase.tracing.spans import Span
 
 
 @contextmanager

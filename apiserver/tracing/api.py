@@ -20,7 +20,7 @@ from minik8s.apiserver.storage.store import store_error
 from minik8s.apiserver.tracing.documents import Settings, Upload
 from minik8s.apiserver.tracing.filters import FiltersPassed, TracingFilter
 from minik8s.apiserver.tracing.tracer import SETTINGS_KEY, SWITCHES, Tracer
-from minik8s.componentbase import otlp
+from minik8s.componentbase.tracing import otlp
 from minik8s.etcd_raft.client import EtcdError
 
 #: A session ends this long after its last PUT.

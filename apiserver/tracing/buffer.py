@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 import orjson
 
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.spans import Document
+from minik8s.componentbase.tracing.spans import Document
 
 #: The oldest traces are evicted beyond this many, or this many bytes of JSON.
 MAX_TRACES = 200

@@ -4,7 +4,7 @@ from typing import Annotated, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, StringConstraints
 
-from minik8s.componentbase.spans import MAX_ITEMS, MAX_TEXT
+from minik8s.componentbase.tracing.spans import MAX_ITEMS, MAX_TEXT
 
 _Text = Annotated[str, StringConstraints(max_length=MAX_TEXT)]
 _TraceId = Annotated[str, StringConstraints(pattern=r"^[0-9a-f]{32}$")]

@@ -14,9 +14,9 @@ from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver import _redaction
 from minik8s.apiserver.request import REQUEST, Receive, Request, Scope, Send
 from minik8s.apiserver.user import ANONYMOUS
-from minik8s.componentbase import tracehooks
-from minik8s.componentbase._tokenbucket import TokenBucket
-from minik8s.componentbase.spans import MAX_TEXT, TRACE_SECONDS, Recorder, Span, new_trace_id
+from minik8s.componentbase.tokenbucket import TokenBucket
+from minik8s.componentbase.tracing import tracehooks
+from minik8s.componentbase.tracing.spans import MAX_TEXT, TRACE_SECONDS, Recorder, Span, new_trace_id
 from minik8s.componentbase.world import current_world
 
 #: How many writes by people start a trace each second, and how many in a burst.

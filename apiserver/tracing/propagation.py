@@ -12,8 +12,8 @@ from typing import Any
 import orjson
 
 from minik8s.apiserver.storage import Store
-from minik8s.componentbase import tracehooks
-from minik8s.componentbase.spans import Recorder, Span
+from minik8s.componentbase.tracing import tracehooks
+from minik8s.componentbase.tracing.spans import Recorder, Span
 from minik8s.etcd_raft.client import op_put
 from minik8s.etcd_raft.client.timed import TimedTransactions
 

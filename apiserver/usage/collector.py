@@ -12,7 +12,7 @@ from minik8s.apiserver.kubelet import Kubelets
 from minik8s.apiserver.usage import scrape
 from minik8s.apiserver.usage.scrape import Scrape
 from minik8s.apiserver.webhooks.client import read
-from minik8s.componentbase.httpstream import HttpError
+from minik8s.componentbase.net.httpstream import HttpError
 from minik8s.componentbase.ratesampler import RateSampler
 from minik8s.componentbase.world import current_world
 

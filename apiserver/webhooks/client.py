@@ -24,8 +24,10 @@ from minik8s.apimachinery.schema import DecodeError, parse_json
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.genericwebhook import clean_path
 from minik8s.apiserver.webhooks.services import resolve
-from minik8s.componentbase import httpstream, tracehooks, truststore
-from minik8s.componentbase.httpstream import Connection, HttpError, Location, StreamedResponse
+from minik8s.componentbase.auth import truststore
+from minik8s.componentbase.net import httpstream
+from minik8s.componentbase.net.httpstream import Connection, HttpError, Location, StreamedResponse
+from minik8s.componentbase.tracing import tracehooks
 
 #: The largest response, in bytes: enough for a base64 patch that replaces the largest allowed object.
 MAX_ANSWER = 5 * 1024 * 1024

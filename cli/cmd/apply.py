@@ -16,7 +16,7 @@ from minik8s.cli.resource.deletion import wait_for_deletion
 from minik8s.cli.resource.last_applied import LAST_APPLIED, go_json, with_last_applied
 from minik8s.cli.util.errors import CliError, Failures, UsageError, print_error
 from minik8s.cli.util.session import Session, with_timeout
-from minik8s.componentbase import jsontext
+from minik8s.componentbase.formats import jsontext
 from minik8s.kubeclient.rest import MERGE_PATCH, STRATEGIC_MERGE_PATCH, ApiError
 
 if TYPE_CHECKING:

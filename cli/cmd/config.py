@@ -9,7 +9,9 @@ from typing import TYPE_CHECKING, Any
 from minik8s.cli.printers import printing
 from minik8s.cli.util.errors import CliError, UsageError, write_error
 from minik8s.cli.util.session import Session, kubeconfig_path, pretty_json
-from minik8s.componentbase import kubeconfigfile, reader, statefile
+from minik8s.componentbase.auth import kubeconfigfile
+from minik8s.componentbase.formats import reader
+from minik8s.componentbase.host import statefile
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import (

@@ -13,7 +13,7 @@ from minik8s.cli.resource.builder import Info
 from minik8s.cli.resource.last_applied import LAST_APPLIED, go_json
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session
-from minik8s.componentbase import jsontext
+from minik8s.componentbase.formats import jsontext
 from minik8s.kubeclient.rest import MERGE_PATCH
 
 if TYPE_CHECKING:

@@ -58,7 +58,7 @@ async def patch(session: Session, options: PatchOptions) -> int:
 
 
 def _patch_body(options: PatchOptions) -> object:
-    from minik8s.componentbase import reader
+    from minik8s.componentbase.formats import reader
 
     try:
         return reader.load(options.patch, "--patch") if options.patch else reader.load_file(options.patch_file)

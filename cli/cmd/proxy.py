@@ -10,7 +10,7 @@ from urllib.parse import unquote, urlsplit
 
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session, concurrent
-from minik8s.componentbase.httprequest import encode_head
+from minik8s.componentbase.net.httprequest import encode_head
 from minik8s.kubeclient.http import route
 
 if TYPE_CHECKING:

@@ -22,9 +22,10 @@ from minik8s.cli.table import deploy
 from minik8s.cli.util.errors import CliError, Failures, UsageError, print_error
 from minik8s.cli.util.flags import flags_of, parse
 from minik8s.cli.util.session import Session, pretty_json
-from minik8s.componentbase import optional, otlp
-from minik8s.componentbase.printable import printable
-from minik8s.componentbase.spans import Document, Span, new_trace_id
+from minik8s.componentbase import optional
+from minik8s.componentbase.formats.printable import printable
+from minik8s.componentbase.tracing import otlp
+from minik8s.componentbase.tracing.spans import Document, Span, new_trace_id
 from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.wire import TransportError
 

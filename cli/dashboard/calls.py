@@ -25,7 +25,7 @@ from minik8s.cli.printers import tracerows
 from minik8s.cli.printers._milestones import pod_histories
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session
-from minik8s.componentbase.kubeconfig import ConfigError
+from minik8s.componentbase.auth.kubeconfig import ConfigError
 from minik8s.diagnosis import diagnose, survey
 from minik8s.kubeclient import streams
 from minik8s.kubeclient.rest import ApiError

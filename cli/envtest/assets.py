@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from minik8s.cli.local import _faultflags
 from minik8s.cluster import ClusterError, disk, home
-from minik8s.componentbase import statefile, system
+from minik8s.componentbase.host import statefile, system
 
 if TYPE_CHECKING:
     from minik8s.cli.options.local import EnvtestOptions

@@ -14,7 +14,7 @@ from minik8s.cli.resource import builder
 from minik8s.cli.resource.discovery import ApiResource
 from minik8s.cli.util.errors import CliError, UsageError, print_error
 from minik8s.cli.util.session import Session, concurrent
-from minik8s.componentbase.kubeconfig import ConfigError
+from minik8s.componentbase.auth.kubeconfig import ConfigError
 from minik8s.kubeclient.federation import GROUP, load_member_config, members
 from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.wire import TransportError

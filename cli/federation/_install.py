@@ -13,8 +13,8 @@ from minik8s.cluster.home import Home
 from minik8s.cluster.networking.gateway import full_plan
 from minik8s.cluster.processes import control
 from minik8s.cluster.spec import Spec
-from minik8s.componentbase import statefile
-from minik8s.componentbase.kubeconfig import Config
+from minik8s.componentbase.auth.kubeconfig import Config
+from minik8s.componentbase.host import statefile
 from minik8s.kubeclient.federation import (
     API_VERSION,
     GROUP,

@@ -11,8 +11,8 @@ from minik8s.cli.util.errors import CliError, print_error
 from minik8s.cluster import disk
 from minik8s.cluster.federation import MARKER
 from minik8s.cluster.home import Home
-from minik8s.componentbase import statefile
-from minik8s.componentbase.kubeconfig import Config
+from minik8s.componentbase.auth.kubeconfig import Config
+from minik8s.componentbase.host import statefile
 from minik8s.kubeclient.federation import account_name, cluster_id, members
 from minik8s.kubeclient.rest import ApiError, Client
 from minik8s.kubeclient.wire import TransportError

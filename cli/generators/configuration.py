@@ -13,7 +13,7 @@ from minik8s.cli.cmd.create import creates
 from minik8s.cli.generators import new_object
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import one_name
-from minik8s.componentbase import reader
+from minik8s.componentbase.formats import reader
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import (

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.util.errors import CliError
-from minik8s.componentbase import reader
+from minik8s.componentbase.formats import reader
 
 #: Set to ``builtin`` to ignore the programs on the PATH.
 CHOICE = "MK8S_KUSTOMIZE"

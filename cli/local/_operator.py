@@ -19,9 +19,9 @@ from minik8s.cli.local._stepfile import read_objects, read_steps
 from minik8s.cli.util.errors import CliError, UsageError, print_error
 from minik8s.cluster import ClusterError
 from minik8s.cluster.lifecycle.progress import Progress
-from minik8s.componentbase import system
-from minik8s.componentbase.printable import printable
-from minik8s.componentbase.reader import ReadError
+from minik8s.componentbase.formats.printable import printable
+from minik8s.componentbase.formats.reader import ReadError
+from minik8s.componentbase.host import system
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.operatorcheck import CheckError, _report
 from minik8s.operatorcheck._explorer import Explorer

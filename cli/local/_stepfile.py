@@ -8,7 +8,7 @@ from typing import Any
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.resource import manifests
 from minik8s.cli.util.errors import CliError
-from minik8s.componentbase import reader
+from minik8s.componentbase.formats import reader
 from minik8s.operatorcheck._steps import Change, Step, Target, applying
 
 #: A step's action -> the other fields that it takes.

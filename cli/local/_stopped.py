@@ -3,7 +3,7 @@
 from minik8s.cli.local.lookup import home_of
 from minik8s.cluster import ClusterError, disk, faults
 from minik8s.cluster.processes import pidfile
-from minik8s.componentbase.kubeconfig import Config
+from minik8s.componentbase.auth.kubeconfig import Config
 
 
 def components(config: Config) -> dict[str, str]:

@@ -11,8 +11,8 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.host import hostchecks, remedies
 from minik8s.cluster.networking import firewall, network, rootless
 from minik8s.cluster.spec import RUNTIMES, Spec
-from minik8s.componentbase import system
-from minik8s.componentbase.privileges import has_root
+from minik8s.componentbase.host import system
+from minik8s.componentbase.linux.privileges import has_root
 
 if TYPE_CHECKING:
     from minik8s.cli.options.local import DoctorOptions

@@ -77,7 +77,7 @@ def up(argv: list[str]) -> int:
 def report(error: Exception) -> int:
     """Print a failure without a traceback and return the exit code. With ``MK8S_DEBUG`` set, raise it instead."""
     from minik8s.cluster import disk
-    from minik8s.componentbase.kubeconfigfile import MalformedConfig
+    from minik8s.componentbase.auth.kubeconfigfile import MalformedConfig
     from minik8s.kubeclient import ApiError, TransportError
 
     if os.environ.get("MK8S_DEBUG"):

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.home import Home, clusters
-from minik8s.componentbase.kubeconfig import Config
+from minik8s.componentbase.auth.kubeconfig import Config
 
 
 def home_of(config: Config) -> Home | None:

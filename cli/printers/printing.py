@@ -27,7 +27,7 @@ def dump_yaml(value: Any, *, fold: bool = False) -> str:
     """Serialize to YAML as kubectl does, with sorted keys and multi-line strings as blocks. ``fold`` also breaks long
     lines as it does, which is for output rather than for editing.
     """
-    from minik8s.componentbase.yamlwriter import dump
+    from minik8s.componentbase.formats.yamlwriter import dump
 
     return dump(value, width=80) if fold else dump(value)
 
@@ -223,7 +223,7 @@ def _go_template(kind: str, template: str, value: Any, missing_ok: bool) -> None
 
 
 def _read(path: str) -> str:
-    from minik8s.componentbase import reader
+    from minik8s.componentbase.formats import reader
 
     try:
         return reader.decode(reader.read_bytes(path), path)

@@ -6,8 +6,8 @@ import os
 import time
 from typing import NamedTuple
 
-from minik8s.componentbase import jsontext
-from minik8s.componentbase.kubeconfig import Config
+from minik8s.componentbase.auth.kubeconfig import Config
+from minik8s.componentbase.formats import jsontext
 from minik8s.kubeclient.rest import Client, ResourceClient
 
 #: The cache's time to live, the same as kubectl's.

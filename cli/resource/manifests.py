@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.util.errors import CliError, print_error
-from minik8s.componentbase.shapes import mismatch
+from minik8s.componentbase.formats.shapes import mismatch
 
 if TYPE_CHECKING:
     from minik8s.cli.options.shared import GlobalOptions
-    from minik8s.componentbase.reader import Document
+    from minik8s.componentbase.formats.reader import Document
 
 #: The suffix of kubectl's validation errors.
 VALIDATION_HINT = "; if you choose to ignore these errors, turn validation off with --validate=false"
@@ -65,7 +65,7 @@ def read(paths: list[str]) -> list[Object]:
 
 
 def _in_path(path: str, recursive: bool) -> Iterator[tuple[str, Object]]:
-    from minik8s.componentbase import reader
+    from minik8s.componentbase.formats import reader
 
     try:
         for where, text in _texts(path, recursive):
@@ -81,7 +81,7 @@ def _in_path(path: str, recursive: bool) -> Iterator[tuple[str, Object]]:
 
 def parse(text: bytes, where: str) -> Iterator[Object]:
     """Parse a file's objects, with Lists flattened. Raises CliError with the file, the line and the cause."""
-    from minik8s.componentbase import reader
+    from minik8s.componentbase.formats import reader
 
     try:
         documents = reader.manifest_stream(text, where, warn=lambda warning: print_error(f"Warning: {warning}"))
@@ -131,7 +131,7 @@ def _invalid(where: str, document: Document, with_line: bool, cause: str, *path:
 
 def format_yaml_error(error: Any) -> str:
     """Format a YAML parse error in one line, as kubectl does: ``yaml: line 4: did not find expected key``."""
-    from minik8s.componentbase import reader
+    from minik8s.componentbase.formats import reader
 
     if isinstance(error, reader.ReadError):
         return f"yaml: {error.detail}"
@@ -146,15 +146,15 @@ def _texts(path: str, recursive: bool) -> Iterator[tuple[str, bytes]]:
     from glob import glob
     from pathlib import Path
 
-    from minik8s.componentbase import reader
-    from minik8s.componentbase.reader.source import check_size
+    from minik8s.componentbase.formats import reader
+    from minik8s.componentbase.formats.reader.source import check_size
 
     if path == "-":
         yield "STDIN", reader.read_stream(sys.stdin.buffer, "STDIN")
     elif path.startswith(("http://", "https://")):
         import httpx
 
-        from minik8s.componentbase import egress
+        from minik8s.componentbase.net import egress
 
         try:
             with egress.client(follow_redirects=True) as web, web.stream("GET", path) as response:

@@ -114,7 +114,7 @@ class RESTMapper:
 
     def define(self, definition: Object) -> None:
         """Register the kinds of a CustomResourceDefinition that has not been created on the server yet."""
-        from minik8s.componentbase.shapes import mismatch
+        from minik8s.componentbase.formats.shapes import mismatch
 
         shape = {"group": str, "names": {"plural": str, "singular": str, "kind": str}, "versions": [{"name": str}]}
         spec = definition.get("spec") or {}

@@ -6,8 +6,8 @@ import sys
 import time
 from typing import TYPE_CHECKING, Any
 
-from minik8s.componentbase.kubeconfig import Config, ConfigError, server_url
-from minik8s.componentbase.kubeconfigfile import InvalidConfig
+from minik8s.componentbase.auth.kubeconfig import Config, ConfigError, server_url
+from minik8s.componentbase.auth.kubeconfigfile import InvalidConfig
 from minik8s.kubeclient.rest import ApiError, Client
 from minik8s.kubeclient.wire import Response
 

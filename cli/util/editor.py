@@ -7,7 +7,7 @@ import tempfile
 from pathlib import Path
 
 from minik8s.cli.util.errors import CliError, print_error
-from minik8s.componentbase import reader
+from minik8s.componentbase.formats import reader
 
 
 def launch_editor(text: str, *, windows: bool = False, environment: dict[str, str] | None = None) -> str:

@@ -19,7 +19,7 @@ from minik8s.cli.util.errors import CliError, UsageError, disk_hint, format_api_
 if TYPE_CHECKING:
     from minik8s.cli.options.shared import ConnectionOptions, GlobalOptions
     from minik8s.cli.resource.restmapper import RESTMapper
-    from minik8s.componentbase.kubeconfig import Config
+    from minik8s.componentbase.auth.kubeconfig import Config
     from minik8s.kubeclient.rest import Client
 
 Command = Callable[["Session", Any], Coroutine[Any, Any, int]]
@@ -222,9 +222,9 @@ def execute(command: Command, options: ConnectionOptions) -> int:
 def format_error(error: Exception, options: ConnectionOptions) -> str:
     """Return the user-facing message for an expected error. Any other exception is a bug and is raised again."""
     from minik8s.cli.util.clientconfig import load_config
-    from minik8s.componentbase.kubeconfig import ConfigError, NoKubeconfig
-    from minik8s.componentbase.kubeconfigfile import MalformedConfig
-    from minik8s.componentbase.reader import ReadError
+    from minik8s.componentbase.auth.kubeconfig import ConfigError, NoKubeconfig
+    from minik8s.componentbase.auth.kubeconfigfile import MalformedConfig
+    from minik8s.componentbase.formats.reader import ReadError
     from minik8s.kubeclient.rest import ApiError
     from minik8s.kubeclient.wire import TransportError
 

@@ -13,7 +13,7 @@ import logging
 from collections import deque
 from typing import Any
 
-from minik8s.componentbase import _tokenbucket
+from minik8s.componentbase import tokenbucket
 from minik8s.etcd_raft.grpc import frames
 from minik8s.etcd_raft.grpc.frames import ConnectionFailed, ErrorCode, FrameReader, StreamFailed
 from minik8s.etcd_raft.grpc.headers import MAX_LIST_SIZE, NO_TABLE, HeaderDecoder
@@ -209,8 +209,8 @@ class Connection(asyncio.Protocol):
         self._settled = False  # the peer's first frame has to be its SETTINGS
         self._block: tuple[int, int, bytearray] | None = None
         self._block_frames = 0
-        self._control = _tokenbucket.TokenBucket(200, 20)
-        self._resets = _tokenbucket.TokenBucket(2000, 500)
+        self._control = tokenbucket.TokenBucket(200, 20)
+        self._resets = tokenbucket.TokenBucket(2000, 500)
         self._handlers = {
             frames.PRIORITY: self._on_priority,
             frames.RST_STREAM: self._on_rst_stream,
@@ -310,7 +310,7 @@ class Connection(asyncio.Protocol):
         except ConnectionFailed as failure:
             self.fail(failure)
 
-    def _spend(self, budget: _tokenbucket.TokenBucket, what: str) -> None:
+    def _spend(self, budget: tokenbucket.TokenBucket, what: str) -> None:
         """Count a frame against one of the peer's budgets, and fail the connection if that is used up."""
         if not budget.take(self.heard):
             raise ConnectionFailed(ErrorCode.ENHANCE_YOUR_CALM, f"too many {what}")

@@ -17,7 +17,7 @@ from typing import Any, BinaryIO
 
 import lmdb
 
-from minik8s.componentbase import system
+from minik8s.componentbase.host import system
 from minik8s.etcd_raft import bulkio, environment
 from minik8s.etcd_raft.histogram import Histogram
 

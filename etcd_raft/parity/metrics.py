@@ -11,7 +11,7 @@ import time
 from collections.abc import Iterable
 from typing import Any
 
-from minik8s.componentbase import system
+from minik8s.componentbase.host import system
 from minik8s.etcd_raft.histogram import Histogram
 from minik8s.etcd_raft.parity.callcounts import CODES
 from minik8s.etcd_raft.server.config import API_VERSION, VERSION

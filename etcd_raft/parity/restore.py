@@ -17,7 +17,7 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from minik8s.componentbase import system
+from minik8s.componentbase.host import system
 from minik8s.etcd_raft.mvcc.backend import Backend
 from minik8s.etcd_raft.mvcc.errors import StoreError
 from minik8s.etcd_raft.parity import snapshots

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from minik8s.componentbase import system
+from minik8s.componentbase.host import system
 from minik8s.etcd_raft import bulkio
 from minik8s.etcd_raft.mvcc.backend import Backend
 from minik8s.etcd_raft.mvcc.index import Record

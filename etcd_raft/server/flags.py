@@ -203,7 +203,7 @@ def _from_environment(
 
 def _from_file(path: Path) -> list[str]:
     """Convert a YAML config file to command-line arguments."""
-    from minik8s.componentbase import reader  # rarely needed
+    from minik8s.componentbase.formats import reader  # rarely needed
 
     try:
         content = reader.load_file(path)

@@ -17,8 +17,8 @@ from collections.abc import Awaitable, Callable, Iterable
 from pathlib import Path
 from typing import Any
 
-from minik8s.componentbase import system
 from minik8s.componentbase.backoff import Backoff
+from minik8s.componentbase.host import system
 from minik8s.componentbase.retrylog import RetryLog
 from minik8s.etcd_raft import bulkio
 from minik8s.etcd_raft.histogram import NETWORK, Histogram

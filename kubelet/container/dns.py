@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase import resolvconf
+from minik8s.componentbase.net import resolvconf
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.cri.api import DNSConfig
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import orjson
 
-from minik8s.componentbase import statefile
+from minik8s.componentbase.host import statefile
 from minik8s.kubelet.cpus import cpuset
 from minik8s.kubelet.cpus.cpuset import CpuSet
 

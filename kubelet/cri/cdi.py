@@ -11,7 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from minik8s.componentbase import reader
+from minik8s.componentbase.formats import reader
 from minik8s.kubelet.cri.api import ContainerConfig, Device, Mount, RuntimeServiceError
 
 log = logging.getLogger(__name__)

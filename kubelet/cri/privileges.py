@@ -9,8 +9,8 @@
 
 import asyncio
 
-from minik8s.componentbase import netns
-from minik8s.componentbase.privileges import has_root
+from minik8s.componentbase.linux import netns
+from minik8s.componentbase.linux.privileges import has_root
 
 
 async def detect() -> tuple[str, str]:

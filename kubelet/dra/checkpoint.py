@@ -9,7 +9,7 @@ from typing import Any
 
 import orjson
 
-from minik8s.componentbase import statefile
+from minik8s.componentbase.host import statefile
 
 log = logging.getLogger(__name__)
 

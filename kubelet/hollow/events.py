@@ -5,7 +5,7 @@ A pod's start causes three events and only one status update, so unlimited event
 
 from collections import defaultdict
 
-from minik8s.componentbase._tokenbucket import TokenBucket
+from minik8s.componentbase.tokenbucket import TokenBucket
 from minik8s.componentbase.world import current_world
 
 _BURST = 300.0

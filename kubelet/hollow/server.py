@@ -15,8 +15,8 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
 from minik8s.apimachinery import hollow, meta
-from minik8s.componentbase._slis import MEDIA_TYPE, HealthMetrics
-from minik8s.componentbase.connection import listen
+from minik8s.componentbase.net.connection import listen
+from minik8s.componentbase.slis import MEDIA_TYPE, HealthMetrics
 from minik8s.componentbase.world import current_world
 from minik8s.kubelet.cri.hollow.runtime import NO_PROCESS
 from minik8s.kubelet.hollow.node import HollowKubelet

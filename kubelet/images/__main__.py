@@ -13,7 +13,7 @@ from collections.abc import Callable, Coroutine
 from pathlib import Path
 from typing import Any, Protocol
 
-from minik8s.componentbase import diskspace, statefile
+from minik8s.componentbase.host import diskspace, statefile
 from minik8s.kubelet.cri import is_docker
 from minik8s.kubelet.cri.api import ImageService, RuntimeServiceError
 from minik8s.kubelet.images import _replaced, hostimage, progress

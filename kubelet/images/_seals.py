@@ -7,7 +7,7 @@ import zlib
 from collections.abc import Iterator
 from pathlib import Path
 
-from minik8s.componentbase import statefile
+from minik8s.componentbase.host import statefile
 
 _CHUNK = 1 << 20
 

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
 
-from minik8s.componentbase import statefile
+from minik8s.componentbase.host import statefile
 
 # "usr/local" is within "usr" unless it is a file system of its own.
 PROGRAMS = ("usr", "usr/local", "bin", "sbin", "lib", "lib32", "lib64", "libx32")

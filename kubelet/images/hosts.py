@@ -17,7 +17,7 @@ from typing import Any
 
 import orjson
 
-from minik8s.componentbase import truststore
+from minik8s.componentbase.auth import truststore
 from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.images import _logins
 from minik8s.kubelet.images.reference import Reference

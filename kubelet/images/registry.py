@@ -87,7 +87,7 @@ class Registry:
     async def __aenter__(self) -> "Registry":
         import httpx  # 60 ms, paid only by nodes that pull
 
-        from minik8s.componentbase import egress
+        from minik8s.componentbase.net import egress
 
         endpoint = self._endpoint
         # As in Docker, a loopback registry may have any certificate, or no TLS at all.
@@ -182,7 +182,7 @@ class Registry:
         """
         import httpx
 
-        from minik8s.componentbase import egress
+        from minik8s.componentbase.net import egress
 
         partial.touch()
         furthest = 0
@@ -258,7 +258,7 @@ class Registry:
         """
         import httpx
 
-        from minik8s.componentbase import egress
+        from minik8s.componentbase.net import egress
         from minik8s.kubelet.images.responses import retry_after
 
         # As in containerd, a failing mirror gives way to the next host at once.
@@ -405,7 +405,7 @@ def _same_origin(one: "httpx.URL", other: "httpx.URL") -> bool:
 
 
 async def _failure(response: "httpx.Response") -> str:
-    from minik8s.componentbase import egress
+    from minik8s.componentbase.net import egress
 
     url = response.url.copy_with(query=None)  # the query may hold a signature
     wait = f" (Retry-After: {response.headers['retry-after'][:40]})" if "retry-after" in response.headers else ""

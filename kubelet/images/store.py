@@ -32,7 +32,7 @@ from urllib.parse import urlsplit
 
 import orjson
 
-from minik8s.componentbase import diskspace, statefile
+from minik8s.componentbase.host import diskspace, statefile
 from minik8s.kubelet import trees
 from minik8s.kubelet.cri.api import Image, ImageNotFound, RuntimeServiceError
 from minik8s.kubelet.images import _platforms, progress

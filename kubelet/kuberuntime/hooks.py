@@ -4,7 +4,7 @@ import asyncio
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.release import MINOR
-from minik8s.componentbase.httpstream import HttpError
+from minik8s.componentbase.net.httpstream import HttpError
 from minik8s.kubelet.cri.api import RuntimeService
 from minik8s.kubelet.pleg.cache import PLEG
 from minik8s.kubelet.probes import handlers, http

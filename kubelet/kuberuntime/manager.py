@@ -6,7 +6,7 @@ from dataclasses import replace
 from functools import partial
 
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase import tracehooks
+from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.world import current_world
 from minik8s.kubelet.container import dns, labels, spec
 from minik8s.kubelet.container.failures import ContainerFailure, Failure

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase import tracehooks
+from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.world import current_world
 from minik8s.kubelet import _loglinks
 from minik8s.kubelet.container import failures, labels, spec

@@ -51,7 +51,7 @@ async def from_url(url: str, headers: Iterable[tuple[str, str]]) -> bytes:
 
     import httpx  # takes 60 ms, so only when --manifest-url is set
 
-    from minik8s.componentbase import egress
+    from minik8s.componentbase.net import egress
 
     text = bytearray()
     try:

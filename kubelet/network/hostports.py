@@ -9,8 +9,8 @@ from pathlib import Path
 import orjson
 
 from minik8s.apimachinery.addresses import address as parsed
-from minik8s.componentbase import statefile
-from minik8s.componentbase.rtnetlink import Rtnetlink
+from minik8s.componentbase.host import statefile
+from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 from minik8s.kubelet.cri.api import PortMapping
 from minik8s.kubelet.network import iptables, sysctl
 
@@ -54,7 +54,7 @@ def _decode(data: bytes) -> tuple[str, list[PortMapping]]:
 
 async def _delete_flows(ports: set[int], version: int) -> None:
     """Delete the conntrack entries of UDP flows to these ports of the node's own addresses. Raises OSError."""
-    from minik8s.componentbase._conntrack import Conntrack
+    from minik8s.componentbase.linux.conntrack import Conntrack
 
     with Rtnetlink() as netlink:
         own = {address.ip for _, address in netlink.addresses(version)}

@@ -1,7 +1,7 @@
 """The IPv4 rules of :mod:`.masquerade` and :mod:`.hostports` for a node without iptables, written through nf_tables."""
 
 from minik8s.apimachinery.addresses import address
-from minik8s.componentbase import nftables as nft
+from minik8s.componentbase.linux import nftables as nft
 from minik8s.kubelet.cri.api import PortMapping
 from minik8s.kubelet.network.iptables import IptablesError
 

@@ -13,8 +13,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.addresses import by_family
-from minik8s.componentbase import tracehooks
-from minik8s.componentbase.rtnetlink import BOOT, Link, Route, Rtnetlink
+from minik8s.componentbase.linux.rtnetlink import BOOT, Link, Route, Rtnetlink
+from minik8s.componentbase.tracing import tracehooks
 from minik8s.kubelet.cri.api import PodSandboxConfig, PortMapping, RuntimeServiceError
 from minik8s.kubelet.network import hostports, sysctl
 from minik8s.kubelet.network.ipam import AddressesExhausted, Ipam

@@ -9,7 +9,7 @@ from typing import Any
 
 from minik8s.apimachinery import podnetworks
 from minik8s.apimachinery.addresses import address, by_family
-from minik8s.componentbase.rtnetlink import Address, Network, Route, Rtnetlink
+from minik8s.componentbase.linux.rtnetlink import Address, Network, Route, Rtnetlink
 from minik8s.kubelet.network.masquerade import Masquerade
 
 logger = logging.getLogger(__name__)

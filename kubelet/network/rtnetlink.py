@@ -1,5 +1,5 @@
-"""The former import path of :mod:`componentbase.rtnetlink`."""
+"""The former import path of :mod:`componentbase.linux.rtnetlink`."""
 
-from minik8s.componentbase.rtnetlink import Address, Interface, Link, Network, Route, Rtnetlink
+from minik8s.componentbase.linux.rtnetlink import Address, Interface, Link, Network, Route, Rtnetlink
 
 __all__ = ["Address", "Interface", "Link", "Network", "Route", "Rtnetlink"]

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, NamedTuple, cast
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.spans import Span
+from minik8s.componentbase.tracing.spans import Span
 from minik8s.componentbase.world import current_world
 
 if TYPE_CHECKING:
-    from minik8s.componentbase.tracehooks import OpenSpan
+    from minik8s.componentbase.tracing.tracehooks import OpenSpan
 
 #: A container without a readiness probe is ready as soon as it runs, so a crash at start-up comes after Ready.
 _SECONDS_AFTER_READY = 30.0

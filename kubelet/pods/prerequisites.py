@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Protocol
 
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase import tracehooks
+from minik8s.componentbase.tracing import tracehooks
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.events import RecordEvent

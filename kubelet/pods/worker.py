@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase import tracehooks
 from minik8s.componentbase.backoff import Backoff
+from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError, TransportError
 from minik8s.kubelet.container import labels, spec

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.release import MINOR
-from minik8s.componentbase.httpstream import HttpError
+from minik8s.componentbase.net.httpstream import HttpError
 from minik8s.componentbase.world import current_world
 from minik8s.kubelet.cri.api import RuntimeService, RuntimeServiceError
 from minik8s.kubelet.probes import http

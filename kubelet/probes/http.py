@@ -6,8 +6,8 @@ import ssl
 from dataclasses import dataclass
 from urllib.parse import urljoin, urlsplit
 
-from minik8s.componentbase import httpstream
-from minik8s.componentbase.httpstream import HttpError, Location, StreamedResponse
+from minik8s.componentbase.net import httpstream
+from minik8s.componentbase.net.httpstream import HttpError, Location, StreamedResponse
 
 MAX_BODY = 10 * 1024  # upstream's limit
 _MAX_REDIRECTS = 10

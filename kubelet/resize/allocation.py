@@ -10,7 +10,7 @@ from pathlib import Path
 import orjson
 
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase import statefile
+from minik8s.componentbase.host import statefile
 from minik8s.kubelet.container.labels import RESOURCES, container_name
 from minik8s.kubelet.container.observed import ObservedPod
 from minik8s.kubelet.cri.api import ContainerStatus

@@ -5,7 +5,7 @@ from typing import Any
 
 import uvicorn
 
-from minik8s.componentbase import connection
+from minik8s.componentbase.net import connection
 
 Subject = dict[str, list[str]]
 

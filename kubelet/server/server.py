@@ -16,8 +16,8 @@ from starlette.responses import PlainTextResponse, Response, StreamingResponse
 from starlette.routing import Route
 
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase._slis import MEDIA_TYPE, HealthMetrics
-from minik8s.componentbase.connection import listen
+from minik8s.componentbase.net.connection import listen
+from minik8s.componentbase.slis import MEDIA_TYPE, HealthMetrics
 from minik8s.componentbase.world import current_world
 from minik8s.kubelet.cri.api import ContainerState
 from minik8s.kubelet.server import connection, localvolumes, nodelogs, stats, streams

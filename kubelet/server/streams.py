@@ -9,7 +9,7 @@ import orjson
 from starlette.requests import Request
 from starlette.responses import Response
 
-from minik8s.componentbase.websocket import WebSocket, handshake
+from minik8s.componentbase.net.websocket import WebSocket, handshake
 from minik8s.kubelet.cri.api import ExecSession, RuntimeServiceError
 from minik8s.kubelet.server.host import Host
 from minik8s.kubelet.server.lookup import RequestError, find, running_container

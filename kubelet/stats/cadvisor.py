@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from minik8s.componentbase import cgroups
+from minik8s.componentbase.linux import cgroups
 from minik8s.kubelet.container.labels import POD_NAME, POD_NAMESPACE, container_name, pod_uid
 from minik8s.kubelet.cri.api import ContainerStats, ContainerStatus, ProcessLookup, RuntimeServiceError
 from minik8s.kubelet.node.machine import MachineInfo

@@ -6,7 +6,7 @@ import struct
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any
 
-from minik8s.componentbase.websocket import WebSocket
+from minik8s.componentbase.net.websocket import WebSocket
 from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.spdy.connection import SpdyConnection, Stream
 

@@ -12,7 +12,7 @@ from typing import Any, Protocol
 
 import orjson
 
-from minik8s.componentbase.websocket import WebSocket, WebSocketError
+from minik8s.componentbase.net.websocket import WebSocket, WebSocketError
 from minik8s.kubelet.cri.api import ExecSession
 from minik8s.kubelet.spdy.connection import SpdyConnection, Stream
 

@@ -9,7 +9,7 @@ import re
 from dataclasses import replace
 from pathlib import Path
 
-from minik8s.componentbase.privileges import has_root
+from minik8s.componentbase.linux.privileges import has_root
 from minik8s.kubelet.cri.api import Mount
 from minik8s.kubelet.layout import Layout
 from minik8s.kubelet.volumes import mounting

@@ -1,12 +1,12 @@
-"""A PyYAML-compatible loader class that parses with :mod:`componentbase.reader`.
+"""A PyYAML-compatible loader class that parses with :mod:`componentbase.formats.reader`.
 
 It is kept for programs that pass it to ``yaml.load``. New code should call the reader directly.
 """
 
 from typing import Any
 
-from minik8s.componentbase import reader
-from minik8s.componentbase.reader.scalars import resolve
+from minik8s.componentbase.formats import reader
+from minik8s.componentbase.formats.reader.scalars import resolve
 
 
 def is_number(text: str) -> bool:

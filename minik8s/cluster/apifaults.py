@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 from minik8s.cluster import ClusterError
 from minik8s.cluster.home import Home
 from minik8s.cluster.spec import Spec
-from minik8s.componentbase.printable import printable
+from minik8s.componentbase.formats.printable import printable
 from minik8s.kubeclient import Client, Config
 
 #: How many of the latest faults a report lists.

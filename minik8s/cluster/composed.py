@@ -138,7 +138,7 @@ def _reject_unassigned_addresses(kubelet_flags: list[str]) -> None:
     """Keep packets to unassigned pod and Service addresses from leaving this node by the engine's network."""
     from minik8s.cluster.networking import edge
     from minik8s.cluster.spec import SERVICE_CIDR
-    from minik8s.componentbase.rtnetlink import Rtnetlink
+    from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 
     with Rtnetlink() as netlink:
         for flag, _, cidrs in (word.partition("=") for word in kubelet_flags):
@@ -192,7 +192,7 @@ def write_kubeconfig(content: bytes, target: Path) -> None:
 
 def _read_kubeconfig(path: Path) -> dict[str, Any]:
     """Return the kubeconfig in a regular file; empty for anything else."""
-    from minik8s.componentbase import kubeconfigfile
+    from minik8s.componentbase.auth import kubeconfigfile
 
     if path.is_symlink() or not path.is_file():
         return {}

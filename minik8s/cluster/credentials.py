@@ -4,7 +4,7 @@ The supervisor does not import the large cryptography library. It runs this shor
 
     python -m minik8s.cluster.credentials $MK8S_HOME/NAME
 
-Components pick up renewed files with their next connection (:mod:`componentbase.tlsfiles`).
+Components pick up renewed files with their next connection (:mod:`componentbase.auth.tlsfiles`).
 """
 
 import itertools
@@ -16,7 +16,7 @@ from minik8s.cluster.home import Home, flock
 from minik8s.cluster.networking.gateway import full_plan
 from minik8s.cluster.parts import Plan
 from minik8s.cluster.spec import Spec
-from minik8s.componentbase import statefile
+from minik8s.componentbase.host import statefile
 
 _AUTHORITIES = ("ca", "etcd/ca", "front-proxy-ca")
 #: Certificates are checked this many times per lifetime, and at least once a day.

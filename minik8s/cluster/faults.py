@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, TypeVar
 from minik8s.cluster import ClusterError
 from minik8s.cluster.home import Home
 from minik8s.cluster.processes import pidfile
-from minik8s.componentbase import system
+from minik8s.componentbase.host import system
 
 if TYPE_CHECKING:
     from minik8s.cluster.spec import Spec

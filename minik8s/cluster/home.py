@@ -22,8 +22,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from minik8s.cluster import ClusterError
-from minik8s.componentbase import statefile, system
-from minik8s.componentbase.privileges import has_root, outer_user
+from minik8s.componentbase.host import statefile, system
+from minik8s.componentbase.linux.privileges import has_root, outer_user
 
 #: How much of a port reservation file is read; enough for about a thousand clusters.
 _MAX_FILE_BYTES = 1 << 16

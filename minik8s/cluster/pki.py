@@ -18,7 +18,7 @@ from minik8s.cluster.certs.kubeconfig import Access, render, save
 from minik8s.cluster.home import write
 from minik8s.cluster.parts import Request
 from minik8s.cluster.spec import CLUSTER_DOMAIN, KUBERNETES_SERVICE_IP
-from minik8s.componentbase import statefile
+from minik8s.componentbase.host import statefile
 
 _SERVICE = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", f"kubernetes.default.svc.{CLUSTER_DOMAIN}")
 _LOCAL = ("localhost", "127.0.0.1")

@@ -12,8 +12,8 @@ import orjson
 
 from minik8s.cluster import ClusterError, origin
 from minik8s.cluster.home import Home, clusters
-from minik8s.componentbase import statefile, system
-from minik8s.componentbase._hostaddress import ROOTLESS_HOST_ADDRESS
+from minik8s.componentbase.host import statefile, system
+from minik8s.componentbase.net.hostaddress import ROOTLESS_HOST_ADDRESS
 
 SERVICE_CIDR = "10.96.0.0/16"
 SERVICE_CIDR6 = "fd00:10:96::/112"
@@ -170,7 +170,7 @@ class Spec:
             losses = {"rootless": self.rootless_limitations, "without iptables": self.iptables_limitations}
             return "\n".join(f"{cause}: {lost}" for cause, lost in losses.items() if lost)
         userspace = "Services are forwarded in userspace, NetworkPolicies are not enforced"
-        from minik8s.componentbase.privileges import has_root
+        from minik8s.componentbase.linux.privileges import has_root
 
         on_docker_bridge = self.runtime == "docker" and not has_root()
         pod_network = "are on Docker's bridge" if on_docker_bridge else "share this machine's network"
@@ -181,7 +181,7 @@ class Spec:
     def rootless_limitations(self) -> str:
         if not self.rootless:
             return ""
-        from minik8s.componentbase import cgroups
+        from minik8s.componentbase.linux import cgroups
 
         has_cgroups = len(cgroups.missing_controllers(False)) < len(cgroups.CONTROLLERS)
         limits = "" if has_cgroups else "no resource limits, and "

@@ -35,8 +35,8 @@ from minik8s.cluster.parts import REST, Process
 from minik8s.cluster.processes import guard, loadedcode, logrotate, pidfile, zygote
 from minik8s.cluster.processes.handle import Handle
 from minik8s.cluster.processes.ondemand import OnDemandStarter
-from minik8s.componentbase import system
 from minik8s.componentbase.backoff import Backoff
+from minik8s.componentbase.host import system
 
 BACKOFF = 0.1
 BACKOFF_MAX = 10.0

@@ -199,7 +199,7 @@ def _check_number(name: str, value: Any, about: Mapping[str, Any]) -> None:
 
 def _from_file(path: str, fields: Mapping[str, Any], kinds: Mapping[str, Configured]) -> list[str]:
     """Read a ``--config`` file and return it as command-line arguments."""
-    from minik8s.componentbase import reader
+    from minik8s.componentbase.formats import reader
 
     with open(path, "rb") as file:
         document = reader.load(reader.read_stream(file, path), path)

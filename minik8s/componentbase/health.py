@@ -12,8 +12,8 @@ from collections.abc import Callable
 from typing import Any
 from urllib.parse import parse_qs
 
-from minik8s.componentbase._slis import MEDIA_TYPE, HealthMetrics
 from minik8s.componentbase.options import Serving
+from minik8s.componentbase.slis import MEDIA_TYPE, HealthMetrics
 from minik8s.componentbase.world import current_world
 
 log = logging.getLogger(__name__)
@@ -99,7 +99,7 @@ class HealthServer:
         """
         import uvicorn
 
-        from minik8s.componentbase.connection import Server, listen, secure
+        from minik8s.componentbase.net.connection import Server, listen, secure
 
         config = uvicorn.Config(
             self,

@@ -9,7 +9,7 @@ import sys
 import time
 from collections import Counter, defaultdict
 
-from minik8s.componentbase._tokenbucket import TokenBucket
+from minik8s.componentbase.tokenbucket import TokenBucket
 
 _LETTERS = {"DEBUG": "D", "INFO": "I", "WARNING": "W", "ERROR": "E", "CRITICAL": "F"}
 

@@ -10,7 +10,8 @@ import signal
 from collections.abc import Coroutine
 from typing import Any
 
-from minik8s.componentbase import clock, heap, system
+from minik8s.componentbase import clock, heap
+from minik8s.componentbase.host import system
 from minik8s.componentbase.world import MACHINE
 
 log = logging.getLogger(__name__)

@@ -9,7 +9,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from minik8s.componentbase.kubeconfig import Config, ConfigError
+    from minik8s.componentbase.auth.kubeconfig import Config, ConfigError
     from minik8s.kubeclient.controller import Controller
     from minik8s.kubeclient.events import EventRecorder
     from minik8s.kubeclient.informer import Informer, InformerFactory
@@ -22,8 +22,8 @@ if TYPE_CHECKING:
 _EXPORTS = {
     "ApiError": "rest",
     "Client": "rest",
-    "Config": "minik8s.componentbase.kubeconfig",
-    "ConfigError": "minik8s.componentbase.kubeconfig",
+    "Config": "minik8s.componentbase.auth.kubeconfig",
+    "ConfigError": "minik8s.componentbase.auth.kubeconfig",
     "Controller": "controller",
     "EventRecorder": "events",
     "Informer": "informer",

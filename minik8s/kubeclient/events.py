@@ -10,7 +10,7 @@ import logging
 from collections import OrderedDict
 
 from minik8s.apimachinery.meta import Object, now_rfc3339
-from minik8s.componentbase._tokenbucket import TokenBucket
+from minik8s.componentbase.tokenbucket import TokenBucket
 from minik8s.componentbase.world import current_world
 from minik8s.kubeclient.eventcorrelator import COMBINED, EventAggregator, EventSpamFilter
 from minik8s.kubeclient.rest import ApiError, Client

@@ -11,7 +11,7 @@ from collections.abc import AsyncGenerator, Mapping
 from typing import Any
 
 import httptools
-import orjson  # noqa: F401 - who lives on an event loop lives long: componentbase.jsontext takes it from here on
+import orjson  # noqa: F401 - who lives on an event loop lives long: componentbase.formats.jsontext takes it from here on
 
 from minik8s.componentbase.world import current_world
 from minik8s.kubeclient.wire import (

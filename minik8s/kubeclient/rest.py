@@ -16,8 +16,9 @@ from typing import Any, NamedTuple
 from urllib.parse import quote
 
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase import jsontext, tracehooks
-from minik8s.componentbase.kubeconfig import Config
+from minik8s.componentbase.auth.kubeconfig import Config
+from minik8s.componentbase.formats import jsontext
+from minik8s.componentbase.tracing import tracehooks
 from minik8s.kubeclient.wire import ConnectionBroken, Response, Transport, TransportError
 
 JSON_PATCH = "application/json-patch+json"

@@ -12,8 +12,8 @@ from typing import Any, Protocol
 from weakref import WeakValueDictionary
 
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase import tracehooks
-from minik8s.componentbase.spans import Document, Span
+from minik8s.componentbase.tracing import tracehooks
+from minik8s.componentbase.tracing.spans import Document, Span
 
 log = logging.getLogger(__name__)
 

@@ -6,7 +6,7 @@ import re
 import socket
 from urllib.parse import SplitResult, unquote_to_bytes, urlsplit
 
-from minik8s.componentbase.httprequest import encode_head
+from minik8s.componentbase.net.httprequest import encode_head
 from minik8s.kubeclient.wire import CONNECT_TIMEOUT
 
 _MAX_HEAD = 1 << 16

@@ -12,7 +12,7 @@ from urllib.parse import quote, urlencode, urlsplit
 
 import httptools
 
-from minik8s.componentbase.httprequest import encode_head, header_lines
+from minik8s.componentbase.net.httprequest import encode_head, header_lines
 
 #: Seconds for the TCP and TLS handshakes together; client-go's dial timeout.
 CONNECT_TIMEOUT = 30.0

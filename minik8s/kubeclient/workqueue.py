@@ -9,8 +9,8 @@ from collections import deque
 from collections.abc import Hashable
 from typing import Generic, TypeVar
 
-from minik8s.componentbase import tracehooks
 from minik8s.componentbase.backoff import Backoff
+from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.world import current_world
 
 K = TypeVar("K", bound=Hashable)

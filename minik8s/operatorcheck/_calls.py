@@ -10,7 +10,7 @@ import orjson
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.protowire import wire
-from minik8s.componentbase import reader
+from minik8s.componentbase.formats import reader
 
 _WRITES = frozenset(("create", "update", "patch", "delete", "deletecollection"))
 _OBJECT_VERBS = {"GET": "get", "HEAD": "get", "POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}

@@ -16,7 +16,7 @@ from minik8s.apimachinery import meta
 from minik8s.cluster.home import write
 from minik8s.cluster.parts import Request
 from minik8s.cluster.processes import control
-from minik8s.componentbase import httpstream
+from minik8s.componentbase.net import httpstream
 from minik8s.operatorcheck import CheckError
 from minik8s.operatorcheck._checkpoint import Ref, Version
 from minik8s.operatorcheck._process import OperatorProcess

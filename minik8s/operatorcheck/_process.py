@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Protocol
 
 from minik8s.cluster.processes import pidfile
-from minik8s.componentbase import system
+from minik8s.componentbase.host import system
 from minik8s.operatorcheck._sandbox import Sandbox
 
 #: Returns the command and its environment, given the proxy's URL.

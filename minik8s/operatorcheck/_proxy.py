@@ -16,8 +16,8 @@ from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.home import Home
 from minik8s.cluster.parts import Request
 from minik8s.cluster.spec import Spec
-from minik8s.componentbase import httpstream
-from minik8s.componentbase.httpstream import Connection, HttpError, Location, StreamedResponse
+from minik8s.componentbase.net import httpstream
+from minik8s.componentbase.net.httpstream import Connection, HttpError, Location, StreamedResponse
 from minik8s.operatorcheck._calls import Call, Reply
 
 Forward = Callable[[Call], Awaitable[Reply]]

@@ -11,7 +11,7 @@ import orjson
 from minik8s.apimachinery.meta import Object
 from minik8s.cluster.home import Home
 from minik8s.cluster.lifecycle import snapshots
-from minik8s.componentbase import httpstream
+from minik8s.componentbase.net import httpstream
 from minik8s.operatorcheck import CheckError
 from minik8s.operatorcheck._checkpoint import Ref, Version
 

@@ -10,8 +10,8 @@ from xml.etree import ElementTree
 import orjson
 
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase import yamlwriter
-from minik8s.componentbase.printable import printable
+from minik8s.componentbase.formats import yamlwriter
+from minik8s.componentbase.formats.printable import printable
 from minik8s.operatorcheck._points import CLASSES, Point
 
 #: What ``--only`` takes for a check without faults.

@@ -21,8 +21,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from minik8s.componentbase import system
-from minik8s.componentbase.rtnetlink import Rtnetlink
+from minik8s.componentbase.host import system
+from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 from minik8s.operatorcheck import CheckError
 
 _MACHINE = ".machine"

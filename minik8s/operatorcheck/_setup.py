@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import RESOURCES
-from minik8s.componentbase.shapes import Shape, mismatch
+from minik8s.componentbase.formats.shapes import Shape, mismatch
 from minik8s.operatorcheck import CheckError
 from minik8s.operatorcheck._checkpoint import Ref
 from minik8s.operatorcheck._rbac import Account, bound_accounts

@@ -7,7 +7,7 @@ from typing import Any, get_args
 
 from pydantic import BaseModel, ValidationError
 
-from minik8s.componentbase import reader
+from minik8s.componentbase.formats import reader
 from minik8s.scenario import ScenarioError
 from minik8s.scenario.model import Scenario
 

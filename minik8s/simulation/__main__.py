@@ -14,8 +14,8 @@ from datetime import datetime
 from functools import partial
 from typing import NoReturn
 
-from minik8s.componentbase import system
-from minik8s.componentbase.printable import printable
+from minik8s.componentbase.formats.printable import printable
+from minik8s.componentbase.host import system
 from minik8s.scenario import ScenarioError, loader
 from minik8s.scenario.model import Scenario
 from minik8s.simulation.errors import Violation

@@ -5,7 +5,7 @@ import logging
 from collections.abc import Callable, Iterator, Mapping
 from datetime import UTC, datetime
 
-from minik8s.componentbase.printable import printable
+from minik8s.componentbase.formats.printable import printable
 from minik8s.simulation.loop import OWNER
 from minik8s.simulation.process import Process
 from minik8s.simulation.supervisor import Component

@@ -18,7 +18,7 @@ from typing import Any, TypeVar
 import fastapi.dependencies.models
 
 from minik8s.apimachinery import meta
-from minik8s.componentbase.printable import printable
+from minik8s.componentbase.formats.printable import printable
 from minik8s.etcd_raft.client import EtcdClient
 from minik8s.kubeclient import Client
 from minik8s.simulation import components, trace

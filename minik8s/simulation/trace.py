@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.printable import printable
+from minik8s.componentbase.formats.printable import printable
 from minik8s.simulation.history import Change
 
 _MESSAGE_LENGTH = 160

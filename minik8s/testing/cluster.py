@@ -25,7 +25,7 @@ from minik8s.cluster.lifecycle.status import Status, collect
 from minik8s.cluster.lifecycle.up import UpOptions
 from minik8s.cluster.processes import pidfile
 from minik8s.cluster.processes.control import environment
-from minik8s.componentbase import system
+from minik8s.componentbase.host import system
 from minik8s.diagnosis import Diagnosis
 from minik8s.kubeclient import ApiError, Client, Config
 from minik8s.testing import external

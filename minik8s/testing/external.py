@@ -7,7 +7,7 @@ import orjson
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.home import write
-from minik8s.componentbase.kubeconfig import merged
+from minik8s.componentbase.auth.kubeconfig import merged
 
 
 def kubeconfig(context: str, folder: Path) -> Path:

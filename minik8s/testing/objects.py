@@ -228,7 +228,7 @@ class _Wait:
 
 def as_yaml(obj: Object) -> str:
     """Format an object as YAML for a failure message, without managedFields and, if it is long, without its spec."""
-    from minik8s.componentbase.yamlwriter import dump
+    from minik8s.componentbase.formats.yamlwriter import dump
 
     meta = {key: value for key, value in obj["metadata"].items() if key != "managedFields"}
     text = dump({**obj, "metadata": meta}, sort_keys=False)

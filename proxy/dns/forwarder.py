@@ -12,7 +12,7 @@ from collections import OrderedDict
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from minik8s.componentbase import resolvconf
+from minik8s.componentbase.net import resolvconf
 from minik8s.componentbase.world import current_world
 from minik8s.proxy.dns import message
 

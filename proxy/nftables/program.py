@@ -5,7 +5,7 @@ import os
 import re
 import shutil
 
-from minik8s.componentbase import tracehooks
+from minik8s.componentbase.tracing import tracehooks
 from minik8s.proxy.nftables import names
 from minik8s.proxy.nftables.family import FAMILIES
 from minik8s.proxy.program import Program, ProgramError

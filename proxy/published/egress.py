@@ -9,8 +9,8 @@ import ipaddress
 import socket
 import struct
 
-from minik8s.componentbase import resolvconf
-from minik8s.componentbase._hostaddress import ROOTLESS_HOST_ADDRESS
+from minik8s.componentbase.net import resolvconf
+from minik8s.componentbase.net.hostaddress import ROOTLESS_HOST_ADDRESS
 from minik8s.componentbase.world import MACHINE
 from minik8s.proxy.balancer import Balancer
 from minik8s.proxy.endpoint import Endpoint
@@ -53,7 +53,7 @@ def _machine_address() -> str:
     """Return an address of this machine other than 127.0.0.1, so that pods reach the servers that listen on all
     addresses and no others, as they do with root.
     """
-    from minik8s.componentbase.rtnetlink import Rtnetlink
+    from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 
     with Rtnetlink() as netlink:
         addresses = [address.ip for _, address in netlink.addresses()]

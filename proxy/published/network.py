@@ -5,7 +5,7 @@ import socket
 from concurrent.futures import Executor, ThreadPoolExecutor
 from typing import Any
 
-from minik8s.componentbase import netns
+from minik8s.componentbase.linux import netns
 from minik8s.componentbase.world import World
 
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from minik8s.apiserver import server
-from minik8s.componentbase.connection import listen
+from minik8s.componentbase.net.connection import listen
 from tests.apiserver.harness import Pki
 from tests.waiting import stretched
 

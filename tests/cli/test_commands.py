@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from minik8s.componentbase.kubeconfig import Config
+from minik8s.componentbase.auth.kubeconfig import Config
 from tests.cli.conftest import MK8S, POD_STATUS, Commands
 
 pytestmark = pytest.mark.binary("kubectl")

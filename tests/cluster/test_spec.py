@@ -16,7 +16,7 @@ from minik8s.cluster.networking.gateway import full_plan
 from minik8s.cluster.parts import API, REST, STORE, Plan
 from minik8s.cluster.plan import plan
 from minik8s.cluster.spec import Spec, others
-from minik8s.componentbase import system
+from minik8s.componentbase.host import system
 from tests.ports import free_port
 from tests.waiting import eventually
 

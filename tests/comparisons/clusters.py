@@ -5,7 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from minik8s.componentbase.rtnetlink import Rtnetlink
+from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 from minik8s.kubelet.cri.shim import syscalls
 
 

@@ -1,6 +1,6 @@
 """A token bucket allows a burst, and then its rate."""
 
-from minik8s.componentbase._tokenbucket import TokenBucket
+from minik8s.componentbase.tokenbucket import TokenBucket
 
 
 def drain(bucket, now):

@@ -7,8 +7,8 @@ import sys
 
 import pytest
 
-from minik8s.componentbase import otlp, spans, tracehooks
-from minik8s.componentbase.spans import Span
+from minik8s.componentbase.tracing import otlp, spans, tracehooks
+from minik8s.componentbase.tracing.spans import Span
 from minik8s.kubeclient import Controller, WorkQueue
 from tests import otlp as receiver
 from tests.waiting import eventually_async

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from minik8s.componentbase.kubeconfig import Config
+from minik8s.componentbase.auth.kubeconfig import Config
 from minik8s.kubeclient.leaderelection import LeaderElector, LostLeadership
 from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.wire import ConnectError

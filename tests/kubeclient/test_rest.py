@@ -102,7 +102,7 @@ async def test_a_watch_yields_events_and_raises_its_error_event() -> None:
 
 
 async def test_a_server_that_does_not_listen_is_a_transport_error() -> None:
-    from minik8s.componentbase.kubeconfig import Config
+    from minik8s.componentbase.auth.kubeconfig import Config
 
     async with Client(Config(server="http://127.0.0.1:1")) as client:
         with pytest.raises(TransportError):

@@ -5,7 +5,7 @@ import base64
 
 import pytest
 
-from minik8s.componentbase.kubeconfig import Config
+from minik8s.componentbase.auth.kubeconfig import Config
 from minik8s.kubeclient import Client
 from minik8s.kubeclient.wire import ConnectError
 

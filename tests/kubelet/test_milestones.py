@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from minik8s.componentbase.spans import Span
+from minik8s.componentbase.tracing.spans import Span
 from minik8s.kubeclient import ApiError
 from minik8s.kubelet.pods._milestones import Milestones
 

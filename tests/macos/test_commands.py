@@ -11,7 +11,7 @@ import pytest
 
 from minik8s.cluster.home import Home
 from minik8s.cluster.processes import pidfile
-from minik8s.componentbase.system import NO_CONTAINERS
+from minik8s.componentbase.host.system import NO_CONTAINERS
 from minik8s.kubelet.cri.shim import syscalls
 from tests.conftest import REPOSITORY
 from tests.macos import command, environment

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import dnslib
 import pytest
 
-from minik8s.componentbase import netns
+from minik8s.componentbase.linux import netns
 from minik8s.proxy.dns.forwarder import exchange
 from minik8s.proxy.hostloopback import HostLoopback, loopback_proxies
 from tests.cluster.machines.lan import Lan

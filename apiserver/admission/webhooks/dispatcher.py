@@ -23,7 +23,7 @@ from minik8s.apiserver.admission.webhooks.review import AdmissionResponse, Inval
 from minik8s.apiserver.admission_chain import Attributes
 from minik8s.apiserver.context import Context
 from minik8s.apiserver.webhooks.client import CallFailed, WebhookClient
-from minik8s.componentbase import tracehooks
+from minik8s.componentbase.tracing import tracehooks
 
 log = logging.getLogger(__name__)
 _SPAN_NAMES = {"admit": "Call mutating webhook", "validating": "Call validating webhook"}

@@ -9,7 +9,7 @@ import zlib
 from collections.abc import AsyncIterator
 
 from minik8s.apiserver.handlers.subresources.links import Links, Rewriter
-from minik8s.componentbase.httpstream import StreamedResponse
+from minik8s.componentbase.net.httpstream import StreamedResponse
 
 #: Small chunks are gathered up to this size before rewriting, so that they cost no more than large ones.
 _PIECE = 64 * 1024

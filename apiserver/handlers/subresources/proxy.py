@@ -22,8 +22,8 @@ from minik8s.apiserver.handlers.subresources.container import find_node
 from minik8s.apiserver.handlers.subresources.links import Links
 from minik8s.apiserver.request import Request, RequestInfo
 from minik8s.apiserver.response import Response, Stream
-from minik8s.componentbase import httpstream
-from minik8s.componentbase.httpstream import HttpError, Location, StreamedResponse
+from minik8s.componentbase.net import httpstream
+from minik8s.componentbase.net.httpstream import HttpError, Location, StreamedResponse
 from minik8s.componentbase.world import current_world
 
 #: Hop-by-hop and credential headers, which are never forwarded.

@@ -17,8 +17,8 @@ from minik8s.apiserver.handlers.subresources.container import choose_container, 
 from minik8s.apiserver.kubelet import raise_for_status
 from minik8s.apiserver.queryoptions import PodStreamOptions
 from minik8s.apiserver.request import Request
-from minik8s.componentbase import httpstream
-from minik8s.componentbase.httpstream import HttpError
+from minik8s.componentbase.net import httpstream
+from minik8s.componentbase.net.httpstream import HttpError
 
 #: The request headers forwarded to the kubelet: those of the upgrade, and no credentials.
 _PASSED = ("connection", "upgrade", "x-stream-protocol-version")

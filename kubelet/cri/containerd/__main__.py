@@ -7,7 +7,7 @@ import resource
 import sys
 from pathlib import Path
 
-from minik8s.componentbase.privileges import other_users
+from minik8s.componentbase.linux.privileges import other_users
 from minik8s.kubelet.cri.containerd import settings
 
 _OPEN_FILES = 1 << 20

@@ -11,7 +11,7 @@ import signal
 import time
 from pathlib import Path
 
-from minik8s.componentbase.privileges import other_users
+from minik8s.componentbase.linux.privileges import other_users
 from minik8s.kubelet.cri.containerd.settings import ContainerdPaths
 from minik8s.kubelet.cri.native.cgroups import Cgroups, detect
 from minik8s.kubelet.cri.native.places import cgroup_key

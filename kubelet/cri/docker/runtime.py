@@ -12,8 +12,8 @@ from typing import Any
 
 import orjson
 
-from minik8s.componentbase import statefile
-from minik8s.componentbase.privileges import has_root
+from minik8s.componentbase.host import statefile
+from minik8s.componentbase.linux.privileges import has_root
 from minik8s.kubelet.cri import api
 from minik8s.kubelet.cri.api import ContainerState, NamespaceMode, NotFound, RuntimeServiceError, SandboxState
 from minik8s.kubelet.cri.docker import _podman, events, objects, pause, sessions

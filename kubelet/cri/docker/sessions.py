@@ -7,7 +7,7 @@ import signal
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any
 
-from minik8s.componentbase import syscalls
+from minik8s.componentbase.linux import syscalls
 from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.cri.docker.engine import Engine
 from minik8s.kubelet.cri.docker.streams import ENGINE_ERRORS, EngineStream, frames, raw, request

@@ -8,7 +8,7 @@ from urllib.parse import urlencode
 
 import orjson
 
-from minik8s.componentbase import httpstream
+from minik8s.componentbase.net import httpstream
 from minik8s.kubelet.cri.api import NotFound, RuntimeServiceError
 
 _MAX_HEAD = 65536

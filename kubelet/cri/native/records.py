@@ -16,7 +16,7 @@ from typing import Any
 
 import orjson
 
-from minik8s.componentbase import statefile
+from minik8s.componentbase.host import statefile
 from minik8s.kubelet import trees
 from minik8s.kubelet.cri import api
 

@@ -7,7 +7,7 @@ import re
 from collections.abc import AsyncIterator
 from pathlib import Path
 
-from minik8s.componentbase import netns
+from minik8s.componentbase.linux import netns
 from minik8s.kubelet.cri import api, privileges
 from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.cri.execsync import finish

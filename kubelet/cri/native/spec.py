@@ -38,7 +38,7 @@ import os
 from functools import lru_cache
 from typing import Any
 
-from minik8s.componentbase.privileges import other_users
+from minik8s.componentbase.linux.privileges import other_users
 from minik8s.kubelet import sysctls
 from minik8s.kubelet.cri import api
 from minik8s.kubelet.cri.api import NamespaceMode, RuntimeServiceError

@@ -12,8 +12,8 @@ from typing import Any
 
 import orjson
 
-from minik8s.componentbase import cgroups, syscalls
-from minik8s.componentbase.privileges import other_users
+from minik8s.componentbase.linux import cgroups, syscalls
+from minik8s.componentbase.linux.privileges import other_users
 from minik8s.kubelet import sysctls
 from minik8s.kubelet.cri import api
 from minik8s.kubelet.cri.api import ContainerState, ImageNotFound, NamespaceMode, NotFound, RuntimeServiceError

@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 import orjson
 
-from minik8s.componentbase import httpstream
+from minik8s.componentbase.net import httpstream
 from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.spdy.connection import SpdyConnection, Stream

@@ -14,7 +14,7 @@ from typing import Any
 
 import orjson
 
-from minik8s.componentbase import statefile
+from minik8s.componentbase.host import statefile
 from minik8s.kubelet.network.cni import plugin
 from minik8s.kubelet.network.cni.configuration import Configuration, offered
 from minik8s.kubelet.network.cni.plugin import PluginError

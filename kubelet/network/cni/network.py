@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from minik8s.apimachinery import quantity
-from minik8s.componentbase.rtnetlink import Rtnetlink
+from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 from minik8s.kubelet.cri.api import PodSandboxConfig, RuntimeServiceError
 from minik8s.kubelet.network import hostports
 from minik8s.kubelet.network.cni.attachment import Attachment, load

@@ -12,7 +12,7 @@ from typing import Any
 
 import orjson
 
-from minik8s.componentbase import syscalls
+from minik8s.componentbase.linux import syscalls
 
 INTERFACE = "eth0"
 _SECONDS = 60.0

@@ -5,7 +5,7 @@ import contextlib
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from minik8s.componentbase.kubeconfig import Config, ConfigError, merged
+from minik8s.componentbase.auth.kubeconfig import Config, ConfigError, merged
 
 
 def new_endpoint(member: Config, directory: str) -> str:

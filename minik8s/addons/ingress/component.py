@@ -14,11 +14,11 @@ from minik8s.addons.ingress.gatewayapi import GROUP
 from minik8s.addons.ingress.options import Options
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase import system
-from minik8s.componentbase.connection import CIPHERS, listen
+from minik8s.componentbase.auth.tlsfiles import TlsFiles
 from minik8s.componentbase.health import HealthServer
+from minik8s.componentbase.host import system
+from minik8s.componentbase.net.connection import CIPHERS, listen
 from minik8s.componentbase.process import first_failure
-from minik8s.componentbase.tlsfiles import TlsFiles
 from minik8s.componentbase.world import MACHINE, World, enter
 from minik8s.kubeclient import Client, Config, Informer
 

@@ -4,7 +4,7 @@ from typing import Any
 
 from minik8s.apimachinery.schema.decoding import DecodeError
 from minik8s.apimachinery.schema.depth import MAX_OBJECTS, TOO_MANY, too_many
-from minik8s.componentbase import reader
+from minik8s.componentbase.formats import reader
 
 #: Tighter than for files, because the server's event loop waits while a body is parsed. Aliases may stand for as many
 #: characters as a JSON body can hold.

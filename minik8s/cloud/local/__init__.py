@@ -16,8 +16,8 @@ from minik8s.apimachinery.addresspool import Address, AddressPool, Unavailable
 from minik8s.apimachinery.meta import Object
 from minik8s.cloud.local.routes import Routes
 from minik8s.cloud.provider import CloudError, Instance
-from minik8s.componentbase import system
-from minik8s.componentbase.privileges import has_root
+from minik8s.componentbase.host import system
+from minik8s.componentbase.linux.privileges import has_root
 
 _UNPRIVILEGED = Path("/proc/sys/net/ipv4/ip_unprivileged_port_start")
 _PLACE = {"topology.kubernetes.io/region": "local", "topology.kubernetes.io/zone": "local"}

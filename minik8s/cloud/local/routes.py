@@ -7,7 +7,7 @@ from ipaddress import ip_network
 
 from minik8s.apimachinery.addresspool import Address
 from minik8s.cloud.provider import CloudError
-from minik8s.componentbase.rtnetlink import BOOT, UNICAST, UNREACHABLE, Route, Rtnetlink
+from minik8s.componentbase.linux.rtnetlink import BOOT, UNICAST, UNREACHABLE, Route, Rtnetlink
 
 
 class Routes:

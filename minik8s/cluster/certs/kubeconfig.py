@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.home import OWN_KUBECONFIG, Home, write
-from minik8s.componentbase import statefile
+from minik8s.componentbase.host import statefile
 
 if TYPE_CHECKING:
     from minik8s.cluster.certs.certificates import Pki  # imports the large cryptography library
@@ -96,7 +96,7 @@ def update(path: Path, content: dict[str, Any], former_name: str = "") -> None:
     if not path.exists() or _holds(path, content):
         save(path, content)
         return
-    from minik8s.componentbase import kubeconfigfile
+    from minik8s.componentbase.auth import kubeconfigfile
 
     try:
         document = kubeconfigfile.read(str(path))
@@ -216,7 +216,7 @@ def unmerge(target: Path, ours: dict[str, Any]) -> None:
 
 
 def _read(path: Path) -> dict[str, Any]:
-    from minik8s.componentbase import kubeconfigfile
+    from minik8s.componentbase.auth import kubeconfigfile
 
     if not path.exists():
         return {"apiVersion": "v1", "kind": "Config", "preferences": {}}
@@ -227,7 +227,7 @@ def _read(path: Path) -> dict[str, Any]:
 
 
 def _write_yaml(path: Path, document: dict[str, Any]) -> None:
-    from minik8s.componentbase import yamlwriter
+    from minik8s.componentbase.formats import yamlwriter
 
     path = path.resolve()  # keep a symlink intact
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)

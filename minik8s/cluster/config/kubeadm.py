@@ -13,7 +13,7 @@ from pydantic import ValidationError
 from minik8s.apimachinery import names
 from minik8s.cluster import ClusterError
 from minik8s.cluster.config.schema import Cluster, Node, Taint
-from minik8s.componentbase import reader
+from minik8s.componentbase.formats import reader
 
 _COMPONENTS = {"apiServer": "apiserver", "controllerManager": "controllers", "scheduler": "scheduler"}
 _LOOPBACK = ("localhost", "127.0.0.1", "::1")  # always in the certificate

@@ -14,7 +14,7 @@ from minik8s.cluster.lifecycle.up import Result, UpOptions, up
 from minik8s.cluster.networking import ports
 from minik8s.cluster.processes import pidfile
 from minik8s.cluster.spec import Spec
-from minik8s.componentbase import system
+from minik8s.componentbase.host import system
 
 
 class ClusterConfigFile:

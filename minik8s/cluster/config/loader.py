@@ -13,7 +13,7 @@ from pydantic import BaseModel, ValidationError
 from minik8s.cluster import ClusterError
 from minik8s.cluster.config import k3d, kubeadm
 from minik8s.cluster.config.schema import IGNORED_FIELDS, Cluster, Flags
-from minik8s.componentbase import reader
+from minik8s.componentbase.formats import reader
 
 _MAX_BYTES = 1 << 20
 #: A path element that pydantic adds for errors in mapping keys.

@@ -15,7 +15,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.home import Home
 from minik8s.cluster.host import scope
 from minik8s.cluster.processes import control
-from minik8s.componentbase import statefile
+from minik8s.componentbase.host import statefile
 
 #: Exists where systemd is the init system (sd_booted(3)).
 BOOTED = Path("/run/systemd/system")

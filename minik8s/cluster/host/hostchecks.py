@@ -15,8 +15,10 @@ from minik8s.cluster.host import remedies
 from minik8s.cluster.lifecycle.progress import Progress
 from minik8s.cluster.networking import firewall, network
 from minik8s.cluster.spec import Spec
-from minik8s.componentbase import cgroups, optional, resolvconf
-from minik8s.componentbase.privileges import has_root, other_users, outer_user
+from minik8s.componentbase import optional
+from minik8s.componentbase.linux import cgroups
+from minik8s.componentbase.linux.privileges import has_root, other_users, outer_user
+from minik8s.componentbase.net import resolvconf
 
 _RESTART = "then mk8s down and up"
 _LIMITS = {"cpu": "CPU requests and limits", "memory": "memory limits (no OOM kills)", "pids": "process limits"}

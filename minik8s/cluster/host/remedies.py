@@ -7,7 +7,7 @@ import shutil
 import sys
 from pathlib import Path
 
-from minik8s.componentbase.privileges import outer_user
+from minik8s.componentbase.linux.privileges import outer_user
 
 #: Package managers: the install command, and the names of packages where they differ from Debian's.
 _MANAGERS: dict[str, tuple[str, dict[str, str]]] = {

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from minik8s.cluster.home import Home
 from minik8s.cluster.processes import pidfile
-from minik8s.componentbase.privileges import outer_user
+from minik8s.componentbase.linux.privileges import outer_user
 
 #: Exists where systemd is the init system (sd_booted(3)).
 BOOTED = Path("/run/systemd/system")

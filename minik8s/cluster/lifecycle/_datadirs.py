@@ -18,7 +18,7 @@ from minik8s.cluster import ClusterError, disk
 from minik8s.cluster.home import Home
 from minik8s.cluster.processes import control
 from minik8s.cluster.spec import Spec
-from minik8s.componentbase import statefile
+from minik8s.componentbase.host import statefile
 
 #: The program's exit code for data that it cannot use, and the signals with which a damaged database kills it.
 _DAMAGED = 3

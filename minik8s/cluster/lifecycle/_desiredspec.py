@@ -7,8 +7,8 @@ from minik8s.cluster.lifecycle import membership
 from minik8s.cluster.lifecycle._options import UpOptions
 from minik8s.cluster.networking import ipv6
 from minik8s.cluster.spec import Spec
-from minik8s.componentbase import system
-from minik8s.componentbase.privileges import has_root
+from minik8s.componentbase.host import system
+from minik8s.componentbase.linux.privileges import has_root
 
 
 def desired_spec(name: str, options: UpOptions, stored: Spec | None, netns_error: str) -> Spec:

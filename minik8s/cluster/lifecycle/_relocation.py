@@ -13,7 +13,7 @@ from minik8s.cluster.home import Home
 from minik8s.cluster.lifecycle.progress import Progress
 from minik8s.cluster.networking import ports
 from minik8s.cluster.spec import Spec
-from minik8s.componentbase import statefile
+from minik8s.componentbase.host import statefile
 
 #: Holds the former path; it is empty if that is unknown.
 _PENDING = "relocating"

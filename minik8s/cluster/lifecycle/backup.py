@@ -26,8 +26,8 @@ from minik8s.cluster.lifecycle import _archive, _datadirs, down, failure, repair
 from minik8s.cluster.lifecycle.progress import Progress
 from minik8s.cluster.processes import control
 from minik8s.cluster.spec import Spec
-from minik8s.componentbase import statefile, system
-from minik8s.componentbase.privileges import has_root
+from minik8s.componentbase.host import statefile, system
+from minik8s.componentbase.linux.privileges import has_root
 
 _T = TypeVar("_T")
 

@@ -19,7 +19,8 @@ from minik8s.cluster.lifecycle.progress import Progress
 from minik8s.cluster.networking import network
 from minik8s.cluster.processes import control, pidfile
 from minik8s.cluster.spec import Spec
-from minik8s.componentbase import syscalls, system
+from minik8s.componentbase.host import system
+from minik8s.componentbase.linux import syscalls
 
 #: Seconds; the default of a pod's terminationGracePeriodSeconds.
 GRACE_PERIOD = 30.0

@@ -26,7 +26,7 @@ import orjson
 from minik8s.cluster import ClusterError
 from minik8s.cluster.home import Home
 from minik8s.cluster.spec import Spec
-from minik8s.componentbase import statefile
+from minik8s.componentbase.host import statefile
 
 if TYPE_CHECKING:
     from minik8s.kubeclient import Client
@@ -198,7 +198,7 @@ def _order(key: str) -> tuple[int, str]:
 
 def store(home: Home, member: str = "") -> "Client":
     """Return a client of a store member, by default the first, using the API server's client certificate."""
-    from minik8s.componentbase.kubeconfigfile import ConfigError
+    from minik8s.componentbase.auth.kubeconfigfile import ConfigError
     from minik8s.kubeclient import Client, Config
 
     spec = Spec.load(home)

@@ -14,7 +14,7 @@ from minik8s.cluster.parts import NODE_COMPONENTS, STORE, Process
 from minik8s.cluster.processes import control, loadedcode, pidfile
 from minik8s.cluster.processes.health import HealthClient, memory
 from minik8s.cluster.spec import Spec
-from minik8s.componentbase import system
+from minik8s.componentbase.host import system
 
 _TIMEOUT = 10.0
 

@@ -24,8 +24,9 @@ from minik8s.cluster.networking.gateway import full_plan
 from minik8s.cluster.parts import Plan
 from minik8s.cluster.processes import control, loadedcode, pidfile
 from minik8s.cluster.spec import Spec
-from minik8s.componentbase import clock, optional, statefile, system
-from minik8s.componentbase.privileges import has_root
+from minik8s.componentbase import clock, optional
+from minik8s.componentbase.host import statefile, system
+from minik8s.componentbase.linux.privileges import has_root
 
 __all__ = ["Result", "UpOptions", "start", "up"]
 

@@ -177,7 +177,7 @@ def repair_credentials(spec: Spec, home: Home) -> None:
 
 
 def _is_readable(kubeconfig: Path) -> bool:
-    from minik8s.componentbase import kubeconfigfile
+    from minik8s.componentbase.auth import kubeconfigfile
 
     try:
         return bool(kubeconfigfile.read(str(kubeconfig)).get("users"))

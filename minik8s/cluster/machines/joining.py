@@ -19,7 +19,7 @@ from minik8s.cluster.machines import joined, routing, wireguard
 from minik8s.cluster.networking import network, ports
 from minik8s.cluster.processes import control
 from minik8s.cluster.spec import Spec
-from minik8s.componentbase import statefile, system
+from minik8s.componentbase.host import statefile, system
 
 _RESERVED_NAMES = re.compile(r"node-\d+")
 

@@ -14,7 +14,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.home import Home
-from minik8s.componentbase import statefile
+from minik8s.componentbase.host import statefile
 
 NAME = "kubeadm-certs"
 _PAIRS = ("ca", "etcd/ca", "front-proxy-ca")

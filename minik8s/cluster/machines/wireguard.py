@@ -33,7 +33,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.home import Home
 from minik8s.cluster.networking import network
 from minik8s.cluster.spec import Spec
-from minik8s.componentbase import statefile
+from minik8s.componentbase.host import statefile
 
 #: Node annotations: the host's public key, and its address for direct peers.
 KEY = "minik8s.io/wireguard-key"

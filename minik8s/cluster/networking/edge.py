@@ -7,8 +7,8 @@ addresses need filter rules instead (:mod:`.packetfilter`): a route would refuse
 from ipaddress import ip_network
 
 from minik8s.apimachinery.addresses import address
-from minik8s.componentbase import resolvconf
-from minik8s.componentbase.rtnetlink import UNREACHABLE, Route, Rtnetlink
+from minik8s.componentbase.linux.rtnetlink import UNREACHABLE, Route, Rtnetlink
+from minik8s.componentbase.net import resolvconf
 
 #: The routing protocol number that marks our routes; unregistered in /etc/iproute2/rt_protos.
 PROTOCOL = 96

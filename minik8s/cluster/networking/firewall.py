@@ -16,8 +16,8 @@ import subprocess
 from collections.abc import Iterator
 
 from minik8s.cluster.spec import Spec
-from minik8s.componentbase import netns, nftables
-from minik8s.componentbase.nftables import ACCEPT, Chain, Nftables, Rule, iifname, oifname
+from minik8s.componentbase.linux import netns, nftables
+from minik8s.componentbase.linux.nftables import ACCEPT, Chain, Nftables, Rule, iifname, oifname
 
 _FIREWALLD = "firewalld"
 #: A handshake inside one kernel takes microseconds; this allows for a lost ARP request.

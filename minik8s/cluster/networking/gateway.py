@@ -162,7 +162,7 @@ def _ensure(spec: Spec) -> None:
     from ipaddress import ip_address, ip_network
 
     from minik8s.cluster.networking import network
-    from minik8s.componentbase.rtnetlink import BOOT, LOCAL, UNREACHABLE, Route
+    from minik8s.componentbase.linux.rtnetlink import BOOT, LOCAL, UNREACHABLE, Route
 
     network.ensure_nodes(spec, [NAME])
     both = spec.dual and not spec.rootless

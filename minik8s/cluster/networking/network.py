@@ -20,9 +20,10 @@ from typing import Any
 from minik8s.cluster import ClusterError
 from minik8s.cluster.networking import edge, ipv6, packetfilter
 from minik8s.cluster.spec import SLOTS, Spec
-from minik8s.componentbase import netns, system
-from minik8s.componentbase.privileges import has_root
-from minik8s.componentbase.rtnetlink import BOOT, Link, Route, Rtnetlink
+from minik8s.componentbase.host import system
+from minik8s.componentbase.linux import netns
+from minik8s.componentbase.linux.privileges import has_root
+from minik8s.componentbase.linux.rtnetlink import BOOT, Link, Route, Rtnetlink
 
 NETNS = Path("/run/netns")
 #: Symlinks from each reserved subnet's number to the directory of its cluster.
@@ -47,7 +48,7 @@ def packet_filter_error() -> str:
     """Return why NAT rules cannot be written in this network namespace, or an empty string if they can."""
     if has_iptables():
         return ""
-    from minik8s.componentbase.nftables import Nftables
+    from minik8s.componentbase.linux.nftables import Nftables
 
     try:
         with Nftables() as netlink:
@@ -272,7 +273,7 @@ def enable_forwarding() -> None:
     if has_iptables():
         run(["iptables", "-w", "5", "-P", "FORWARD", "DROP"])
     else:
-        from minik8s.componentbase import nftables
+        from minik8s.componentbase.linux import nftables
 
         with nftables.Nftables() as netlink:  # the very chain that iptables would use, should it be installed later
             netlink.put_chain(nftables.Chain("filter", "FORWARD", nftables.FORWARD, drops=True))
@@ -316,7 +317,7 @@ _PROGRAMS = {4: "iptables", 6: "ip6tables"}
 def _ensure_filter(spec: Spec, routing: Rtnetlink) -> None:
     uplinks = {version: edge.uplinks(routing, packetfilter.SERVICE_CIDRS[version]) for version in spec.families}
     if not spec.iptables:
-        from minik8s.componentbase.nftables import Nftables
+        from minik8s.componentbase.linux.nftables import Nftables
 
         with Nftables() as netlink:
             netlink.replace_table(packetfilter.nftables_chains(spec, uplinks[4]))

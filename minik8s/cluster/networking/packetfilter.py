@@ -7,7 +7,7 @@ from minik8s.cluster.networking import ipv6
 from minik8s.cluster.spec import SERVICE_CIDR, SERVICE_CIDR6, Spec
 
 if TYPE_CHECKING:
-    from minik8s.componentbase.nftables import Chain
+    from minik8s.componentbase.linux.nftables import Chain
 
 SERVICE_CIDRS = {4: SERVICE_CIDR, 6: SERVICE_CIDR6}
 
@@ -70,7 +70,7 @@ def nftables_chains(spec: Spec, uplinks: Sequence[str] = ()) -> "dict[Chain, lis
 
     Other tables may still drop the traffic; :mod:`cluster.networking.firewall` handles those.
     """
-    from minik8s.componentbase import nftables as nft
+    from minik8s.componentbase.linux import nftables as nft
 
     bridge = spec.bridge
     subnet = spec.subnet

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from minik8s.componentbase import system
+from minik8s.componentbase.host import system
 
 _LISTEN = "0A"
 

@@ -36,8 +36,8 @@ from minik8s.cluster.parts import API, REST, Identity, Plan, Process
 from minik8s.cluster.plan import flags_of
 from minik8s.cluster.processes import pidfile
 from minik8s.cluster.spec import SERVICE_CIDR, Spec
-from minik8s.componentbase import netns
-from minik8s.componentbase.rtnetlink import BOOT, Route, Rtnetlink
+from minik8s.componentbase.linux import netns
+from minik8s.componentbase.linux.rtnetlink import BOOT, Route, Rtnetlink
 
 #: The network namespace that stands in for the host.
 HOST = "host"
@@ -370,7 +370,7 @@ COMMIT
 
 def _redirect_by_nftables(own_ports: list[int] | None) -> None:
     """Write the egress redirect rules with nftables; with ``own_ports``, also those of :func:`share_loopback`."""
-    from minik8s.componentbase import nftables as nft
+    from minik8s.componentbase.linux import nftables as nft
 
     loopback = "127.0.0.0/8"
     onward = nft.redirect(EGRESS_PORT)

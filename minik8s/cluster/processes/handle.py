@@ -5,7 +5,8 @@ import os
 import select
 import time
 
-from minik8s.componentbase import syscalls, system
+from minik8s.componentbase.host import system
+from minik8s.componentbase.linux import syscalls
 
 _POLL_SECONDS = 0.005
 

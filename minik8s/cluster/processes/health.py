@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 
 from minik8s.cluster.home import Home
 from minik8s.cluster.parts import Process
-from minik8s.componentbase import system
+from minik8s.componentbase.host import system
 
 _TIMEOUT = 3.0
 

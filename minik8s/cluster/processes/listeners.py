@@ -9,8 +9,8 @@ import os
 import socket
 import sys
 
-from minik8s.componentbase import syscalls
-from minik8s.componentbase.connection import listen
+from minik8s.componentbase.linux import syscalls
+from minik8s.componentbase.net.connection import listen
 
 #: Descriptors from this number up do not collide with the passed sockets.
 ABOVE = 100

@@ -10,7 +10,7 @@ import orjson
 
 from minik8s.cluster import origin
 from minik8s.cluster.home import write
-from minik8s.componentbase import system
+from minik8s.componentbase.host import system
 
 #: Clock ticks in a second.
 TICKS = system.TICKS

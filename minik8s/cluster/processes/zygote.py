@@ -25,7 +25,9 @@ from pathlib import Path
 import orjson
 
 from minik8s.cluster.parts import API, REST, STORE, Process
-from minik8s.componentbase import lazyimport, netns, system
+from minik8s.componentbase import lazyimport
+from minik8s.componentbase.host import system
+from minik8s.componentbase.linux import netns
 
 #: Modules that nearly all components import, ordered so that preloading can pause between any two. None starts a
 #: thread. Measure before adding one: every fork copies part of it, used or not. Protobuf costs less when loaded twice.
@@ -45,7 +47,7 @@ _COMMON_MODULES = (
     "encodings.idna",
     "uvicorn",
     "uvicorn.protocols.http.httptools_impl",
-    "minik8s.componentbase.connection",
+    "minik8s.componentbase.net.connection",
     "minik8s.componentbase.flags",
     "minik8s.componentbase.logs",
     "minik8s.componentbase.process",

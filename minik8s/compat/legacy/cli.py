@@ -17,8 +17,8 @@ from minik8s.cli.kustomize.config import DEFAULT
 from minik8s.cli.kustomize.fieldspecs import FieldSpec, update
 from minik8s.cli.kustomize.resources import Resource, ResourceId
 from minik8s.cli.util.clientconfig import _identity_flags
-from minik8s.componentbase.kubeconfig import Config
-from minik8s.componentbase.reader import Document
+from minik8s.componentbase.auth.kubeconfig import Config
+from minik8s.componentbase.formats.reader import Document
 from minik8s.kubeclient.rest import ApiError, ResourceClient
 
 if TYPE_CHECKING:

@@ -1,6 +1,6 @@
 """The store's former back-off and token bucket, in terms of the shared ones."""
 
-from minik8s.componentbase import _tokenbucket, backoff
+from minik8s.componentbase import backoff, tokenbucket
 from minik8s.etcd_raft.grpc.frames import ConnectionFailed, ErrorCode
 
 
@@ -10,7 +10,7 @@ class Backoff(backoff.Backoff):
         return min(delay * self.factor, self.cap)
 
 
-class TokenBucket(_tokenbucket.TokenBucket):
+class TokenBucket(tokenbucket.TokenBucket):
     def spend(self, now: float, what: str) -> None:
         """Take a token, or raise ``ConnectionFailed``."""
         if not self.take(now):

@@ -5,7 +5,7 @@ from functools import cached_property
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.kubeconfig import ConfigError
+from minik8s.componentbase.auth.kubeconfig import ConfigError
 from minik8s.diagnosis import _wording
 from minik8s.diagnosis._facts import network, workloads
 from minik8s.diagnosis._facts.graph import Edge, Vertex, vertex_of

@@ -25,7 +25,7 @@ from minik8s.addons.ingress.heads import Head
 from minik8s.addons.ingress.options import CONTROLLER
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.componentbase.tlsfiles import TlsFiles
+from minik8s.componentbase.auth.tlsfiles import TlsFiles
 from minik8s.kubeclient import Client, Config
 from tests.addons.ingress.annotations.site import APR1, basic, secret
 from tests.addons.ingress.objects import path

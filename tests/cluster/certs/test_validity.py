@@ -11,7 +11,7 @@ from minik8s.cli.util import session
 from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import certificates, validity
 from minik8s.cluster.parts import Request
-from minik8s.componentbase.kubeconfig import Config
+from minik8s.componentbase.auth.kubeconfig import Config
 from minik8s.kubeclient.wire import ConnectError
 from tests.cluster.certs.test_certificates import make
 

@@ -17,7 +17,8 @@ from minik8s.cluster import composed
 from minik8s.cluster.machines import routing
 from minik8s.cluster.networking import network, rootless
 from minik8s.cluster.spec import Spec
-from minik8s.componentbase import netns, resolvconf
+from minik8s.componentbase.linux import netns
+from minik8s.componentbase.net import resolvconf
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("ip", "iptables-restore", "ip6tables-restore")]
 

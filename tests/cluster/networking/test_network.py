@@ -12,7 +12,7 @@ import pytest
 from minik8s.cluster import ClusterError
 from minik8s.cluster.networking import network
 from minik8s.cluster.spec import Spec
-from minik8s.componentbase.rtnetlink import Rtnetlink
+from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 
 pytestmark = [pytest.mark.root, pytest.mark.binary("ip", "iptables-restore", "busybox")]
 
@@ -204,7 +204,7 @@ def test_pod_routes_are_updated_when_nodes_change(spec: Spec) -> None:
 def test_a_process_starts_in_its_nodes_network_namespace(spec: Spec) -> None:
     network.ensure(spec, OWNER)
     path = f"/run/netns/{spec.namespace('node-1')}"
-    enter = f"from minik8s.componentbase.netns import enter; enter({path!r})"
+    enter = f"from minik8s.componentbase.linux.netns import enter; enter({path!r})"
     code = f"{enter}; import os; os.system('ip -br addr')"
     root = str(Path(__file__).parents[3])
     shown = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True, cwd=root).stdout

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from minik8s.componentbase._tokenbucket import TokenBucket
+from minik8s.componentbase.tokenbucket import TokenBucket
 from minik8s.etcd_raft.grpc import connection, frames, server
 from minik8s.etcd_raft.grpc.frames import ErrorCode
 from tests.etcd_raft.grpc.raw import PING, data, greeted, prefixed

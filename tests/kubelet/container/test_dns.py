@@ -2,7 +2,7 @@ from pathlib import Path
 
 import pytest
 
-from minik8s.componentbase import resolvconf
+from minik8s.componentbase.net import resolvconf
 from minik8s.kubelet.container.dns import ClusterDns, hosts_file, kernel_hostname, pod_dns
 from tests.kubelet.making import pod
 

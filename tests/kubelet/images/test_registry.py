@@ -13,7 +13,7 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 
 from minik8s.cluster.pki import Pki, Request
-from minik8s.componentbase import truststore
+from minik8s.componentbase.auth import truststore
 from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.images import progress, registry
 from minik8s.kubelet.images.manifest import Blob, manifest

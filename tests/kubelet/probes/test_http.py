@@ -4,7 +4,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from minik8s.componentbase.httpstream import HttpError
+from minik8s.componentbase.net.httpstream import HttpError
 from minik8s.kubelet.probes.http import MAX_BODY, get
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from minik8s.componentbase.cgroups import Hierarchies
+from minik8s.componentbase.linux.cgroups import Hierarchies
 from minik8s.kubelet.stats import kernel
 
 V1 = {

@@ -1,0 +1,328 @@
+"""A client's server address and credentials, from kubeconfig files or a pod's service account. Upstream:
+``rest.Config`` and ``clientcmd``.
+"""
+
+import base64
+import os
+import ssl
+from collections.abc import Callable, Iterable
+from functools import partial
+from itertools import product
+from typing import Any, NamedTuple
+from urllib.parse import quote, urlsplit
+
+from minik8s.componentbase.auth.kubeconfigfile import PATHS, SECTIONS, InvalidConfig
+from minik8s.componentbase.auth.kubeconfigfile import ConfigError as ConfigError
+from minik8s.componentbase.auth.kubeconfigfile import merged as merged
+from minik8s.componentbase.auth.tlsfiles import TlsFiles
+from minik8s.componentbase.host import system
+
+SERVICE_ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
+_CREDENTIALS = ("token", "tokenFile", "username", "client-certificate", "client-certificate-data")
+
+
+class NoKubeconfig(ConfigError):
+    """No kubeconfig file and no in-cluster configuration was found."""
+
+
+class Config(NamedTuple):
+    """The settings for connecting to an API server.
+
+    ``ca``, ``cert`` and ``key`` are PEM bytes, empty if unset. ``files`` lists the files that the settings were read
+    from. ``again`` is a function that reads those files again and returns a new Config, to pick up renewed
+    certificates.
+    """
+
+    server: str
+    ca: bytes = b""
+    cert: bytes = b""
+    key: bytes = b""
+    token: str = ""
+    token_file: str = ""
+    namespace: str = "default"
+    tls_server_name: str = ""
+    insecure_skip_tls_verify: bool = False
+    files: tuple[str, ...] = ()
+    again: "Callable[[], Config] | None" = None
+    proxy_url: str = ""
+    username: str = ""
+    password: str = ""
+    as_user: str = ""
+    as_uid: str = ""
+    as_groups: tuple[str, ...] = ()
+    as_user_extra: tuple[tuple[str, tuple[str, ...]], ...] = ()
+
+    @classmethod
+    def load(
+        cls, path: str | None = None, context: str | None = None, *, cluster: str = "", user: str = ""
+    ) -> "Config":
+        """Load the first of: ``path``, the merged files of ``$KUBECONFIG``, ``~/.kube/config``, the pod's service
+        account.
+
+        ``cluster`` and ``user`` name entries that override those of the context.
+        """
+        candidates = [path] if path else os.environ.get("KUBECONFIG", "").split(os.pathsep)
+        candidates = [c for c in candidates if c] or [os.path.expanduser("~/.kube/config")]
+        found = [c for c in candidates if os.path.exists(c)]
+        if found:
+            return cls.from_kubeconfig(found, context, cluster=cluster, user=user)
+        if path is None and os.path.exists(f"{SERVICE_ACCOUNT}/token"):
+            return cls.in_cluster()
+        raise NoKubeconfig(
+            f"no kubeconfig: {', '.join(candidates)} does not exist (give --kubeconfig or set KUBECONFIG)"
+        )
+
+    @classmethod
+    def in_cluster(cls) -> "Config":
+        host = os.environ.get("KUBERNETES_SERVICE_HOST")
+        port = os.environ.get("KUBERNETES_SERVICE_PORT", "443")
+        if not host:
+            raise ConfigError("not inside a cluster: KUBERNETES_SERVICE_HOST is not set")
+        if ":" in host:
+            host = f"[{host}]"
+        return cls(
+            server=f"https://{host}:{port}",
+            ca=_read(f"{SERVICE_ACCOUNT}/ca.crt"),
+            token_file=f"{SERVICE_ACCOUNT}/token",
+            namespace=_read(f"{SERVICE_ACCOUNT}/namespace").decode().strip(),
+            files=(f"{SERVICE_ACCOUNT}/ca.crt",),
+            again=cls.in_cluster,
+        )
+
+    @classmethod
+    def from_kubeconfig(
+        cls, path: str | list[str], context: str | None = None, *, cluster: str = "", user: str = ""
+    ) -> "Config":
+        """Build a Config from kubeconfig files. If several define the same name, the first wins."""
+        paths = [path] if isinstance(path, str) else path
+        document = merged(paths)
+        path = ", ".join(paths)
+        name = context or document.get("current-context") or ""
+        if not (name or (cluster and user)):
+            raise ConfigError(f"{path}: current-context is not set")
+        chosen = {} if cluster and user and not name else _named(document, "contexts", name, path).get("context") or {}
+        where = cluster or chosen.get("cluster") or ""
+        who = user or chosen.get("user")
+        server = _named(document, "clusters", where, path).get("cluster") or {}
+        account = (_named(document, "users", who, path).get("user") or {}) if who else {}
+        if not server.get("server"):
+            raise ConfigError(f"{path}: cluster {where!r} names no server")
+        try:
+            ca, login = _material(server, "certificate-authority"), _login(account, server)
+            if ca and server.get("insecure-skip-tls-verify"):
+                raise InvalidConfig("a certificate-authority cannot be combined with insecure-skip-tls-verify")
+            secure = bool(ca or server.get("insecure-skip-tls-verify") or any(login.values()))
+            url, proxy_url = server_url(server["server"], secure=secure), _proxy_url(server.get("proxy-url") or "")
+            if (tls_name := server.get("tls-server-name")) and not (_scheme(f"https://{tls_name}") or ":" in tls_name):
+                raise InvalidConfig(f"tls-server-name {tls_name!r} is not a host name")
+        except InvalidConfig as error:
+            raise InvalidConfig(f"{path}: {error}") from None
+        extra = account.get("as-user-extra") or {}
+        return cls(
+            server=url,
+            ca=ca,
+            **login,
+            namespace=chosen.get("namespace") or "default",
+            tls_server_name=server.get("tls-server-name") or "",
+            insecure_skip_tls_verify=bool(server.get("insecure-skip-tls-verify")),
+            files=(*paths, *filter(None, (server.get(PATHS[0]), account.get(PATHS[1]), account.get(PATHS[2])))),
+            again=partial(cls.from_kubeconfig, paths, context, cluster=cluster, user=user),
+            proxy_url=proxy_url,
+            as_user=account.get("as") or "",
+            as_uid=account.get("as-uid") or "",
+            as_groups=tuple(account.get("as-groups") or ()),
+            as_user_extra=tuple((key, tuple(values or ())) for key, values in extra.items()),
+        )
+
+    def bearer_token(self) -> str:
+        """Return the bearer token. A token file is read on every call, because bound tokens are rotated."""
+        token = _read(self.token_file).decode("utf-8-sig", "replace").strip() if self.token_file else self.token
+        if token and not (token.isascii() and token.isprintable()):
+            if self.token_file:
+                raise self._invalid(f"the token in {self.token_file} must be one line of ASCII")
+            raise self._invalid("the token must be one line of ASCII (a YAML block needs |- to drop its final newline)")
+        return token
+
+    def identity_headers(self) -> dict[str, str]:
+        """Return the headers for impersonation and basic authentication. Values are UTF-8 bytes decoded as Latin-1."""
+        if not self.as_user and (self.as_uid or self.as_groups or self.as_user_extra):
+            raise self._invalid("as-uid, as-groups and as-user-extra need a user to impersonate: set as, or --as")
+        headers = {"impersonate-user": self.as_user, "impersonate-uid": self.as_uid}
+        headers |= _repeated("impersonate-group", "", self.as_groups)
+        for key, values in self.as_user_extra:
+            headers |= _repeated("impersonate-extra-", quote(key, safe=""), values)
+        if self.username or self.password:
+            login = f"{self.username}:{self.password}".encode(errors="surrogateescape")
+            headers["authorization"] = f"Basic {base64.b64encode(login).decode()}"
+        for name, value in headers.items():
+            if any(character < " " or character == "\x7f" for character in value):
+                raise self._invalid(f"{value!r} cannot be sent as {name.lower()}: it has a control character")
+        return {name: text.encode(errors="surrogateescape").decode("latin-1") for name, text in headers.items() if text}
+
+    def _invalid(self, cause: str) -> InvalidConfig:
+        return InvalidConfig(f"{self.files[0]}: {cause}" if self.files else cause)
+
+    def tls(self) -> Callable[[], ssl.SSLContext] | None:
+        """Return a factory of TLS contexts that picks up renewed certificate files, or None for plain HTTP."""
+        if not self.server.startswith("https"):
+            return None
+        return TlsFiles(self.files, lambda: self._renewed().ssl_context(), self.ssl_context()).context
+
+    def _renewed(self) -> "Config":
+        fresh = self.again() if self.again else self
+        # A certificate that the caller removed, to use another identity, must stay removed.
+        return self._replace(ca=fresh.ca, cert=self.cert and fresh.cert, key=self.key and fresh.key)
+
+    def ssl_context(self) -> ssl.SSLContext:
+        """Build a TLS context that trusts only the given CA (by default the system's) and presents the client
+        certificate.
+        """
+        if self.insecure_skip_tls_verify:
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            context.check_hostname = False
+            context.verify_mode = ssl.CERT_NONE
+        elif not self.ca:
+            from minik8s.componentbase.auth import truststore
+
+            try:
+                context = truststore.client_context()
+            except OSError as error:
+                raise ConfigError(str(error)) from None
+        else:
+            pem = self.ca.decode("ascii", "ignore") or " "  # comments between certificates may be in any language
+            try:
+                context = ssl.create_default_context(cadata=pem)
+            except (ssl.SSLError, ValueError):
+                cause = _not_pem(self.ca, "certificate-authority")
+                raise self._invalid(f"unable to load root certificates: {cause}") from None
+            # Python 3.13 turned this on. It rejects certificates without a key usage or an authority key id; Go does not.
+            context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+        if self.cert:
+            try:
+                _load_cert_chain(context, self.cert, self.key)
+            except ssl.SSLError as error:
+                if error.reason == "KEY_VALUES_MISMATCH":
+                    raise self._invalid("client-key does not match client-certificate") from None
+                if b"BEGIN CERTIFICATE" not in self.cert:
+                    raise self._invalid(_not_pem(self.cert, "client-certificate")) from None
+                cause = "client-certificate and client-key must be a PEM certificate and its unencrypted key"
+                raise self._invalid(f"{cause} ({error.reason or 'not PEM'})") from None
+        return context
+
+
+def server_url(text: str, *, secure: bool = False) -> str:
+    """Validate a server URL and return it normalized.
+
+    As in kubectl, a URL without a scheme means plain HTTP. If ``secure`` is set, a missing scheme raises
+    InvalidConfig instead.
+    """
+    if "://" not in text and secure:
+        raise InvalidConfig(f"server {text!r} has no scheme, which means plain HTTP: write https://{text}")
+    url = (text if "://" in text else f"http://{text}").rstrip("/")
+    if (scheme := _scheme(url)) not in ("http", "https"):
+        raise InvalidConfig(f"server {text!r} is not a URL such as https://host:port")
+    return scheme + url[len(scheme) :]
+
+
+def _scheme(url: str) -> str:
+    """Return a URL's scheme, or an empty string if its host or port is invalid."""
+    try:
+        parts = urlsplit(url)
+        labels = (parts.hostname or "").removesuffix(".").split(".")
+        valid = parts.port != 0 and url.isprintable() and parts.netloc.isascii() and " " not in parts.netloc
+        return parts.scheme if valid and all(0 < len(label) < 64 for label in labels) else ""
+    except ValueError:
+        return ""
+
+
+def _proxy_url(url: str) -> str:
+    if url and _scheme(url) not in ("http", "socks5"):
+        shown = "/".join(part.rpartition("@")[2] for part in url.split("/"))
+        raise InvalidConfig(f"proxy-url {shown!r} is not supported: use http://host:port or socks5://host:port")
+    return url
+
+
+def _login(user: dict[str, Any], cluster: dict[str, Any]) -> dict[str, Any]:
+    """Return Config's credential fields for a kubeconfig user. As in client-go, ``exec`` runs only if there are no
+    other credentials.
+    """
+    if user.get("auth-provider"):
+        name = user["auth-provider"].get("name")
+        raise InvalidConfig(f"auth-provider {name!r} is not supported: use an exec plugin (for oidc, kubelogin)")
+    if user.get("token") and (user.get("username") or user.get("password")):
+        raise InvalidConfig("a user may have a token or a username and password, not both")
+    if user.get("exec") and not any(map(user.get, _CREDENTIALS)):
+        from minik8s.componentbase.auth.execplugin import ExecPluginError, run_exec_plugin
+
+        ca = base64.b64encode(_material(cluster, "certificate-authority")).decode()
+        try:
+            user = run_exec_plugin(user["exec"], {**cluster, "certificate-authority-data": ca})
+        except ExecPluginError as error:
+            raise ConfigError(str(error)) from None
+    login: dict[str, Any] = {field: user.get(field) or "" for field in ("token", "username", "password")}
+    login |= {"cert": _material(user, "client-certificate"), "key": _material(user, "client-key")}
+    if login["cert"] and not login["key"] and b"PRIVATE KEY" not in login["cert"]:
+        raise InvalidConfig("client-certificate needs client-key or client-key-data")
+    if user.get("tokenFile") and (not login["token"] or os.path.isfile(user["tokenFile"])):
+        _file(user, "tokenFile")
+        login["token_file"] = user["tokenFile"]
+    return login
+
+
+def _repeated(name: str, suffix: str, values: Iterable[str]) -> dict[str, str]:
+    """Return a dict that sends the header ``name + suffix`` once for each value.
+
+    Header names are case-insensitive, so each entry spells ``name`` in a different letter case to get a distinct
+    key.
+    """
+    spellings = product(*(dict.fromkeys((letter, letter.upper())) for letter in name))
+    return {"".join(spelling) + suffix: value for value, spelling in zip(values, spellings, strict=False)}
+
+
+def _not_pem(data: bytes, field: str) -> str:
+    if base64.b64encode(data) in (b"DATA+OMITTED", b"REDACTED"):
+        return f"{field}-data was redacted by 'config view'; export the kubeconfig with 'config view --raw'"
+    return f"{field} holds no PEM certificate"
+
+
+def _load_cert_chain(context: ssl.SSLContext, cert: bytes, key: bytes) -> None:
+    """Load a certificate and key from bytes."""
+    with system.secret_file(cert + b"\n" + key) as path:
+        context.load_cert_chain(path, password=b"")
+
+
+def _read(path: str) -> bytes:
+    with open(path, "rb") as file:
+        return file.read()
+
+
+def _named(document: dict[str, Any], section: str, name: str, path: str) -> dict[str, Any]:
+    for entry in document[section]:
+        if entry.get("name") == name:
+            return entry
+    others = ", ".join(str(entry.get("name")) for entry in document[section])
+    raise ConfigError(
+        f'{SECTIONS[section]} "{name}" does not exist in {path}{f"; there is {others}" if others else ""}'
+    )
+
+
+def _material(entry: dict[str, Any], field: str) -> bytes:
+    """Read a certificate or key, from ``FIELD-data`` or from the file that ``FIELD`` names."""
+    inline = entry.get(f"{field}-data")
+    if inline and entry.get(field):
+        raise InvalidConfig(f"{field} and {field}-data are both set; keep one")
+    if not inline:
+        return _file(entry, field) if entry.get(field) else b""
+    try:
+        return base64.b64decode("".join(inline.split()), validate=True)
+    except ValueError:
+        raise InvalidConfig(f"{field}-data is not valid base64") from None
+
+
+def _file(entry: dict[str, Any], field: str) -> bytes:
+    from minik8s.componentbase.formats import reader
+
+    try:
+        return reader.read_bytes(entry[field])
+    except reader.ReadError as error:
+        raise InvalidConfig(f"{field} {error}") from None

@@ -1,0 +1,36 @@
+"""The one reader of the YAML, JSON and env files that users write. It reads them as kubectl does.
+
+Upstream: ``sigs.k8s.io/yaml`` over go-yaml v2, and ``k8s.io/apimachinery/pkg/util/yaml`` for streams. Results are plain
+JSON values that share no parts. Every failure is a :class:`ReadError` with the file, the line and the cause.
+
+- :func:`load_file`, :func:`load`, :func:`document`: one document, such as a kubeconfig or a patch.
+- :func:`manifest_stream`: what ``kubectl -f`` reads. :func:`documents`: a YAML stream by the standard's rules.
+- :func:`env_file`: ``--from-env-file``.
+
+Read ``source`` (bytes to text), ``scalars`` (text to values), ``builder`` (events to a document), then ``streams``.
+PyYAML is imported only when the input is not JSON. docs/reference/files.md has the rules and the limits.
+"""
+
+from minik8s.componentbase.formats.reader.envfile import env_file
+from minik8s.componentbase.formats.reader.scalars import KUBECTL, VERBATIM, YAML_1_2, Dialect
+from minik8s.componentbase.formats.reader.source import Limits, ReadError, decode, read_bytes, read_stream
+from minik8s.componentbase.formats.reader.streams import Document, document, documents, load, load_file, manifest_stream
+
+__all__ = [
+    "KUBECTL",
+    "VERBATIM",
+    "YAML_1_2",
+    "Dialect",
+    "Document",
+    "Limits",
+    "ReadError",
+    "decode",
+    "document",
+    "documents",
+    "env_file",
+    "load",
+    "load_file",
+    "manifest_stream",
+    "read_bytes",
+    "read_stream",
+]

@@ -1,0 +1,27 @@
+"""Env files: ``NAME=value`` lines, with no quoting and no expansion. Upstream: kubectl's ``cmd/util/env_file.go``."""
+
+import os
+from collections.abc import Mapping
+
+from minik8s.componentbase.formats.reader.source import ReadError, check_size, decode
+
+#: What Go's ``unicode.IsSpace`` takes.
+_SPACES = "\t\n\v\f\r \x85\xa0\u1680\u2028\u2029\u202f\u205f\u3000" + "".join(map(chr, range(0x2000, 0x200B)))
+
+
+def env_file(data: bytes, source: str, environment: Mapping[str, str] = os.environ) -> list[tuple[int, str, str]]:
+    """Parse an env file into ``(line, name, value)`` entries. A bare name takes its value from ``environment``; names
+    are not validated.
+    """
+    check_size(len(data), source)
+    if data.startswith((b"\xff\xfe", b"\xfe\xff")):
+        raise ReadError(source, 1, "an env file cannot be UTF-16; save it as UTF-8")
+    if b"\n" not in data and b"\r" in data.rstrip():  # kubectl would take the whole file for one value
+        raise ReadError(source, 1, "lines end with CR alone; save the file with LF or CRLF")
+    entries = []
+    for number, line in enumerate(decode(data, source).split("\n"), 1):
+        text = line.removesuffix("\r").lstrip(_SPACES)
+        if text and not text.startswith("#"):
+            name, equals, value = text.partition("=")
+            entries.append((number, name, value if equals else environment.get(name, "")))
+    return entries

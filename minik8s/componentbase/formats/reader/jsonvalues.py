@@ -1,0 +1,60 @@
+"""Parses JSON with the number and string semantics of Go's ``encoding/json``."""
+
+import json
+import re
+from typing import Any
+
+from minik8s.componentbase.formats.reader.scalars import json_number
+from minik8s.componentbase.formats.reader.source import MAX_DEPTH, TOO_DEEP, ReadError
+
+
+class _NotJSON(Exception):
+    """Raised for ``NaN`` and ``Infinity``, which Python accepts but JSON does not."""
+
+
+def _constant(name: str) -> None:
+    raise _NotJSON(name)
+
+
+def _float(text: str) -> int | float:
+    try:
+        return json_number(float(text))
+    except ValueError:
+        raise ValueError(f"number {text[:40]} is out of range") from None
+
+
+def _integer(text: str) -> int | float:
+    return int(text) if len(text) <= 20 and -(1 << 63) <= int(text) < 1 << 64 else _float(text)
+
+
+_DECODER = json.JSONDecoder(parse_float=_float, parse_int=_integer, parse_constant=_constant)
+
+
+def value_at(text: str, start: int, source: str, line: int) -> tuple[Any, int]:
+    """Parse the JSON value at index ``start`` (on ``line``) and return it with its end index.
+
+    Raises JSONDecodeError if the text is not JSON (it may be YAML), and ReadError for JSON that exceeds a limit.
+    """
+    try:
+        value, end = _DECODER.raw_decode(text, start)
+    except json.JSONDecodeError:
+        raise
+    except _NotJSON as error:
+        raise json.JSONDecodeError(f"{error} is not a JSON value", text, text.index(str(error), start)) from None
+    except RecursionError:
+        raise ReadError(source, line, TOO_DEEP) from None
+    except ValueError as error:
+        raise ReadError(source, line, str(error)) from None
+    if text.count("[", start, end) + text.count("{", start, end) > MAX_DEPTH and _too_deep(value):
+        raise ReadError(source, line, TOO_DEEP)
+    if text.find("\\ud", start, end) >= 0 or text.find("\\uD", start, end) >= 0:
+        value = json.loads(re.sub("[\ud800-\udfff]", "\ufffd", json.dumps(value, ensure_ascii=False)))
+    return value, end
+
+
+def _too_deep(value: Any) -> bool:
+    level = [value] if isinstance(value, dict | list) else []
+    for _ in range(MAX_DEPTH):
+        inner = (item for outer in level for item in (outer.values() if type(outer) is dict else outer))
+        level = [item for item in inner if type(item) is dict or type(item) is list]
+    return bool(level)

@@ -1,0 +1,201 @@
+"""Parses YAML or JSON text into documents: a single one, a standard YAML stream, or a stream of manifests as kubectl
+reads it (upstream's ``YAMLOrJSONDecoder``).
+"""
+
+import os
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from json import JSONDecodeError
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from minik8s.componentbase.formats.reader.jsonvalues import value_at
+from minik8s.componentbase.formats.reader.scalars import KUBECTL, Dialect
+from minik8s.componentbase.formats.reader.source import (
+    Limits,
+    ReadError,
+    Warn,
+    check_documents,
+    check_entries,
+    decode,
+    read_bytes,
+)
+
+if TYPE_CHECKING:
+    from minik8s.componentbase.formats.reader.events import Events
+
+_FILE_LIMITS = Limits()
+
+
+class Document(NamedTuple):
+    """A parsed document: its value, its source ``text`` and the ``line`` on which that starts."""
+
+    value: Any
+    line: int = 1
+    text: str = ""
+    #: ``(line, key, by a merge key)`` for each key that a YAML mapping was given again.
+    duplicates: Sequence[tuple[int, str, bool]] = ()
+
+    def line_of(self, *path: str | int) -> int:
+        """Return the line of a field, or of its nearest existing parent. This parses the text again, so use it only for
+        errors.
+        """
+        import yaml
+
+        from minik8s.componentbase.formats.reader.events import Events
+
+        try:
+            return Events(self.text, "", self.line).find(path) if self.text else self.line
+        except (yaml.YAMLError, ReadError):  # JSON that is not YAML
+            return self.line
+
+
+def load_file(path: str | os.PathLike[str], dialect: Dialect = KUBECTL) -> Any:
+    """Read a file and return the value of its first document; None if it is empty."""
+    return load(read_bytes(path), os.fspath(path), dialect)
+
+
+def load(data: bytes | str, source: str, dialect: Dialect = KUBECTL) -> Any:
+    """Parse YAML or JSON and return the first document's value, or None. ``source`` names the input in errors."""
+    text = _text(data, source)
+    if (bare := text.strip()).startswith(("{", "[")):
+        try:
+            value, end = value_at(bare, 0, source, 1)
+            if end == len(bare):
+                return value
+        except JSONDecodeError:
+            pass
+    return _first(text, source, dialect, _FILE_LIMITS).value
+
+
+def document(data: bytes | str, source: str, dialect: Dialect = KUBECTL, limits: Limits = _FILE_LIMITS) -> Document:
+    """Parse the first document, keeping its duplicate keys and line numbers. JSON is parsed as YAML too."""
+    return _first(_text(data, source), source, dialect, limits)
+
+
+def documents(data: bytes | str, source: str, dialect: Dialect = KUBECTL) -> list[Document]:
+    """Parse a standard YAML stream and return its non-empty documents."""
+    return _parse([(_text(data, source), 1)], source, dialect, _FILE_LIMITS, every=True)
+
+
+def manifest_stream(
+    data: bytes | str, source: str, dialect: Dialect = KUBECTL, warn: Warn | None = None
+) -> list[Document]:
+    """Return the non-empty documents that ``kubectl -f`` would find: concatenated JSON values, or YAML split at ``---``
+    lines.
+
+    ``warn`` is called for whatever kubectl silently replaces or skips. Without it, invalid UTF-8 is an error.
+    """
+    text = _text(data, source, warn)
+    found: list[Document] = []
+    position = 0
+    line = 1
+    not_json = None
+    if text.lstrip().startswith("{"):
+        blanks = re.compile(r"[ \t\r\n]*")
+        try:
+            while (start := blanks.match(text, position).end()) < len(text):  # type: ignore[union-attr]
+                first_line = line + text.count("\n", position, start)
+                value, end = value_at(text, start, source, first_line)
+                found.append(Document(value, first_line, text[start:end]))
+                check_documents(len(found), source)
+                position, line = end, first_line + text.count("\n", start, end)
+            return [one for one in found if one.value is not None]
+        except JSONDecodeError as error:
+            not_json = ReadError(source, error.lineno, f"invalid JSON: {error.msg.removesuffix(' at').lower()}")
+            if len(found) > 1:  # only a stream's first two documents may turn out to be YAML
+                raise not_json from None
+    try:
+        return found + _parse(_split(text[position:], source, line), source, dialect, _FILE_LIMITS, warn=warn)
+    except ReadError:
+        if not_json and re.match(r'\s*\{\s*"', text[position:]) and "\n---" not in text:
+            raise not_json from None
+        raise
+
+
+def _text(data: bytes | str, source: str, warn: Warn | None = None) -> str:
+    text = decode(data, source, warn).replace("\r\n", "\n")
+    check_entries(text, source)
+    check_documents(text.count("\n---"), source)
+    return text
+
+
+def _first(text: str, source: str, dialect: Dialect, limits: Limits) -> Document:
+    found = _parse([(text, 1)], source, dialect, limits)
+    return found[0] if found else Document(None)
+
+
+def _split(text: str, source: str, line: int) -> Iterator[tuple[str, int]]:
+    """Split text at ``---`` lines before parsing, as kubectl does. Yield each newline-terminated part with its first
+    line number.
+    """
+    start = 0
+    for separator in re.finditer(r"(?m)^---(.*)\n?", text):
+        part = text[start : separator.start()]
+        rest = separator[1].strip()
+        if rest and not rest.startswith("#"):
+            cause = f"invalid document separator: only a comment may follow ---, not {rest[:40]!r}"
+            raise ReadError(source, line + part.count("\n"), cause)
+        if part:
+            yield part, line
+            start = separator.end()
+            line = line + part.count("\n") + 1
+    if part := text[start:]:
+        yield part if part.endswith("\n") else part + "\n", line
+
+
+def _parse(
+    parts: Iterable[tuple[str, int]],
+    source: str,
+    dialect: Dialect,
+    limits: Limits,
+    *,
+    every: bool = False,
+    warn: Warn | None = None,
+) -> list[Document]:
+    """Parse YAML texts, given as ``(text, first line number)`` pairs, and return their documents. Only the first
+    document of each text is parsed, unless ``every`` is set.
+    """
+    import yaml
+
+    from minik8s.componentbase.formats.reader.builder import Builder, unshared
+    from minik8s.componentbase.formats.reader.events import Events
+
+    builder = Builder(dialect, limits)
+    found = []
+    for part, line in parts:
+        text = part.removeprefix("\ufeff")
+        events = Events(text, source, line)
+        try:
+            events.next()
+            while type(start := events.next()) is yaml.DocumentStartEvent:
+                value, duplicates = builder.build(events)
+                if value is not None and every:
+                    mark = start.start_mark
+                    assert mark is not None, "the parser marks every event"
+                    own = text[mark.index - mark.column : builder.end]
+                    found.append(Document(value, events.line(start), own, duplicates))
+                elif value is not None:
+                    found.append(Document(value, line, text, duplicates))
+                if not every:
+                    if warn and (ignored := _line_after_document(events)):
+                        warn(f"{source}: line {ignored}: {_ignored(text)}")
+                    break
+        except yaml.YAMLError as error:
+            raise events.syntax_error(error) from None
+    return [one._replace(value=unshared(one.value)) for one in found] if builder.aliased else found
+
+
+def _line_after_document(events: "Events") -> int:
+    """Return the line on which content continues after the document just read, or 0."""
+    import yaml
+
+    try:
+        event = events.next()
+    except yaml.YAMLError as error:
+        return events.syntax_error(error).line
+    return events.line(event) if type(event) is yaml.DocumentStartEvent else 0
+
+
+def _ignored(text: str) -> str:
+    remedy = "end lines with LF or CRLF, not CR" if "\r---" in text else "check the indentation, or add a --- line"
+    return f"the document has ended, and what follows is ignored (as by kubectl); {remedy}"

@@ -1,0 +1,1 @@
+"""The machine's processes, files and disks, on both Linux and macOS."""

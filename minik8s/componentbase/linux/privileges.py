@@ -1,0 +1,41 @@
+"""Detects whether this process is real root, with the capabilities to create namespaces and networks."""
+
+import os
+from pathlib import Path
+
+from minik8s.componentbase.host import system
+
+_NEEDED = {12: "CAP_NET_ADMIN", 19: "CAP_SYS_PTRACE", 21: "CAP_SYS_ADMIN"}
+
+
+def _user_map() -> list[list[int]]:
+    """Return the uid map: ``[first id inside, first id outside, count]`` for each range."""
+    if not system.LINUX:
+        return []
+    return [list(map(int, line.split())) for line in Path("/proc/self/uid_map").read_text().splitlines()]
+
+
+def outer_user() -> int:
+    """Return this process's uid in the parent user namespace."""
+    user = os.geteuid()
+    return next((outside + user - here for here, outside, count in _user_map() if here <= user < here + count), user)
+
+
+def other_users() -> int:
+    """Return how many subordinate uids (from ``/etc/subuid``) this process's user namespace maps.
+
+    Return 0 unless the uid map has the rootless layout: one entry for uid 0, and one range that starts at uid 1.
+    """
+    found = _user_map()
+    return found[1][2] if len(found) == 2 and found[0][::2] == [0, 1] and found[1][0] == 1 else 0
+
+
+def has_root() -> bool:
+    """Return whether this process is real root. Uid 0 in a user namespace or an unprivileged container is not."""
+    if os.geteuid() != 0 or _user_map() != [[0, 0, 4294967295]]:
+        return False
+    for line in Path("/proc/self/status").read_text().splitlines():
+        if line.startswith("CapEff:"):
+            held = int(line.split()[1], 16)
+            return all(held >> number & 1 for number in _NEEDED)
+    return False

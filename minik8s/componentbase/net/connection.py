@@ -1,0 +1,191 @@
+"""A uvicorn HTTP protocol that lets the application see its connection and hijack it, for WebSocket, SPDY or a proxied
+upgrade.
+
+The protocol object is ``connection`` in the ASGI scope. uvicorn's own would close a connection that requests an
+unknown upgrade.
+"""
+
+import asyncio
+import contextlib
+import os
+import socket
+import ssl
+from typing import Any
+
+import httptools
+import uvicorn.server
+from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
+
+from minik8s.componentbase.auth.tlsfiles import TlsFiles
+from minik8s.componentbase.world import current_world
+
+#: The TLS 1.2 ciphers; TLS 1.3 has no weak ones. uvicorn's default varies by version, and used to be weak.
+CIPHERS = "ECDHE+AESGCM:ECDHE+CHACHA20"
+#: How much a client may send after an upgrade request, before the response.
+_MAX_EARLY_BYTES = 1 << 20
+#: Go's limit on a request's headers. The parser itself has none.
+MAX_HEAD_BYTES = 1 << 20
+#: Closing while the client still sends resets the connection and loses the response, so linger as long as Go's server
+#: does.
+_REFUSED_SECONDS = 0.5
+_TOO_LARGE = b"HTTP/1.1 431 Request Header Fields Too Large\r\ncontent-length: 0\r\nconnection: close\r\n\r\n"
+
+
+class _HeadTooLarge(Exception):
+    pass
+
+
+class Protocol(HttpToolsProtocol):
+    """The server side of one HTTP connection, with a header size limit and :meth:`take_over` for upgrades."""
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        self._upgrading = False
+        self._early = b""
+        #: Bytes received since the last parser callback: unfinished headers or trailers.
+        self._pending = 0
+        self._refused = False
+        self._application = self.app
+        self.app = self._run_application
+
+    async def _run_application(self, scope: Any, receive: Any, send: Any) -> None:
+        """Run the application, then mark a closed connection as disconnected, or uvicorn would log the unfinished
+        response as an error.
+        """
+        await self._application(scope, receive, send)
+        if self.transport.is_closing():
+            send.__self__.disconnected = True
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        """Break the reference cycles, so that the connection's TLS buffers are freed now and not by a later collection."""
+        super().connection_lost(exc)
+        self._unset_keepalive_if_required()
+        self.pipeline.clear()
+        self.app = self._application
+        self.cycle = self.scope = None  # type: ignore[assignment]
+
+    def on_message_begin(self) -> None:
+        super().on_message_begin()
+        self.scope["connection"] = self  # type: ignore[typeddict-unknown-key]
+
+    def on_headers_complete(self) -> None:
+        # `_pending` is only an estimate: it may include body bytes, and omits bytes received with the end of the
+        # previous request.
+        if self._pending > MAX_HEAD_BYTES // 2:
+            size = len(self.url) + sum(len(name) + len(value) for name, value in self.headers)
+            if size > MAX_HEAD_BYTES:
+                raise _HeadTooLarge
+        self._pending = 0
+        super().on_headers_complete()
+
+    def on_body(self, body: bytes) -> None:
+        self._pending = 0
+        super().on_body(body)
+
+    def on_message_complete(self) -> None:
+        self._pending = 0
+        super().on_message_complete()
+
+    def data_received(self, data: bytes) -> None:
+        if self._refused:
+            return
+        if self._upgrading:
+            self._early += data
+            if len(self._early) > _MAX_EARLY_BYTES:
+                self.transport.pause_reading()
+            return
+        self._unset_keepalive_if_required()
+        self._pending += len(data)
+        try:
+            self.parser.feed_data(data)
+        except httptools.HttpParserUpgrade as upgrade:
+            # The remaining bytes are not HTTP; the application decides whether to upgrade.
+            self._upgrading = True
+            self._early = data[upgrade.args[0] :]
+            if self.cycle is not None:
+                self.cycle.keep_alive = False
+        except httptools.HttpParserError as error:
+            if isinstance(error.__context__, _HeadTooLarge):
+                self._refuse()
+            else:
+                self._refused = True
+                self.send_400_response("Invalid HTTP request received.")
+        else:
+            if self._pending > MAX_HEAD_BYTES:
+                self._refuse()
+
+    def _refuse(self) -> None:
+        self._refused = True
+        self.transport.write(_TOO_LARGE)
+        self.loop.call_later(_REFUSED_SECONDS, self.transport.close)
+
+    def take_over(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        """Hijack the connection and return it as streams. The caller writes the response headers and closes it."""
+        if self.cycle is not None:  # else the connection is lost already
+            self.cycle.response_started = True
+            self.cycle.response_complete = True
+        self.connections.discard(self)
+        loop = asyncio.get_running_loop()
+        reader = asyncio.StreamReader(loop=loop)
+        protocol = asyncio.StreamReaderProtocol(reader, loop=loop)
+        transport = self.transport
+        transport.set_protocol(protocol)
+        protocol.connection_made(transport)
+        early = self._early
+        self._early = b""
+        transport.resume_reading()
+        if early:
+            reader.feed_data(early)
+        return reader, asyncio.StreamWriter(transport, protocol, reader, loop)
+
+
+class Server(uvicorn.server.Server):
+    """A uvicorn server that sleeps while idle instead of polling for shutdown ten times a second. ``stop`` ends it."""
+
+    def __init__(self, config: uvicorn.Config) -> None:
+        super().__init__(config)
+        self._stop = asyncio.Event()
+        self.capture_signals = contextlib.nullcontext  # type: ignore[method-assign,assignment]  # the process's own
+
+    async def main_loop(self) -> None:
+        await self._stop.wait()
+
+    def stop(self) -> None:
+        self.should_exit = True
+        self._stop.set()
+
+
+def secure(config: uvicorn.Config, cert_file: str, key_file: str, *authorities: str) -> ssl.SSLContext | None:
+    """Enable TLS on a uvicorn config, reloading the files when they change, and return the TLS context. If
+    ``cert_file`` is empty, the server stays plain HTTP and None is returned.
+
+    ``authorities`` are CA files. If any is given, client certificates signed by them are requested but optional.
+    """
+
+    def make() -> ssl.SSLContext:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(cert_file, key_file or None)
+        context.set_ciphers(CIPHERS)
+        for file in filter(None, authorities):
+            context.load_verify_locations(file)
+            context.verify_mode = ssl.CERT_OPTIONAL
+        return context
+
+    config.load()
+    config.ssl = TlsFiles((cert_file, key_file, *authorities), make).listener() if cert_file else None
+    return config.ssl
+
+
+def handed_over() -> list[socket.socket]:
+    """Return the listening sockets inherited through socket activation (sd_listen_fds(3))."""
+    if os.environ.get("LISTEN_PID") != str(os.getpid()):
+        return []
+    return [socket.socket(fileno=3 + number) for number in range(int(os.environ.get("LISTEN_FDS", "0")))]
+
+
+def listen(host: str, port: int) -> socket.socket:
+    """Return a socket bound to an address. Raises an OSError that names the address if it is taken."""
+    try:
+        return current_world().bind(host, port)
+    except OSError as error:
+        raise OSError(error.errno, f"cannot listen on {host}:{port}: {error.strerror}") from None

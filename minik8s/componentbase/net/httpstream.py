@@ -1,0 +1,326 @@
+"""HTTP/1.1 requests on a plain asyncio stream, which after an upgrade carries exec, attach, port-forward or a WebSocket.
+
+The API server uses it for kubelets, proxied pods, aggregated APIs and admission webhooks, and the kubelet for probes and
+its runtimes' streams. ``send`` uses one connection per request; ``connect`` and ``exchange`` let a caller reuse
+connections. docs/reference/dependencies.md has the comparison with httpx.
+"""
+
+import asyncio
+import os
+import re
+import socket
+import ssl
+from collections.abc import AsyncGenerator, AsyncIterator, Coroutine
+from dataclasses import dataclass
+from typing import Any
+
+from minik8s.componentbase.net.hollowaddress import is_hollow_address
+from minik8s.componentbase.net.httprequest import Headers, encode_head
+from minik8s.componentbase.world import current_world
+
+_CONNECT_SECONDS = 30.0
+_MAX_HEAD = 64 * 1024
+_CHUNK = 64 * 1024
+#: The most responses read for one request, all but the last of them 1xx; Go bounds their total size instead.
+_MAX_RESPONSES = 100
+_FRAMING = ("content-length", "transfer-encoding")
+_NAME = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")
+_CONTROL = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
+_HEX = re.compile(rb"[0-9a-fA-F]{1,16}")
+#: OpenSSL's verify codes for an expired certificate, and for a host name or IP mismatch.
+_EXPIRED = 10
+_MISMATCHES = (62, 64)
+Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
+
+
+class HttpError(Exception):
+    """A request failed. The message is Go's for the same failure, because clients show it and match on it."""
+
+
+@dataclass(frozen=True)
+class Location:
+    """A server's address. If ``tls`` is None, it is reached by plain HTTP."""
+
+    host: str
+    port: int
+    tls: ssl.SSLContext | None = None
+    name: str = ""
+    """The name that the server's certificate must have; empty means ``host``."""
+    headers: tuple[tuple[str, str], ...] = ()
+    """Headers that :func:`send` puts before those of each request."""
+
+    @property
+    def authority(self) -> str:
+        host = f"[{self.host}]" if ":" in self.host else self.host
+        return f"{host}:{self.port}"
+
+    def url(self, target: str) -> str:
+        return f"{'https' if self.tls is not None else 'http'}://{self.authority}{target}"
+
+
+class StreamedResponse:
+    """A server's parsed response head, and the stream with its body. The server is untrusted, so the head is
+    validated.
+
+    ``headers`` maps lower-case names to values. ``listed`` keeps repeated headers but omits those that frame the
+    body. ``length`` is the body's size in bytes, or None if unknown.
+    """
+
+    def __init__(self, method: str, head: bytes, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        status_line, *lines = head.decode("latin-1").split("\r\n")
+        self.status = _status(status_line)
+        self.listed = [_header(line) for line in lines if line]
+        self.headers = dict(self.listed)
+        lengths = {value for name, value in self.listed if name == "content-length"}
+        self._chunked = _is_chunked(self.headers)
+        self._empty = method == "HEAD" or self.status in (204, 304)
+        self.length = None if self._chunked or self.status in (204, 304) else _length(lengths)
+        self.listed = [pair for pair in self.listed if pair[0] not in _FRAMING]
+        self.head = head
+        self.reader = reader
+        self.writer = writer
+        #: The task that sends the rest of the request body.
+        self.sending: asyncio.Task[None] | None = None
+        #: Whether to leave the connection open after the body. A caller that sets this must close it.
+        self.keep = False
+
+    async def body(self) -> AsyncGenerator[bytes, None]:
+        """Yield the body in chunks of at most ``_CHUNK`` bytes, then close the connection unless ``keep`` is set.
+
+        Raises ``HttpError`` if the body is truncated.
+        """
+        try:
+            if self._empty:
+                return
+            async for piece in read_body(self.reader, self._chunked, self.length):
+                yield piece
+            if self._chunked:
+                self.keep = self.keep and await self.reader.readexactly(2) == b"\r\n"  # otherwise trailers follow
+            elif self.length is None:
+                self.keep = False
+        except asyncio.IncompleteReadError:
+            raise HttpError("unexpected EOF") from None
+        except (OSError, ValueError, asyncio.LimitOverrunError) as error:
+            raise HttpError(str(error) or "unexpected EOF") from None
+        finally:
+            if not self.keep:
+                self.close()
+
+    def close(self) -> None:
+        if self.sending is not None:
+            self.sending.cancel()
+        self.writer.close()
+
+
+async def read_body(reader: asyncio.StreamReader, chunked: bool, length: int | None) -> AsyncIterator[bytes]:
+    """Yield a body in pieces: up to its last chunk, ``length`` bytes, or else until the connection closes.
+
+    Raises IncompleteReadError if it is truncated, and ValueError for a malformed chunk size.
+    """
+    if not chunked and length is None:
+        while data := await reader.read(_CHUNK):
+            yield data
+        return
+    while left := _chunk_size(await reader.readline()) if chunked else length:
+        while left:
+            data = await reader.read(min(left, _CHUNK))
+            if not data:
+                raise asyncio.IncompleteReadError(b"", left)
+            left -= len(data)
+            yield data
+        if not chunked:
+            return
+        await reader.readexactly(2)
+
+
+async def _read_head(reader: asyncio.StreamReader, bare_lf: bool) -> bytes:
+    """Read a response's status line and headers, and return them with CRLF line ends."""
+    head = b""
+    try:
+        if not bare_lf:
+            return await reader.readuntil(b"\r\n\r\n")
+        while len(head) <= _MAX_HEAD:
+            line = (await reader.readuntil(b"\n")).rstrip(b"\r\n")
+            head += line + b"\r\n"
+            if not line:
+                return head
+    except asyncio.IncompleteReadError as error:
+        raise HttpError("unexpected EOF" if head or error.partial else "EOF") from None
+    except asyncio.LimitOverrunError:
+        pass
+    raise HttpError("malformed HTTP response: its head is too long")
+
+
+def _status(line: str) -> int:
+    version, _, rest = line.partition(" ")
+    code = rest.partition(" ")[0]
+    if not (
+        version.startswith("HTTP/") and len(code) == 3 and code.isascii() and code.isdigit() and "100" <= code < "600"
+    ):
+        raise HttpError(f'malformed HTTP response "{line[:100]}"')
+    return int(code)
+
+
+def _header(line: str) -> tuple[str, str]:
+    name, colon, value = (part.strip(" \t") for part in line.partition(":"))
+    if not colon or not _NAME.fullmatch(name) or _CONTROL.search(value):
+        raise HttpError(f"malformed MIME header line: {line[:100]!a}")
+    return name.lower(), value
+
+
+def _is_chunked(headers: dict[str, str]) -> bool:
+    encoding = headers.get("transfer-encoding", "")
+    if encoding.lower() not in ("", "chunked"):
+        raise HttpError(f'unsupported transfer encoding: "{encoding[:100]}"')
+    return bool(encoding)
+
+
+def _length(values: set[str]) -> int | None:
+    """Parse the Content-Length values, which must all be equal; return None if there are none."""
+    if not values:
+        return None
+    value = min(values)
+    if len(values) > 1 or not (value.isascii() and value.isdigit() and len(value) < 20):
+        raise HttpError(f'bad Content-Length "{value[:100]}"')
+    return int(value)
+
+
+def _chunk_size(line: bytes) -> int:
+    digits = line.partition(b";")[0].strip()
+    if not digits and not line:
+        raise asyncio.IncompleteReadError(b"", None)
+    if not _HEX.fullmatch(digits):
+        raise ValueError("invalid byte in chunk length")
+    return int(digits, 16)
+
+
+async def send(
+    location: Location, method: str, target: str, headers: Headers = (), body: AsyncIterator[bytes] | bytes = b""
+) -> StreamedResponse:
+    """Connect, send a request and read the response head. For a streamed body, ``headers`` must include its framing."""
+    return await exchange(await connect(location), method, target, [*location.headers, *headers], body)
+
+
+async def exchange(
+    connection: Connection,
+    method: str,
+    target: str,
+    headers: Headers,
+    body: AsyncIterator[bytes] | bytes,
+    *,
+    bare_lf: bool = False,
+) -> StreamedResponse:
+    """Send a request on an open connection and read the response head.
+
+    ``bare_lf`` accepts head lines that end in LF alone. Leave it off for a response that is forwarded to a client.
+    """
+    reader, writer = connection
+    if isinstance(body, bytes) and body:
+        headers = [*headers, ("Content-Length", str(len(body)))]
+    try:
+        writer.write(encode_head(method, target, headers))
+    except ValueError as error:
+        writer.close()
+        raise HttpError(str(error)) from None
+    # A server may respond before it has read the whole body, and then stop reading.
+    sending = asyncio.create_task(_send_body(writer, body))
+    try:
+        for _ in range(_MAX_RESPONSES):
+            answer = StreamedResponse(method, await _read_head(reader, bare_lf), reader, writer)
+            if answer.status >= 200 or answer.status == 101:
+                break
+        else:
+            raise HttpError("too many 1xx informational responses")
+    except BaseException as error:
+        sending.cancel()
+        writer.close()
+        if isinstance(error, OSError):
+            raise HttpError(_reason(error)) from None
+        raise
+    answer.sending = sending
+    return answer
+
+
+async def connect(location: Location) -> Connection:
+    """Open a connection, with TLS if the location has a context. Raises :class:`HttpError`."""
+    dial = f"dial tcp {location.authority}"
+    if is_hollow_address(location.host):
+        raise HttpError(f"{dial}: the address belongs to a hollow node or pod, where no process runs")
+    name = (location.name or location.host) if location.tls is not None else None
+    try:
+        async with asyncio.timeout(_CONNECT_SECONDS):
+            return await current_world().open_connection(
+                location.host, location.port, ssl=location.tls, server_hostname=name, limit=_MAX_HEAD
+            )
+    except TimeoutError:
+        raise HttpError(f"{dial}: i/o timeout") from None
+    except ssl.SSLCertVerificationError as error:
+        raise HttpError(f"tls: failed to verify certificate: x509: {_verification_error(error, name or '')}") from None
+    except ssl.SSLError as error:
+        if error.reason == "WRONG_VERSION_NUMBER":
+            raise HttpError("http: server gave HTTP response to HTTPS client") from None
+        raise HttpError(f"tls: {error.reason or error}") from None
+    except (socket.gaierror, ValueError):  # an unknown or invalid host name
+        raise HttpError(f"dial tcp: lookup {location.host}: no such host") from None
+    except OSError as error:
+        raise HttpError(f"{dial}: connect: {_reason(error)}") from None
+
+
+def _verification_error(error: ssl.SSLCertVerificationError, name: str) -> str:
+    """Translate OpenSSL's verification error into Go's message. OpenSSL does not report the names that the certificate
+    has.
+    """
+    if error.verify_code == _EXPIRED:
+        return "certificate has expired or is not yet valid"
+    if error.verify_code in _MISMATCHES:
+        return f"certificate is not valid for {name}"
+    return "certificate signed by unknown authority"
+
+
+async def _send_body(writer: asyncio.StreamWriter, body: AsyncIterator[bytes] | bytes) -> None:
+    try:
+        if isinstance(body, bytes):
+            writer.write(body)
+        else:
+            async for chunk in body:
+                writer.write(chunk)
+                await writer.drain()
+        await writer.drain()
+    except OSError:
+        pass  # the reader of the response will notice the broken connection
+
+
+def _reason(error: BaseException) -> str:
+    if isinstance(error, OSError) and error.errno:
+        return os.strerror(error.errno).lower()  # asyncio's own text repeats the address
+    return str(error).lower()
+
+
+async def splice(answer: StreamedResponse, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    """Forward a server's 101 response to the client, then copy bytes both ways until either side closes."""
+    writer.write(answer.head)
+    try:
+        await until_one_ends(_copy(answer.reader, writer), _copy(reader, answer.writer))
+    finally:
+        writer.close()
+        answer.close()
+
+
+async def until_one_ends(*coroutines: Coroutine[Any, Any, None]) -> None:
+    """Run the coroutines concurrently until the first one ends, then cancel the others."""
+    tasks = [asyncio.create_task(coroutine) for coroutine in coroutines]
+    try:
+        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+
+async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    try:
+        while data := await reader.read(_CHUNK):
+            writer.write(data)
+            await writer.drain()
+    except OSError:
+        pass  # one side is gone; the caller closes the other
