@@ -36,7 +36,7 @@ def _messages(text: str) -> dict[str, dict[str, Field]]:
     package = match[1]
     found: dict[str, dict[str, Field]] = {}
     for name, body in _MESSAGE.findall(text):
-        fields = {}
+        fields: dict[str, Field] = {}
         found[f"{package}.{name}"] = fields
         for label, kind, is_map, _, value, field, number in _FIELD.findall(body):
             fields[number] = [field, is_map or label, _qualified(value or kind, package)]

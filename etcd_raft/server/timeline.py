@@ -62,7 +62,7 @@ async def timed(node: Node, call: Awaitable[bytes]) -> bytes:
     """Await a call that may propose an entry, and return its reply after a line of JSON with the entry's times."""
     timeline = node.observer if isinstance(node.observer, _Timeline) else _Timeline()
     node.observer, task = timeline, asyncio.current_task()
-    times = {}
+    times: dict[str, Any] = {}
     timeline.calls[task] = times
     try:
         reply = await call

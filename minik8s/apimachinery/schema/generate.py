@@ -67,7 +67,7 @@ def _facts() -> dict[str, dict[str, tuple[str, str]]]:
         if line.startswith("#"):
             continue
         name, cells = line.split(": ", 1)
-        fields = {}
+        fields: dict[str, tuple[str, str]] = {}
         facts[name] = fields
         for cell in cells.split():
             field, _, go = cell.partition("=")
