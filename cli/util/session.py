@@ -119,7 +119,7 @@ class Session:
         return RESTMapper(self.client, DiscoveryCache(folder or os.path.expanduser("~/.kube/cache"), self.config))
 
     def _warn(self, header: str) -> None:
-        from minik8s.cli.util._warnings import print_warnings
+        from minik8s.cli.util.warnings import print_warnings
 
         print_warnings(self.warned, header)
 

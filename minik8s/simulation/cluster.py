@@ -13,7 +13,7 @@ from random import Random
 from typing import Any, NoReturn, TypeVar
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.util._warnings import print_warnings
+from minik8s.cli.util.warnings import print_warnings
 from minik8s.cluster import ClusterError
 from minik8s.kubeclient import ApiError, Client, Config, TransportError
 from minik8s.simulation.bridge import Bridge

@@ -12,7 +12,7 @@ from functools import partial
 from random import Random
 
 from minik8s.apimachinery import meta, resources
-from minik8s.cli.util._warnings import print_warnings
+from minik8s.cli.util.warnings import print_warnings
 from minik8s.kubeclient import ApiError
 from minik8s.scenario import ScenarioError
 from minik8s.scenario.calls import retried

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any, NamedTuple, TypeAlias
 
 from minik8s.apimachinery.meta import Object
-from minik8s.cli.util._warnings import print_warnings
+from minik8s.cli.util.warnings import print_warnings
 from minik8s.cluster import ClusterError, temporary
 from minik8s.cluster.home import Home
 from minik8s.cluster.lifecycle import membership, snapshots

@@ -7,7 +7,10 @@ from minik8s.cli.util.errors import print_error
 
 
 def print_warnings(printed: set[str], header: str) -> None:
-    """Print the warnings in a ``Warning`` response header (``299 - "text"``) that are not in ``printed``, and add them."""
+    """Print the warnings of a ``Warning`` response header (``299 - "text"``), each only once.
+
+    ``printed`` holds the earlier ones, and is updated.
+    """
     for quoted in re.findall(r'299 \S+ "((?:[^"\\]|\\.)*)"', header):
         text = re.sub(r"\\(.)", r"\1", quoted)
         if text not in printed:
