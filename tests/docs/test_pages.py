@@ -1,11 +1,14 @@
 """The manual agrees with the code: generated pages are current, and links and paths lead somewhere."""
 
+import doctest
 import re
 
 import pytest
 
 from minik8s.apimachinery.resources import RESOURCES
 from minik8s.checkout import ROOT, source_path
+from minik8s.cluster import ClusterError
+from minik8s.cluster.config import loader
 from tests.docs import reference
 
 PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")])
@@ -68,6 +71,18 @@ def test_upstream_map_names_are_defined_in_the_listed_paths():
         )
         defined = set(re.findall(r"(?:class|def) (\w+)", source))
         assert set(re.findall(r"`(\w+)`", names)) - defined == set(), here
+
+
+def test_cluster_file_errors_are_quoted_as_printed(tmp_path):
+    page = (ROOT / "docs/user/configuration.md").read_text()
+    example = re.search(r"(?s)```yaml\n(# cluster.yaml\n.*?)```", page)[1]
+    file = tmp_path / "cluster.yaml"
+    file.write_text(example.replace("    labels:", "    lables:").replace("hostPort: 8080", "hostPort: 80800"))
+    with pytest.raises(ClusterError) as raised:
+        loader.read(file)
+    quoted = re.search(r"(?s)```text\n(cluster.yaml:.*?)\n```", page)[1]
+    printed = str(raised.value).replace(str(file), file.name)
+    assert doctest.OutputChecker().check_output(quoted, printed, doctest.ELLIPSIS), printed
 
 
 def test_controller_example_quotes_the_source():
