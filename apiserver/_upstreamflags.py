@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from minik8s.apimachinery.resources import RESOURCES
-from minik8s.componentbase.flags import _boolean, flag, parts, period
+from minik8s.componentbase.flags import boolean, flag, parts, period
 
 #: The feature gates whose features are always on.
 _ENABLED = """
@@ -41,7 +41,7 @@ def _switches(check: Callable[[str, bool], bool]) -> Callable[[str], str]:
         refused = []
         for part in parts(text):
             name, _, value = part.partition("=")
-            if not check(name.strip(), _boolean(value.strip() or "true")):
+            if not check(name.strip(), boolean(value.strip() or "true")):
                 refused.append(part)
         if refused:
             raise ValueError(f"not supported: {', '.join(refused)}; docs/user/envtest.md says what is")

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Mapping
 
-from minik8s.apimachinery import quantity, selectors
+from minik8s.apimachinery import nodeaffinity, quantity
 from minik8s.apimachinery.hostports import HostPort, conflict
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.podresources import whole
@@ -57,28 +57,9 @@ def _predicate(name: str, why: str) -> Rejection:
 
 
 def _affinity(pod: Object, node: Object) -> Rejection | None:
-    labels = node["metadata"].get("labels") or {}
-    selector = pod["spec"].get("nodeSelector") or {}
-    required = ((pod["spec"].get("affinity") or {}).get("nodeAffinity") or {}).get(
-        "requiredDuringSchedulingIgnoredDuringExecution"
-    )
-    fits = all(labels.get(key) == value for key, value in selector.items())
-    if fits and required:
-        fits = any(_term_matches(term, labels, node["metadata"]["name"]) for term in required["nodeSelectorTerms"])
-    return None if fits else _predicate("NodeAffinity", "node(s) didn't match Pod's node affinity/selector")
-
-
-def _term_matches(term: Object, labels: dict[str, str], name: str) -> bool:
-    expressions = term.get("matchExpressions") or []
-    fields = term.get("matchFields") or []
-    if not expressions and not fields:
-        return False
-    try:
-        return all(selectors.from_expression(e).matches(labels) for e in expressions) and all(
-            selectors.from_expression(e).matches({"metadata.name": name}) for e in fields
-        )
-    except selectors.SelectorError:
-        return False
+    if nodeaffinity.matches(pod["spec"], node):
+        return None
+    return _predicate("NodeAffinity", "node(s) didn't match Pod's node affinity/selector")
 
 
 def _taints(pod: Object, node: Object) -> Rejection | None:

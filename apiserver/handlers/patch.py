@@ -129,9 +129,9 @@ class Patch:
         left of a strategic patch.
         """
         if self._media == patch.STRATEGIC_MERGE_PATCH:
-            from minik8s.apimachinery.patch.strategic import _remainder, go_map
+            from minik8s.apimachinery.patch.strategic import go_map, patch_remainder
 
-            shown = go_map(_remainder(current, self._document, self._schema))
+            shown = go_map(patch_remainder(current, self._document, self._schema))
         else:
             shown = orjson.dumps(document).decode()
         found = errors.invalid_value("patch", shown, why)

@@ -6,6 +6,7 @@ from minik8s.apimachinery import quantity
 from minik8s.apimachinery.meta import Object, format_time
 from minik8s.apimachinery.quantity import BINARY_SI, Quantity
 from minik8s.apiserver.usage.scrape import Sample, Scrape
+from minik8s.componentbase.formats.duration import format_seconds
 
 API_VERSION = "metrics.k8s.io/v1beta1"
 #: The shortest window, in seconds, that gives a meaningful CPU rate.
@@ -64,15 +65,8 @@ def _object(kind: str, of: Object, used: _Usage) -> Object:
         "apiVersion": API_VERSION,
         "metadata": {**kept, "creationTimestamp": at},
         "timestamp": at,
-        "window": duration(used.window),
+        "window": format_seconds(used.window),
     }
-
-
-def duration(seconds: float) -> str:
-    """Format seconds as a Go duration, to the millisecond: ``1m0.5s``."""
-    minutes, rest = divmod(round(seconds * 1000), 60_000)
-    text = f"{rest / 1000:g}s"
-    return f"{minutes}m{text}" if minutes else text
 
 
 def total(metrics: Object) -> dict[str, Any]:

@@ -54,7 +54,7 @@ def upstream(options: ClusterFlags) -> dict[str, str]:
     """Return the binaries that ``--upstream`` names, by component. Raises ClusterError."""
     if not (arguments := getattr(options, "upstream", None)):
         return {}
-    from minik8s.cluster._upstream.selection import parse
+    from minik8s.cluster.config.upstreamflag import parse
 
     return parse(arguments)
 

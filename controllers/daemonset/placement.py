@@ -4,9 +4,9 @@ import copy
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.nodeaffinity import matches
 from minik8s.apimachinery.tolerations import matching
 from minik8s.controllers.history import POD_LABEL, hash_of, template_of
-from minik8s.controllers.nodematch import matches
 
 _TOLERATED = (
     ("node.kubernetes.io/not-ready", "NoExecute"),

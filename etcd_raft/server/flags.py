@@ -11,7 +11,8 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
-_UNITS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0}
+from minik8s.componentbase.formats.duration import SECOND, parse_nanoseconds
+
 _OFF = ("", "false", "0")
 
 # Tuning flags for mechanisms that this store does not have.
@@ -268,9 +269,7 @@ def boolean(text: str) -> bool:
 
 def seconds(text: str) -> float:
     """Parse a Go duration such as ``1m30s`` into seconds."""
-    parts = re.findall(r"(\d+(?:\.\d+)?)(ns|us|µs|ms|s|m|h)", text)
-    if text == "0":
-        return 0.0
-    if not parts or "".join(a + b for a, b in parts) != text:
+    nanoseconds = parse_nanoseconds(text)
+    if nanoseconds is None or nanoseconds < 0:
         raise argparse.ArgumentTypeError(f"{text!r} is not a duration such as 10m or 1h30m")
-    return sum(float(amount) * _UNITS[unit] for amount, unit in parts)
+    return nanoseconds / SECOND

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 
 from minik8s.apimachinery.meta import Object
+from minik8s.componentbase.formats.duration import format_seconds
 from minik8s.componentbase.tracing import tracehooks
 from minik8s.componentbase.world import current_world
 from minik8s.kubelet import _loglinks
@@ -141,7 +142,7 @@ class ContainerStarter:
         name = spec.full_name(pod)
         record_event("Warning", "BackOff", f"Back-off restarting failed container {container['name']} in pod {name}")
         delay = self._backoff.get(key)
-        message = f"back-off {_go_duration(delay)} restarting failed container={container['name']} pod={name}"
+        message = f"back-off {format_seconds(int(delay))} restarting failed container={container['name']} pod={name}"
         raise ContainerFailure(failures.CRASH_LOOP, message, remaining)
 
     def forget(self, uid: str) -> None:
@@ -185,8 +186,3 @@ def _next_restart_count(pod: Object, container: Object, previous: ContainerStatu
             # The runtime may have lost a run: if the status has a container ID, that run has ended.
             return int(entry.get("restartCount", 0)) + bool(entry.get("containerID"))
     return 0
-
-
-def _go_duration(seconds: float) -> str:
-    minutes, rest = divmod(int(seconds), 60)
-    return f"{minutes}m{rest}s" if minutes else f"{rest}s"

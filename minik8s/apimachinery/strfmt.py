@@ -9,6 +9,7 @@ from datetime import date
 from ipaddress import ip_address
 
 from minik8s.apimachinery.patterns import matcher
+from minik8s.componentbase.formats.duration import MAX_NANOSECONDS, parse_nanoseconds
 
 Format = Callable[[str], bool]
 
@@ -130,7 +131,6 @@ def _date_time(text: str) -> bool:
     return match is not None and match[1] <= "23" and match[2] <= "59" and match[3] <= "59"
 
 
-_GO_DURATION = re.compile(r"[+-]?(?:0|(?:(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))+)")
 _UNITS = ("ns", "us", "µs", "ms", "s", "m", "h", "hr", "d", "w", "wk")
 _NUMBER = re.compile("[^0-9]*([0-9]+)")
 _UNIT = re.compile(r"\s*([A-Za-zµ]{1,40})")
@@ -139,7 +139,8 @@ _LONG_UNITS = ("nano", "micro", "milli", "sec", "min", "hour", "day", "week")
 
 def _duration(text: str) -> bool:
     """Report whether the text is a Go duration (``1h30m``) or contains a Scala-style one (``3 days``)."""
-    if _GO_DURATION.fullmatch(text) and not re.search("[1-9][0-9]{18}", text):
+    nanoseconds = parse_nanoseconds(text)
+    if nanoseconds is not None and abs(nanoseconds) <= MAX_NANOSECONDS:
         return True
     at = 0
     while number := _NUMBER.match(text, at):

@@ -2,9 +2,9 @@
 
 from collections.abc import Collection, Iterable, Mapping
 
-from minik8s.apimachinery import meta, quantity
+from minik8s.apimachinery import meta, nodeaffinity, quantity
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.selectors import SelectorError, from_expression, from_label_selector
+from minik8s.apimachinery.selectors import from_label_selector
 
 #: On a claim: binding has completed. If its volume later disappears, the claim is Lost, not Pending.
 BIND_COMPLETED = "pv.kubernetes.io/bind-completed"
@@ -100,15 +100,9 @@ def reachable_from(volume: Object, labels: Mapping[str, str]) -> bool:
     required = (volume["spec"].get("nodeAffinity") or {}).get("required")
     if not required:
         return True
-    return any(_holds(term, labels) for term in required.get("nodeSelectorTerms") or ())
-
-
-def _holds(term: Object, labels: Mapping[str, str]) -> bool:
-    expressions = term.get("matchExpressions") or ()
-    try:
-        return bool(expressions) and all(from_expression(e).matches(labels) for e in expressions)
-    except SelectorError:
-        return False
+    # Only labels count, as upstream: a term's matchFields are ignored.
+    terms = [{"matchExpressions": term.get("matchExpressions")} for term in required.get("nodeSelectorTerms") or ()]
+    return any(nodeaffinity.compile_term(term)(labels, "") for term in terms)
 
 
 def find_matching_volume(

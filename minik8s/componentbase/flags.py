@@ -15,20 +15,18 @@ of upstream's kind. The command line overrides the file.
 import argparse
 import dataclasses
 import math
-import re
 from collections.abc import Callable, Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, Literal, TypeVar
+
+from minik8s.componentbase.formats.duration import MAX_NANOSECONDS, SECOND, parse_nanoseconds
 
 T = TypeVar("T")
 #: Converts a configuration document to flag names and values; raises ValueError.
 Configured = Callable[[dict[str, Any]], Mapping[str, Any]]
 _Sign = Literal["positive", "non-negative", "any"]
 
-_UNITS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
-_DURATION = re.compile(r"(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|ms|s|m|h)")
-#: The largest values of Go's ``time.Duration`` and ``int32``, and of a port.
-_MAX_SECONDS = 2**63 / 1e9
+#: The largest ``int32``, and the largest port.
 _MAX_INTEGER = 2**31 - 1
 _MAX_PORT = 65_535
 
@@ -38,21 +36,12 @@ _MAX_PORT = 65_535
 
 def duration(text: str) -> float:
     """Parse a Go duration (``1m30s``, ``500ms``, ``0``) into seconds. Raises ValueError."""
-    if text == "0":
-        return 0.0
-    sign, rest = (-1, text[1:]) if text.startswith("-") else (1, text)
-    total = 0.0
-    position = 0
-    for match in _DURATION.finditer(rest):
-        if match.start() != position:
-            break
-        total += float(match[1]) * _UNITS[match[2]]
-        position = match.end()
-    if not rest or position != len(rest):
+    nanoseconds = parse_nanoseconds(text)
+    if nanoseconds is None:
         raise ValueError(f"invalid duration {text!r}: want something like 300ms, 10s or 1h30m")
-    if total > _MAX_SECONDS:
+    if abs(nanoseconds) > MAX_NANOSECONDS:
         raise ValueError(f"invalid duration {text!r}: the longest is 292 years")
-    return sign * total
+    return nanoseconds / SECOND
 
 
 def parts(text: str) -> tuple[str, ...]:
@@ -60,7 +49,8 @@ def parts(text: str) -> tuple[str, ...]:
     return tuple(part.strip() for part in text.split(",") if part.strip())
 
 
-def _boolean(text: str) -> bool:
+def boolean(text: str) -> bool:
+    """Parse a boolean flag's value. Raises ValueError."""
     if text.lower() in ("true", "t", "1"):
         return True
     if text.lower() in ("false", "f", "0"):
@@ -91,7 +81,7 @@ def flag(
     about["sign"] = sign
     if read is not None:
         return dataclasses.field(default_factory=lambda: read(default), metadata=about)
-    about["read"] = _boolean if isinstance(default, bool) else type(default)
+    about["read"] = boolean if isinstance(default, bool) else type(default)
     return dataclasses.field(default=default, metadata=about)
 
 
@@ -165,7 +155,7 @@ def _add(parser: argparse.ArgumentParser, name: str, field: "dataclasses.Field[A
             raise argparse.ArgumentTypeError(f"{text!r} is none of {', '.join(about['choices'])}")
         return value
 
-    more: dict[str, Any] = {"nargs": "?", "const": True} if read is _boolean else {}
+    more: dict[str, Any] = {"nargs": "?", "const": True} if read is boolean else {}
     if read is parts:
         more["action"] = "append"
     parser.add_argument(

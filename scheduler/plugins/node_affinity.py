@@ -3,6 +3,7 @@
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from minik8s.apimachinery import nodeaffinity
 from minik8s.apimachinery.meta import Object
 from minik8s.scheduler.event import ClusterEvent
 from minik8s.scheduler.framework import ClusterView, NodeFilter, NodeScore, Plugin, Rejection, proportional
@@ -17,56 +18,13 @@ _ENFORCED = Rejection(_NAME, "node(s) didn't match scheduler-enforced node affin
 _CONFLICT = Rejection(_NAME, "pod affinity terms conflict", resolvable=False)
 
 
-def _integer(text: str | None) -> int | None:
-    try:
-        return int(text) if text is not None else None
-    except ValueError:
-        return None
-
-
-def _value_test(operator: str, values: Sequence[str]) -> Callable[[str | None], bool]:
-    """Return a predicate on a label's value (None if absent) for a node selector operator."""
-    if operator == "In":
-        return frozenset(values).__contains__
-    if operator == "NotIn":
-        excluded = frozenset(values)
-        return lambda value: value not in excluded
-    if operator == "Exists":
-        return lambda value: value is not None
-    if operator == "DoesNotExist":
-        return lambda value: value is None
-    bound = _integer(values[0]) if len(values) == 1 else None
-    if operator == "Gt":
-        return lambda value: (number := _integer(value)) is not None and bound is not None and number > bound
-    if operator == "Lt":
-        return lambda value: (number := _integer(value)) is not None and bound is not None and number < bound
-    return lambda value: False
-
-
-def _term_matcher(term: Object) -> Matcher:
-    """Return a node predicate that requires all of the term's expressions and fields. An empty term matches nothing."""
-    expressions = [
-        (e["key"], _value_test(e["operator"], tuple(e.get("values") or ()))) for e in term.get("matchExpressions") or ()
-    ]
-    fields = [
-        _value_test(f["operator"], tuple(f.get("values") or ()))
-        for f in term.get("matchFields") or ()
-        if f["key"] == "metadata.name"
-    ]
-    if not expressions and not fields:
-        return lambda node: False
-
-    def matches(node: NodeInfo) -> bool:
-        labels = node.labels
-        return all(test(labels.get(key)) for key, test in expressions) and all(test(node.name) for test in fields)
-
-    return matches
+def _on_node_info(predicate: nodeaffinity.NodePredicate) -> Matcher:
+    return lambda node: predicate(node.labels, node.name)
 
 
 def node_selector_matcher(selector: Object) -> Matcher:
     """Return a node predicate for a NodeSelector, which matches if any of its terms does."""
-    terms = [_term_matcher(term) for term in selector.get("nodeSelectorTerms") or ()]
-    return lambda node: any(term(node) for term in terms)
+    return _on_node_info(nodeaffinity.compile_selector(selector))
 
 
 def _required(affinity: Object | None) -> Object | None:
@@ -75,18 +33,8 @@ def _required(affinity: Object | None) -> Object | None:
 
 def required_matcher(spec: Object) -> Matcher | None:
     """Return a node predicate for the pod's ``nodeSelector`` and required node affinity, or None if it has neither."""
-    selector = spec.get("nodeSelector")
-    required = _required((spec.get("affinity") or {}).get("nodeAffinity"))
-    affinity = node_selector_matcher(required) if required is not None else None
-    if not selector:
-        return affinity
-    items = list(selector.items())
-
-    def matches(node: NodeInfo) -> bool:
-        labels = node.labels
-        return all(labels.get(key) == value for key, value in items) and (affinity is None or affinity(node))
-
-    return matches
+    predicate = nodeaffinity.compile_required(spec)
+    return None if predicate is None else _on_node_info(predicate)
 
 
 def named_nodes(affinity: Object | None) -> set[str] | None:
@@ -152,5 +100,10 @@ class NodeAffinity(Plugin):
 
 
 def _preferred(affinity: Object | None) -> list[tuple[int, Matcher]]:
+    """Return the weight and the node predicate of each preferred term."""
     terms = (affinity or {}).get("preferredDuringSchedulingIgnoredDuringExecution") or ()
-    return [(term["weight"], _term_matcher(term.get("preference") or {})) for term in terms if term.get("weight")]
+    return [
+        (term["weight"], _on_node_info(nodeaffinity.compile_term(term.get("preference") or {})))
+        for term in terms
+        if term.get("weight")
+    ]

@@ -5,11 +5,11 @@ import pytest
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.nodeaffinity import matches
 from minik8s.controllers.daemonset.backoff import FailedPodBackoff
 from minik8s.controllers.daemonset.placement import make_pod, should_run, target_of
 from minik8s.controllers.daemonset.plan import reconcile
 from minik8s.controllers.history import make
-from minik8s.controllers.nodematch import matches
 from tests.controllers.objects import NOW, metadata, node, pod, template
 
 

@@ -6,13 +6,12 @@ from datetime import UTC, datetime, timedelta, timezone
 from decimal import Decimal
 
 from minik8s.apimachinery.cel.values import Duration, Timestamp, duration, timestamp
+from minik8s.componentbase.formats.duration import parse_nanoseconds
 
 _RFC3339 = re.compile(
     r"(\d{4})-(\d\d)-(\d\d)T(\d\d):(\d\d):(\d\d)(?:[.,](\d+))?(?:Z|([+-])(\d\d):(\d\d))", re.ASCII
 ).fullmatch
-_DURATION = re.compile(r"([+-]?)((?:\d+(?:\.\d*)?|\.\d+)(?:ns|us|µs|μs|ms|s|m|h))+", re.ASCII).fullmatch
-_PART = re.compile(r"([\d.]+)([a-zµμ]+)", re.ASCII).match
-_UNITS = {"ns": 1, "us": 10**3, "µs": 10**3, "μs": 10**3, "ms": 10**6, "s": 10**9, "m": 60 * 10**9, "h": 3600 * 10**9}
+_MAX_DURATION_LENGTH = 100
 _ESCAPES = {ord(c): f"\\{e}" for c, e in zip('\a\b\f\n\r\t\v\\"', 'abfnrtv\\"', strict=True)}
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
@@ -56,16 +55,8 @@ def format_timestamp(moment: Timestamp) -> str:
 
 def parse_duration(text: str) -> Duration | None:
     """Parse a Go duration such as ``1h30m`` or ``-1.5s``. Return None if it is invalid."""
-    if text in ("0", "+0", "-0"):
-        return Duration(0)
-    if len(text) > 100 or not _DURATION(text):
-        return None
-    total = 0
-    at = int(text[0] in "+-")
-    while part := _PART(text, at):
-        total = total + int(Decimal(part[1]) * _UNITS[part[2]])
-        at = part.end()
-    return duration(-total if text[0] == "-" else total)
+    nanoseconds = parse_nanoseconds(text) if len(text) <= _MAX_DURATION_LENGTH else None
+    return None if nanoseconds is None else duration(nanoseconds)
 
 
 def format_duration(span: Duration) -> str:

@@ -38,7 +38,7 @@ def apply(original: dict[str, Json], patch: Json, schema: Schema) -> dict[str, J
     return _merge_map(_copy(original), _copy(patch), schema)
 
 
-def _remainder(original: dict[str, Json], patch: dict[str, Json], schema: Schema) -> dict[str, Json]:
+def patch_remainder(original: dict[str, Json], patch: dict[str, Json], schema: Schema) -> dict[str, Json]:
     """Return what a merge leaves of a valid patch. Upstream merges in place, and quotes this in its errors."""
     left = _copy(patch)
     _merge_map(_copy(original), left, schema)

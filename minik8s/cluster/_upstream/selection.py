@@ -8,7 +8,6 @@ import os
 import shutil
 from pathlib import Path
 
-from minik8s.cluster import ClusterError
 from minik8s.cluster.home import Home
 from minik8s.cluster.spec import Spec
 
@@ -20,24 +19,6 @@ BINARIES = {
     "kubelet": "kubelet",
     "proxy": "kube-proxy",
 }
-_COMPONENTS = {binary: component for component, binary in BINARIES.items()} | {"controller-manager": "controllers"}
-
-
-def parse(arguments: list[str]) -> dict[str, str]:
-    """Parse the values of ``--upstream``: ``NAME=PATH``, or a path whose file name tells the component."""
-    found = {}
-    for argument in arguments:
-        name, equals, path = argument.partition("=")
-        if not equals or "/" in name:
-            name = os.path.basename(argument)
-            path = argument
-            if name not in BINARIES.values():
-                raise ClusterError(f"--upstream {argument}: want COMPONENT=PATH, with one of {', '.join(BINARIES)}")
-        name = _COMPONENTS.get(name, name)
-        if name in found:
-            raise ClusterError(f"--upstream names {name} twice")
-        found[name] = locate(path, Path.cwd())
-    return found
 
 
 def locate(path: str, folder: Path) -> str:

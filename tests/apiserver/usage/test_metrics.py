@@ -74,11 +74,6 @@ def test_malformed_metric_lines_are_skipped() -> None:
     assert scrape.read(text, 0) == Scrape(scrape.Sample(), {})
 
 
-@pytest.mark.parametrize(("seconds", "text"), [(15, "15s"), (1.0004, "1s"), (60.5, "1m0.5s"), (59.9999, "1m0s")])
-def test_metrics_window_is_formatted_as_a_go_duration(seconds: float, text: str) -> None:
-    assert metrics.duration(seconds) == text
-
-
 def test_negative_exponents_are_parsed_but_negative_values_skipped() -> None:
     assert scrape.read(b"node_cpu_usage_seconds_total 5e-05\n", 0).node.cpu == 5e-05
     assert scrape.read(b"node_cpu_usage_seconds_total -1\n", 0).node.cpu == 0

@@ -4,14 +4,14 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster._upstream import selection
-from minik8s.cluster.config import flags, loader, settings
+from minik8s.cluster.config import flags, loader, settings, upstreamflag
 from minik8s.cluster.lifecycle._desiredspec import desired_spec
 from minik8s.cluster.lifecycle.up import UpOptions
 from minik8s.cluster.spec import Spec
 
 
 def after(stored, *arguments, **options):
-    return desired_spec("demo", UpOptions(upstream=selection.parse(list(arguments)), **options), stored, "")
+    return desired_spec("demo", UpOptions(upstream=upstreamflag.parse(list(arguments)), **options), stored, "")
 
 
 def stored(**upstream):
@@ -29,7 +29,7 @@ def stored(**upstream):
     ],
 )
 def test_an_argument_names_a_component_and_a_path(argument, expected):
-    assert selection.parse([argument]) == expected
+    assert upstreamflag.parse([argument]) == expected
 
 
 def test_a_relative_path_is_stored_absolute_and_a_bare_name_is_looked_up(tmp_path, monkeypatch):
@@ -37,7 +37,7 @@ def test_a_relative_path_is_stored_absolute_and_a_bare_name_is_looked_up(tmp_pat
     (tmp_path / "bin/kubelet").touch(0o755)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("PATH", "bin")
-    found = selection.parse(["kubelet", "proxy=x/kube-proxy"])
+    found = upstreamflag.parse(["kubelet", "proxy=x/kube-proxy"])
     assert found == {"kubelet": f"{tmp_path}/bin/kubelet", "proxy": f"{tmp_path}/x/kube-proxy"}
 
 
