@@ -1,8 +1,13 @@
-"""Makes the environment in which ``./mk8s`` runs a checkout. It runs before anything is installed: standard library only.
+"""Creates the environment in which ``./mk8s`` runs a checkout, using only the standard library.
 
-Read ``environment`` first. ``packages`` installs the dependencies, with uv where it can and else with pip; ``pipconfig``
-reads pip's settings, which bind both; ``lock`` reads the pinned versions, and ``renew`` writes them; ``index`` downloads
-single wheels; ``editable`` registers the checkout; ``bytecode`` compiles.
+- :mod:`.environment`: the steps in order; read it first
+- :mod:`.packages`: installs the dependencies, with uv where it can and else with pip
+- :mod:`.pipconfig`: reads pip's settings, which both installers follow
+- :mod:`.lock` reads the pinned versions, and :mod:`.renew` writes them
+- :mod:`.index`: downloads single wheels
+- :mod:`.editable`: registers the checkout
+- :mod:`.bytecode`: compiles ahead
+
 docs/reference/performance.md says where the time goes.
 """
 
@@ -14,4 +19,5 @@ class InstallError(Exception):
 
 
 def say(text: str) -> None:
+    """Print a progress message on standard error."""
     sys.stderr.write(f"mk8s: {text}\n")

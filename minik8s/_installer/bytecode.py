@@ -1,6 +1,6 @@
-"""Compiles ahead, because many images forbid Python to do it later (``PYTHONDONTWRITEBYTECODE``).
+"""Compiles bytecode ahead, because many images forbid Python to do it later (``PYTHONDONTWRITEBYTECODE``).
 
-Only what a cluster's start imports is waited for. The rest is compiled by processes of low priority that end by themselves.
+The installer waits only for what a cluster's start imports. Background processes of low priority compile the rest.
 """
 
 import os
@@ -15,6 +15,8 @@ _IMPORTED_AT_START = (
         "minik8s.kubelet", "minik8s.proxy", "cryptography.x509", "yaml",
     ),
 )  # fmt: skip
+_EXTRA_NICENESS = 10
+_MAX_NICENESS = 19
 _IMPORT = """
 import importlib, sys
 from minik8s.cluster.processes import zygote
@@ -29,7 +31,8 @@ def compile_in_background(python: Path, directories: list[Path]) -> "subprocess.
     """Start compiling the directories. The process holds none of our streams, so no caller's pipe waits for it."""
     command = [str(python), "-I", "-m", "compileall", "-qq", "-x", "/site-packages/pip/", *map(str, directories)]
     process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    os.setpriority(os.PRIO_PROCESS, process.pid, min(19, os.getpriority(os.PRIO_PROCESS, 0) + 10))
+    niceness = os.getpriority(os.PRIO_PROCESS, 0) + _EXTRA_NICENESS
+    os.setpriority(os.PRIO_PROCESS, process.pid, min(niceness, _MAX_NICENESS))
     return process
 
 

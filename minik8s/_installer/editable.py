@@ -1,6 +1,6 @@
 """Registers the checkout in an environment, as ``pip install --editable`` would.
 
-That would install setuptools into a second environment to build a wheel of these few files, and write into the checkout.
+pip itself would install setuptools into a second environment to build these few files, and write into the checkout.
 """
 
 import csv

@@ -1,8 +1,8 @@
 """Creates or updates the environment, and leaves the stamps by which ``./mk8s`` knows that it is up to date.
 
-``.mk8s-root`` holds the checkout's path, and ``.mk8s-EXTRA`` is a copy of the ``pyproject.toml`` from which that extra was
-installed (``base``: none). ``.mk8s-lock`` is a copy of the lock file. They are written last, so that an installation
-which did not finish is run again.
+``.mk8s-root`` holds the checkout's path, and ``.mk8s-EXTRA`` is a copy of the ``pyproject.toml`` from which that extra
+was installed (``base`` stands for no extra). ``.mk8s-lock`` is a copy of the lock file. They are written last, so that
+an installation which did not finish is run again.
 """
 
 import configparser
@@ -46,6 +46,8 @@ def main(root: str, venv: str, extra: str) -> int:
 
 
 class Environment:
+    """The virtual environment ``venv`` for the checkout at ``root``."""
+
     def __init__(self, root: Path, venv: Path) -> None:
         self._root = root
         self._venv = venv
@@ -69,7 +71,7 @@ class Environment:
                 fcntl.flock(mutex, fcntl.LOCK_EX)
             if not self._works():
                 self._create()
-            if not self._has(extra):
+            if not self._is_installed(extra):
                 self._install(project, extra)
                 self._stamp([name for name, needs in extras.items() if set(needs) <= set(extras[extra])])
             elif not self._is_registered():  # the checkout was moved or copied, with its packages
@@ -77,7 +79,7 @@ class Environment:
             if not self._is_registered():
                 (self._venv / ".mk8s-root").write_bytes(os.fsencode(f"{self._root}\n"))
 
-    def _has(self, extra: str) -> bool:
+    def _is_installed(self, extra: str) -> bool:
         same_pins = not self._lock_file.exists() or self._stamp_holds("lock", self._lock_file.read_bytes())
         return same_pins and self._stamp_holds(extra, self._pyproject.read_bytes())
 
@@ -111,19 +113,19 @@ class Environment:
         with contextlib.ExitStack() as on_failure, tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as scratch:
             # Compiling our own code and fetching the descriptions overlap the downloads of the packages.
             if os.access(self._root, os.W_OK):
-                ours = [self._root / name for name in ("minik8s", *minik8s.TOP_LEVEL)]
-                on_failure.callback(bytecode.compile_in_background(self._python, ours).kill)
+                source_folders = [self._root / name for name in ("minik8s", *minik8s.TOP_LEVEL)]
+                on_failure.callback(bytecode.compile_in_background(self._python, source_folders).kill)
             # The development tools include the package that has the descriptions.
-            describe = extra != "dev" and not descriptions.is_installed(self._venv)
+            needs_descriptions = extra != "dev" and not descriptions.is_installed(self._venv)
             prefetch = threading.Thread(target=self._prefetch_descriptions, args=(config, Path(scratch)), daemon=True)
-            if describe:
+            if needs_descriptions:
                 prefetch.start()
             packages.install(self._venv, self._site_packages, config, self._requirements(extra))
             self._register(project)
             say("compiling what a start imports")
             if error := bytecode.compile_start(self._python):
                 say(f"the first start will be slower: {error}")
-            if describe:
+            if needs_descriptions:
                 prefetch.join(1)
                 if prefetch.is_alive():
                     say("fetching the field descriptions that explain shows")
@@ -144,8 +146,8 @@ class Environment:
         except lock.DoesNotFit as reason:
             say(lock.fallback_notice(reason))
             pins = []
-        left_out = {_name(line) for line in wanted if line not in usable}
-        return packages.Requirements(usable, [pin for pin in pins if _name(pin) not in left_out])
+        unusable = {_name(line) for line in wanted if line not in usable}
+        return packages.Requirements(usable, [pin for pin in pins if _name(pin) not in unusable])
 
     def _register(self, project: dict[str, Any]) -> None:
         editable.register(self._root, self._venv, self._site_packages, project)
@@ -168,7 +170,7 @@ class Environment:
             say(f"explain will show no descriptions; to retry: {' '.join(command)}")
 
     def _stamp(self, extras: list[str]) -> None:
-        if not self._has("base"):  # else the extras that were installed earlier are still right
+        if not self._is_installed("base"):  # else the extras that were installed earlier are still right
             self._remove_stamps()
         for extra in extras:
             shutil.copy2(self._pyproject, self._venv / f".mk8s-{extra}")

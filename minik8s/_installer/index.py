@@ -61,13 +61,13 @@ def download(config: PipConfig, project: str, versions: tuple[str, str], target:
 def newest(page: str, versions: tuple[str, str], platform: Platform) -> str:
     """Return the link to the newest suitable wheel on a project's page, or an empty string."""
     lowest, limit = map(_numbers, versions)
-    found = {}
+    links = {}
     for anchor in _ANCHOR.finditer(page):
         wheel = _WHEEL.match(anchor[1].rpartition("/")[2])
         if wheel and "data-yanked" not in anchor[0] and any(_fits(tag, platform) for tag in wheel[2].split(".")):
-            found[_numbers(wheel[1])] = anchor[1]
-    suitable = [version for version in found if lowest <= version < limit]
-    return html.unescape(found[max(suitable)]) if suitable else ""
+            links[_numbers(wheel[1])] = anchor[1]
+    suitable = [version for version in links if lowest <= version < limit]
+    return html.unescape(links[max(suitable)]) if suitable else ""
 
 
 def _numbers(version: str) -> tuple[int, ...]:
@@ -75,6 +75,7 @@ def _numbers(version: str) -> tuple[int, ...]:
 
 
 def _fits(tag: str, platform: Platform) -> bool:
+    """Return whether a wheel's platform tag suits this machine."""
     if not tag.endswith(platform.machine):
         return tag == "any"
     if sys.platform == "darwin":

@@ -1,10 +1,10 @@
 """Reads ``dependencies.lock``: the tested version of every package, with the hashes of its files.
 
-The file has three tables. ``ranges`` repeats the requirements of ``pyproject.toml`` from which it was made, and ``pins``
-has what they resolved to, both by group: ``base``, an extra, or ``pip``. ``hashes`` is by ``name==version``.
+The file has three tables. ``ranges`` repeats the requirements of ``pyproject.toml`` from which it was made, and
+``pins`` has what they resolved to, both by group: ``base``, an extra, or ``pip``. ``hashes`` is by ``name==version``.
 
-As a program, ``python lock.py DIRECTORY [EXTRA...]`` prints a requirements file. The Dockerfile copies only this module, so
-it imports nothing of ours.
+As a program, ``python lock.py DIRECTORY [EXTRA...]`` prints a requirements file. The Dockerfile copies only this
+module, so it imports nothing from minik8s.
 """
 
 import sys

@@ -110,7 +110,7 @@ class _Installer:
 
 
 def install(venv: Path, site_packages: Path, config: PipConfig, requirements: Requirements) -> None:
-    """Install the requirements. After an installer that did not end by itself, replace packages that seem to be there."""
+    """Install the requirements. If an earlier installer was killed, reinstall even the packages that seem present."""
     unfinished = venv / ".unfinished"
     repair = unfinished.exists()
     unfinished.touch()

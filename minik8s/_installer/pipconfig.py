@@ -1,4 +1,4 @@
-"""Reads pip's configuration files and variables, so that uv and our own downloads use the same mirror, certificates and proxy.
+"""Reads pip's configuration, so that uv and our own downloads use the same mirror, certificates and proxy.
 
 The files and their order are those of pip's "Configuration" page.
 """
@@ -18,9 +18,9 @@ _TRANSLATED = {
 }  # fmt: skip
 #: These change neither where packages come from nor which are chosen.
 _IRRELEVANT = {
-    "break-system-packages", "cache-dir", "config-file", "disable-pip-version-check", "exists-action", "no-color", "no-input",
-    "no-python-version-warning", "no-warn-script-location", "prefer-binary", "progress-bar", "quiet", "require-virtualenv",
-    "retries", "root-user-action", "verbose", "version",
+    "break-system-packages", "cache-dir", "config-file", "disable-pip-version-check", "exists-action", "no-color",
+    "no-input", "no-python-version-warning", "no-warn-script-location", "prefer-binary", "progress-bar", "quiet",
+    "require-virtualenv", "retries", "root-user-action", "verbose", "version",
 }  # fmt: skip
 #: These would send packages elsewhere than into the environment. uv ignores them, and these flags cancel them for pip.
 _DESTINATIONS = {"user": "--no-user", "target": "--target=", "prefix": "--prefix={venv}", "root": "--root=/"}
@@ -84,7 +84,7 @@ class PipConfig:
         return [flag.format(venv=venv) for name, flag in _DESTINATIONS.items() if name in self.settings]
 
     def uv_settings_flag(self) -> str:
-        """Return the flag that leaves uv the user's or the system's settings, but not those of the current directory."""
+        """Return the flag that makes uv read the user's or the system's settings, but not the current directory's."""
         files = (
             self.environment.get("UV_CONFIG_FILE"),
             _config_home(self.environment) / "uv/uv.toml",
@@ -118,6 +118,7 @@ class PipConfig:
 
 
 def _files(venv: Path, environment: Mapping[str, str]) -> list[Path]:
+    """Return pip's configuration files, from the lowest precedence to the highest."""
     explicit = environment.get("PIP_CONFIG_FILE", "")
     if explicit == os.devnull:
         return []

@@ -1,4 +1,4 @@
-"""Released functions of the command line that it no longer uses: single kustomization steps on JSON objects, and others.
+"""Released functions that the command line no longer uses, mostly single kustomization steps on JSON objects.
 
 Functions that change an object do so in place. Invalid input raises ``kustomize.errors.BuildError``.
 """
