@@ -2,13 +2,16 @@
 
 The operator reaches the API server through a proxy, which records its requests and injects one fault in each run. The
 state after each step is compared with that of several undisturbed runs, which also show what varies by itself. The
-faults are those of Sieve (Sun et al., OSDI 2022), plus failed writes. Read in this order:
+faults are those of Sieve (Sun et al., OSDI 2022), plus failed writes.
+
+The entry points are :mod:`.command` for the command line and :mod:`.crashpoints` for tests. Read in this order:
 
 - pure: :mod:`._checkpoint` (the state after a step), :mod:`._baseline` (the comparison), :mod:`._points` (the faults to
   try), :mod:`._audit` and :mod:`._rbac` (what undisturbed runs show), :mod:`._report`
 - one run: :mod:`._recorder`, :mod:`._proxy`, :mod:`._injector`, :mod:`._run`
-- the operator: :mod:`._process` in a :mod:`._sandbox` that :mod:`._host` furnishes, or :mod:`._pod`
-- the command: :mod:`._steps`, :mod:`._setup`, :mod:`._testbed`, :mod:`._trial`, :mod:`._search`, :mod:`._explorer`
+- the operator: :mod:`._process` in a :mod:`._sandbox` that :mod:`._host` prepares, or :mod:`._pod`
+- the input: :mod:`._steps`, :mod:`._stepfile`, :mod:`._setup`
+- a whole check: :mod:`._testbed`, :mod:`._trial`, :mod:`._search`, :mod:`._explorer`
 """
 
 

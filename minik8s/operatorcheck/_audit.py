@@ -15,7 +15,7 @@ from minik8s.operatorcheck._steps import is_custom
 #: Operators often keep these on purpose, because they hold data or are shared.
 _OFTEN_KEPT = ("PersistentVolumeClaim", "PersistentVolume", "Namespace", "CustomResourceDefinition")
 _BUILT_IN_FINALIZERS = ("kubernetes.io/", "batch.kubernetes.io/", "foregroundDeletion", "orphan")
-#: From this many writes, or requests of any kind, a second for one object on, polling is a hot loop.
+#: The rates for one object, per second, at which writes or other requests count as a hot loop.
 _HOT_WRITES = 2.0
 _HOT_REQUESTS = 20.0
 #: Fewer requests than this show no rate.
@@ -27,6 +27,14 @@ class Idle(NamedTuple):
 
     requests: list[Request]
     seconds: float
+
+
+class _IdleRate(NamedTuple):
+    """How often a request was repeated while idle after a step."""
+
+    per_second: float
+    requests: int
+    step: int
 
 
 @dataclass
@@ -61,47 +69,55 @@ def stuck_finalizers(checkpoint: Checkpoint) -> dict[Ref, list[str]]:
     return {ref: names for ref, names in waiting.items() if names}
 
 
-def leftovers(seen: Observation, step: int) -> list[Ref]:
+def leftovers(observation: Observation, step: int) -> list[Ref]:
     """Return what the operator created for the samples and has left behind, if this step deleted the last of them."""
-    objects = seen.checkpoints[step].objects
-    kinds = {ref.kind for ref in seen.deleted[step] & seen.applied[step]}
-    remaining = [ref for ref in seen.applied[step] if ref in objects]
+    objects = observation.checkpoints[step].objects
+    kinds = {ref.kind for ref in observation.deleted[step] & observation.applied[step]}
+    remaining = [ref for ref in observation.applied[step] if ref in objects]
     if not kinds or any(ref.kind in kinds or is_custom(ref.group) for ref in remaining):
         return []
-    created = {ref for ref, when in seen.trace.created.items() if 0 < when <= step} - seen.applied[step]
-    left = {ref for ref in created if ref in objects and not meta.is_deleting(objects[ref].obj)}
-    others = {version.uid for ref, version in objects.items() if ref not in left}
-    return sorted(ref for ref in left if others.isdisjoint(o["uid"] for o in meta.owner_references(objects[ref].obj)))
+    created = {ref for ref, when in observation.trace.created.items() if 0 < when <= step} - observation.applied[step]
+    survivors = {ref for ref in created if ref in objects and not meta.is_deleting(objects[ref].obj)}
+    other_uids = {version.uid for ref, version in objects.items() if ref not in survivors}
+
+    def has_other_owner(ref: Ref) -> bool:
+        return any(owner["uid"] in other_uids for owner in meta.owner_references(objects[ref].obj))
+
+    return sorted(ref for ref in survivors if not has_other_owner(ref))
 
 
-def lasting_findings(seen: Observation, step: int, title: str, seconds: float) -> Iterator[Finding]:
+def lasting_findings(observation: Observation, step: int, title: str, seconds: float) -> Iterator[Finding]:
     """Yield the stuck finalizers and leftovers of a step, after which the run has waited for ``seconds``."""
-    if stuck := stuck_finalizers(seen.checkpoints[step]):
+    if stuck := stuck_finalizers(observation.checkpoints[step]):
         details = [f"{ref} waits for {', '.join(names)}" for ref, names in sorted(stuck.items())]
         explanation = f"{seconds:g} s after {title}, without any fault, the operator had not removed these finalizers."
         yield Finding("stuck-finalizer", "A deletion is stuck on a finalizer", explanation, details)
-    left = leftovers(seen, step)
+    survivors = leftovers(observation, step)
     explanation = f"The operator created these, and they still existed {seconds:g} s after {title}."
     # They may belong to a sample that is still there, if the operator manages one.
-    is_shared = not seen.applied[step].isdisjoint(seen.trace.written & seen.checkpoints[step].objects.keys())
-    kept = [str(ref) for ref in left if is_shared or ref.kind in _OFTEN_KEPT]
-    if lost := [str(ref) for ref in left if str(ref) not in kept]:
+    is_shared = not observation.applied[step].isdisjoint(
+        observation.trace.written & observation.checkpoints[step].objects.keys()
+    )
+    maybe_intended = [str(ref) for ref in survivors if is_shared or ref.kind in _OFTEN_KEPT]
+    if leaked := [str(ref) for ref in survivors if str(ref) not in maybe_intended]:
         advice = " Give them an owner reference, or delete them under a finalizer."
-        yield Finding("leftover", "Objects are left after deletion", explanation + advice, lost)
-    if kept:
+        yield Finding("leftover", "Objects are left after deletion", explanation + advice, leaked)
+    if maybe_intended:
         advice = " They may belong to the remaining samples." if is_shared else " That is often meant for such kinds."
-        yield Finding("leftover", "Objects are kept after deletion", explanation + advice, kept, is_warning=True)
+        yield Finding(
+            "leftover", "Objects are kept after deletion", explanation + advice, maybe_intended, is_warning=True
+        )
 
 
 def request_findings(runs: Sequence[Observation], titles: Sequence[str]) -> Iterator[Finding]:
     """Yield what every one of the runs shows: requests while idle, writes that change nothing, and crashes."""
-    rates = [_idle_rates(seen) for seen in runs]
+    rates_by_run = [_idle_rates(observation) for observation in runs]
     hot: list[str] = []
     polled: list[str] = []
-    for request in sorted(set.intersection(*(set(each) for each in rates))):
-        rate, count, step = min(each[request] for each in rates)
+    for request in sorted(set.intersection(*map(set, rates_by_run))):
+        rate, count, step = min(rates[request] for rates in rates_by_run)
         is_hot = count >= _FEWEST_HOT and rate >= (_HOT_WRITES if request.is_write else _HOT_REQUESTS)
-        line = f"{_text(request.occurrence)}: {rate:.1f} a second after {titles[step]}"
+        line = f"{_describe(request.occurrence)}: {rate:.1f} a second after {titles[step]}"
         (hot if is_hot else polled).append(line)
     if hot:
         explanation = (
@@ -113,30 +129,31 @@ def request_findings(runs: Sequence[Observation], titles: Sequence[str]) -> Iter
         explanation = "The operator polls or retries although nothing changes. A watch would cost the API server less."
         yield Finding("idle-requests", "Requests while idle", explanation, polled, is_warning=True)
     no_ops = Counter(runs[0].trace.no_ops)
-    for seen in runs[1:]:
-        no_ops &= seen.trace.no_ops
+    for observation in runs[1:]:
+        no_ops &= observation.trace.no_ops
     if no_ops:
-        details = [f"{_text(write)}: {count} in a run" for write, count in no_ops.most_common()]
+        details = [f"{_describe(write)}: {count} in a run" for write, count in no_ops.most_common()]
         explanation = "These writes left their object as it was. Compare before you write."
         yield Finding("no-op-write", "Writes that change nothing", explanation, details, is_warning=True)
-    if panics := set.intersection(*(seen.panics for seen in runs)):
+    if panics := set.intersection(*(observation.panics for observation in runs)):
         yield Finding("panic", "The operator panics", "It does so without any fault.", sorted(panics))
-    if all(seen.exits for seen in runs):
+    if all(observation.exits for observation in runs):
         details = [f"it {ending}" for ending in runs[0].exits]
         explanation = "It does so without any fault, and was restarted as a Pod would be."
         yield Finding("exit", "The operator exits", explanation, details, is_warning=True, output=runs[0].output)
 
 
-def _idle_rates(seen: Observation) -> dict[Request, tuple[float, int, int]]:
-    """Return the highest rate of each request while idle, with its count and its step."""
-    rates: dict[Request, tuple[float, int, int]] = {}
-    for step, idle in enumerate(seen.idle):
+def _idle_rates(observation: Observation) -> dict[Request, _IdleRate]:
+    """Return the highest rate of each request while idle."""
+    rates: dict[Request, _IdleRate] = {}
+    for step, idle in enumerate(observation.idle):
         for request, count in Counter(idle.requests).items():
-            rates[request] = max(rates.get(request, (0.0, 0, 0)), (count / max(idle.seconds, 0.1), count, step))
+            rate = _IdleRate(count / max(idle.seconds, 0.1), count, step)
+            rates[request] = max(rates.get(request, rate), rate)
     return rates
 
 
-def _text(occurrence: Occurrence) -> str:
+def _describe(occurrence: Occurrence) -> str:
     ref = occurrence.ref
     kind = "/".join(filter(None, (ref.kind, occurrence.subresource)))
     return f"{occurrence.verb} {ref._replace(kind=kind)}".rstrip("/ ")

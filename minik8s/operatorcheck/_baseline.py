@@ -1,7 +1,7 @@
 """Compares the state after a step with that of undisturbed runs. Whatever differs between those runs is ignored."""
 
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -22,9 +22,12 @@ _Values = tuple[str, ...]
 
 
 class Difference(NamedTuple):
-    """One way in which a run went wrong. ``path`` is a ``field``'s path or else the object's name, and ``text`` is the whole sentence."""
+    """One way in which a run differs from the baseline.
 
-    what: Literal["missing", "extra", "recreated", "kept", "field", "failure"]
+    ``path`` is the field's path for a ``field`` difference, else the object's name. ``text`` is the whole sentence.
+    """
+
+    category: Literal["missing", "extra", "recreated", "kept", "field", "failure"]
     kind: str
     path: str
     text: str
@@ -32,7 +35,7 @@ class Difference(NamedTuple):
     @property
     def can_heal(self) -> bool:
         """Whether the operator could still put it right."""
-        return self.what not in ("recreated", "failure")
+        return self.category not in ("recreated", "failure")
 
 
 class Names:
@@ -104,7 +107,7 @@ class _View:
                 for path, value in version.fields.items():
                     if path != "metadata.name":
                         values[self._renamed(path)].append(self._renamed(value))
-            self._fields[identity] = {path: tuple(sorted(found)) for path, found in values.items()}
+            self._fields[identity] = {path: tuple(sorted(texts)) for path, texts in values.items()}
         return self._fields[identity]
 
     def _renamed(self, text: str) -> str:
@@ -134,21 +137,21 @@ class Baseline:
         that a built-in controller derives from another is compared only if the operator writes it.
         """
         expected = self._views[step]
-        found = _View(checkpoint, self.names)
-        views = [*expected, found]
+        actual = _View(checkpoint, self.names)
+        views = [*expected, actual]
         identities = {identity for view in views for identity, group in view.groups.items() if group.is_changed}
         differences: list[Difference] = []
-        for identity in sorted(identities, key=lambda each: (not found.groups[each].is_written, each)):
+        for identity in sorted(identities, key=lambda ref: (not actual.groups[ref].is_written, ref)):
             groups = [view.groups[identity] for view in views]
             if any(group.is_written for group in groups) or not any(group.is_derived for group in groups):
-                differences += _compare(identity, expected, found, saw_all)
+                differences += _compare(identity, expected, actual, saw_all)
         return differences
 
 
-def _compare(identity: Ref, expected: list[_View], found: _View, saw_all: bool) -> Iterator[Difference]:
+def _compare(identity: Ref, expected: list[_View], actual: _View, saw_all: bool) -> Iterator[Difference]:
     usual = [view.groups[identity] for view in expected]
-    group = found.groups[identity]
-    counts = [len(each.versions) for each in usual]
+    group = actual.groups[identity]
+    counts = [len(usual_group.versions) for usual_group in usual]
     count = len(group.versions)
     if count < min(counts):
         text = f"{identity}: {count} instead of {min(counts)}" if count else f"{identity} is missing"
@@ -161,7 +164,7 @@ def _compare(identity: Ref, expected: list[_View], found: _View, saw_all: bool) 
             yield from _compare_lifetimes(identity, usual, group, saw_all)
         peers = [view.fields(identity) for view in expected if len(view.groups[identity].versions) == count]
         if peers:
-            yield from _compare_fields(identity, peers, found.fields(identity))
+            yield from _compare_fields(identity, peers, actual.fields(identity))
 
 
 def _blocked_by(versions: Iterable[Version]) -> str:
@@ -174,45 +177,61 @@ def _compare_lifetimes(identity: Ref, usual: list[_Group], group: _Group, saw_al
     """Compare how often a lasting object was deleted and created. An operator that removes its own duplicate of an
     object with a generated name has done no harm.
     """
-    most = max(each.deleted for each in usual)
+    most_deletions = max(peer.deleted for peer in usual)
     if "*" in identity.name:
-        if group.lost > max(each.lost for each in usual):
+        if group.lost > max(peer.lost for peer in usual):
             yield Difference(
                 "recreated", identity.kind, identity.name, f"{identity} was deleted and replaced by a new one"
             )
-    elif group.deleted > most:
-        often = f" {group.deleted} times instead of {most}" if most else ""
-        yield Difference("recreated", identity.kind, identity.name, f"{identity} was deleted and created again{often}")
-    if saw_all and group.lost < min(each.lost for each in usual):
+    elif group.deleted > most_deletions:
+        frequency = f" {group.deleted} times instead of {most_deletions}" if most_deletions else ""
+        yield Difference(
+            "recreated", identity.kind, identity.name, f"{identity} was deleted and created again{frequency}"
+        )
+    if saw_all and group.lost < min(peer.lost for peer in usual):
         yield Difference("kept", identity.kind, identity.name, f"{identity} was not replaced, as it is without a fault")
 
 
-def _compare_fields(identity: Ref, peers: list[dict[str, _Values]], found: dict[str, _Values]) -> Iterator[Difference]:
+def _compare_fields(identity: Ref, peers: list[dict[str, _Values]], actual: dict[str, _Values]) -> Iterator[Difference]:
     random_keys = _parents_of_random_keys(peers)
-    for path in sorted({*peers[0], *found}):
+    for path in sorted({*peers[0], *actual}):
         expected = peers[0].get(path, ())
-        value = found.get(path, ())
+        value = actual.get(path, ())
         varies = any(peer.get(path, ()) != expected for peer in peers)
         is_lost = not value and all(path in peer for peer in peers)
-        if value == expected or (varies and not is_lost) or (not expected and path.startswith(random_keys)):
+        has_random_key = not expected and path.startswith(random_keys)
+        if value == expected or has_random_key or (varies and not is_lost):
             continue
         if identity.kind == "Secret" and path.startswith(_SECRET_PATHS):
-            shown = ["<hidden>" if each else _ABSENT for each in (value, expected)]
-            shown[1] = "<another value>" if value and expected else shown[1]
+            actual_text, expected_text = _concealed(value, expected)
         else:
-            shown = _excerpts(", ".join(value) or _ABSENT, ", ".join(expected) or _ABSENT)
-        yield Difference("field", identity.kind, path, f"{identity}: {path} is {shown[0]} instead of {shown[1]}")
+            actual_text, expected_text = _excerpts(", ".join(value) or _ABSENT, ", ".join(expected) or _ABSENT)
+        yield Difference(
+            "field", identity.kind, path, f"{identity}: {path} is {actual_text} instead of {expected_text}"
+        )
+
+
+def _concealed(actual: _Values, expected: _Values) -> tuple[str, str]:
+    """Return placeholders for two different values of a Secret."""
+    if not actual:
+        return _ABSENT, "<hidden>"
+    return "<hidden>", "<another value>" if expected else _ABSENT
 
 
 def _parents_of_random_keys(peers: list[dict[str, _Values]]) -> tuple[str, ...]:
-    """Return the common start of paths of which each undisturbed run has its own: those in a map with random keys."""
+    """Return the path prefixes of maps with random keys, where each undisturbed run has paths that no other has."""
     if len(peers) < 2:
         return ()
-    own = [sorted(path for path in peer if sum(path in other for other in peers) == 1) for peer in peers]
-    if not all(own):
+    runs_with = Counter(path for peer in peers for path in peer)
+    unique_paths = [sorted(path for path in peer if runs_with[path] == 1) for peer in peers]
+    if not all(unique_paths):
         return ()
-    starts = {_common_start(paths) for paths in zip(*own, strict=False)}
-    return tuple(start[: end + 1] for start in starts if (end := max(map(start.rfind, ".[/-="))) > 0)
+    prefixes = []
+    for start in {_common_start(paths) for paths in zip(*unique_paths, strict=False)}:
+        last_separator = max(map(start.rfind, ".[/-="))
+        if last_separator > 0:
+            prefixes.append(start[: last_separator + 1])
+    return tuple(prefixes)
 
 
 def _common_start(texts: Sequence[str]) -> str:
@@ -221,7 +240,10 @@ def _common_start(texts: Sequence[str]) -> str:
 
 
 def _excerpts(*texts: str) -> list[str]:
+    """Shorten long texts to the part where they begin to differ."""
     if max(map(len, texts)) <= _SHOWN:
         return list(texts)
     start = max(0, len(_common_start(texts)) - _CONTEXT)
-    return ["..." * bool(start) + text[start : start + _SHOWN] + "..." * (len(text) > start + _SHOWN) for text in texts]
+    end = start + _SHOWN
+    lead = "..." if start else ""
+    return [lead + text[start:end] + ("..." if len(text) > end else "") for text in texts]

@@ -20,6 +20,11 @@ _STREAMS = frozenset(("attach", "exec", "log", "portforward", "proxy"))
 _BOOKKEEPING = frozenset(("events", "leases"))
 _REVIEW_GROUPS = ("authentication.k8s.io", "authorization.k8s.io")
 _PROTOBUF_MAGIC = b"k8s\0"
+#: Protobuf field numbers: of runtime.Unknown, of every object, and of ObjectMeta.
+_UNKNOWN_RAW = 2
+_OBJECT_METADATA = 1
+_META_NAME = 1
+_META_GENERATE_NAME = 2
 _JSON = (("content-type", "application/json"),)
 
 
@@ -75,9 +80,9 @@ class Call:
 
     @property
     def is_bookkeeping(self) -> bool:
-        """Whether the request is for no resource, for an Event or a Lease, or only asks who may do what."""
-        asks = self.group in _REVIEW_GROUPS or self.subresource == "token"
-        return not self.plural or self.plural in _BOOKKEEPING or asks
+        """Whether the request is for no resource, an Event or a Lease, or for authentication or authorization."""
+        is_auth = self.group in _REVIEW_GROUPS or self.subresource == "token"
+        return not self.plural or self.plural in _BOOKKEEPING or is_auth
 
     @property
     def is_write(self) -> bool:
@@ -94,13 +99,15 @@ class Call:
             if not self.body.startswith(_PROTOBUF_MAGIC):
                 metadata = reader.load(self.body, "the request")["metadata"]
                 return str(metadata.get("name") or ""), str(metadata.get("generateName") or "")
-            # runtime.Unknown has the object in field 2, and every object its ObjectMeta in field 1.
-            names = _message(_message(_message(self.body[len(_PROTOBUF_MAGIC) :])[2])[1])
-            return names.get(1, b"").decode(), names.get(2, b"").decode()
+            envelope = _message(self.body.removeprefix(_PROTOBUF_MAGIC))
+            obj = _message(envelope[_UNKNOWN_RAW])
+            object_meta = _message(obj[_OBJECT_METADATA])
+            return object_meta.get(_META_NAME, b"").decode(), object_meta.get(_META_GENERATE_NAME, b"").decode()
         return "", ""
 
 
 def _message(data: bytes) -> dict[int, bytes]:
+    """Return the fields of a protobuf message by number."""
     return {number: value for number, _, value in wire(data)}
 
 

@@ -17,7 +17,7 @@ from minik8s.operatorcheck._trial import Expectation, Trial
 
 
 class Explorer:
-    """``run`` fills ``result``, which also holds what was found so far if it is cancelled."""
+    """Runs one check. ``run`` fills ``result``, which holds the findings so far even if it is cancelled."""
 
     def __init__(self, plan: Plan, limits: Limits, display: Display) -> None:
         self.result = Result(limits.seed)
@@ -29,7 +29,7 @@ class Explorer:
         self._expectation: Expectation | None = None
 
     async def run(self) -> None:
-        """Raises CheckError or ClusterError. All clusters are gone when it ends, in whatever way."""
+        """Run the check, and remove all clusters however it ends. Raises CheckError or ClusterError."""
         began = time.monotonic()
         try:
             observations = await self._learn()
@@ -68,7 +68,7 @@ class Explorer:
         self._expectation = Expectation(observations)
         self.result.steps = list(self._step_lines())
         writes = sum(len(step.writes) for step in observations[0].trace.steps)
-        if not any(step.writes for seen in observations for step in seen.trace.steps[1:]):
+        if not any(step.writes for observation in observations for step in observation.trace.steps[1:]):
             raise CheckError(
                 "the operator wrote nothing in any step. Does it watch the samples' kind and namespace? If it needs "
                 f"longer, raise --settle. Its output ends with:\n{observations[0].output}"
@@ -78,41 +78,44 @@ class Explorer:
 
     async def _observe(self, last: int) -> Observation:
         timeout = 0.0 if self._expectation else self._limits.timeout  # by the third run, a stuck deletion is known
-        seen = await self._pool.run(lambda bed: Trial(bed, self._plan, self._expectation).observe(last, timeout))
-        self._permissions |= seen.trace.permissions
-        return seen
+        observation = await self._pool.run(lambda bed: Trial(bed, self._plan, self._expectation).observe(last, timeout))
+        self._permissions |= observation.trace.permissions
+        return observation
 
     def _step_lines(self) -> Iterator[str]:
         for number, step in enumerate(self._plan.steps, 1):
             parts = []
             for change in step.changes:
-                edit = f" ({change.edit['path']} = {change.edit['value']})" if change.edit else ""
-                parts.append(f"{change.target}{'' if change.target.kind == 'Secret' else edit}")
+                if change.edit and change.target.kind != "Secret":
+                    parts.append(f"{change.target} ({change.edit['path']} = {change.edit['value']})")
+                else:
+                    parts.append(str(change.target))
             yield f"{number}. {step.name}: {', '.join(parts)}"
 
     def _audit(self, observations: list[Observation]) -> None:
+        """Report what the undisturbed runs show. Leftovers and stuck finalizers are first confirmed by a longer run."""
         assert self._expectation
         for finding in _audit.request_findings(observations[:2], self._plan.titles):
             self._search.add(finding)
         last = self._expectation.baseline.steps - 1
         reported: set[object] = set()
         for step in range(1, last + 1):
-            seen = observations[0]
-            found = {*_audit.stuck_finalizers(seen.checkpoints[step]), *_audit.leftovers(seen, step)}
+            observation = observations[0]
+            lingering = {*_audit.stuck_finalizers(observation.checkpoints[step]), *_audit.leftovers(observation, step)}
             if step == last < len(self._plan.steps):
                 self.result.notes.append(f"the steps after {self._plan.titles[step]} cannot run: its deletion is stuck")
-                self._add_lasting(min(observations, key=lambda each: len(each.checkpoints)), step)
-            elif found - reported:
+                self._add_lasting(min(observations, key=lambda run: len(run.checkpoints)), step)
+            elif lingering - reported:
                 self._tasks.create_task(self._confirm_lasting(step))
-            reported |= found
+            reported |= lingering
 
     async def _confirm_lasting(self, step: int) -> None:
-        seen = await self._search.control(step, linger=True)
-        if step < len(seen.checkpoints):
-            self._add_lasting(seen, step)
+        observation = await self._search.control(step, linger=True)
+        if step < len(observation.checkpoints):
+            self._add_lasting(observation, step)
 
-    def _add_lasting(self, seen: Observation, step: int) -> None:
-        for finding in _audit.lasting_findings(seen, step, self._plan.titles[step], self._limits.timeout):
+    def _add_lasting(self, observation: Observation, step: int) -> None:
+        for finding in _audit.lasting_findings(observation, step, self._plan.titles[step], self._limits.timeout):
             self._search.add(finding)
 
     async def _check_permissions(self) -> None:
@@ -128,8 +131,8 @@ class Explorer:
             reviews = bed.observer.client.resource("authorization.k8s.io/v1", "subjectaccessreviews")
 
             async def is_allowed(needed: Permission) -> bool:
-                who = {"user": account.user, "groups": [*account.groups, "system:authenticated"]}
-                review = await reviews.create({"spec": {**who, "resourceAttributes": needed.attributes()}})
+                subject = {"user": account.user, "groups": [*account.groups, "system:authenticated"]}
+                review = await reviews.create({"spec": {**subject, "resourceAttributes": needed.attributes()}})
                 return bool(review["status"]["allowed"])
 
             for unnamed in sorted({needed._replace(name="") for needed in self._permissions}):
@@ -137,7 +140,7 @@ class Explorer:
                 if not await is_allowed(unnamed) and not all([await is_allowed(needed) for needed in named]):
                     missing[str(unnamed)].add(unnamed.namespace or "the whole cluster")
         if missing:
-            details = [f"{what} in {', '.join(sorted(places))}" for what, places in missing.items()]
+            details = [f"{permission} in {', '.join(sorted(places))}" for permission, places in missing.items()]
             explanation = f"The setup's roles do not allow {account.user} these requests, which the operator made."
             self._search.add(Finding("rbac-missing", "The operator lacks permissions", explanation, details))
         unused = _rbac.unused(setup.objects, account, self._permissions)
@@ -152,19 +155,20 @@ class Explorer:
     # -- faults --
 
     def _points(self, observations: list[Observation]) -> list[Point]:
+        """Return the fault points in the order to try them."""
         assert self._expectation
         if self._limits.only is not None:
             return list(self._limits.only)
         baseline = self._expectation.baseline
         steps = []
         for step in range(baseline.steps):
-            traces = [seen.trace.steps[step] for seen in observations]
+            traces = [observation.trace.steps[step] for observation in observations]
             writes = common_actions([trace.writes for trace in traces], baseline.names, self._plan.namespace)
             events = common_actions([trace.events for trace in traces], baseline.names, self._plan.namespace)
             applied_next = self._applied_in(step + 1) if step + 1 < baseline.steps else set()
             deleted = {ref.kind for ref in observations[0].deleted[step]}
             steps.append(StepActions(writes, events, frozenset(deleted & applied_next)))
-        accepts_stale = any(seen.trace.accepts_stale for seen in observations)
+        accepts_stale = any(observation.trace.accepts_stale for observation in observations)
         if not accepts_stale:
             self.result.notes.append("no old view can reach this operator: it never reads with resourceVersion=0")
         return self._schedule(all_points(steps, stale=accepts_stale))

@@ -43,7 +43,7 @@ _ITEM_KEYS = ("name", "type", "key")
 @lru_cache(maxsize=4096)
 def masked(text: str) -> str:
     """Replace UIDs, timestamps, allocated addresses and certificates by placeholders such as ``<uid>``."""
-    return _MASK.sub(lambda found: f"<{found.lastgroup}>", text)
+    return _MASK.sub(lambda match: f"<{match.lastgroup}>", text)
 
 
 def flatten(obj: Object) -> dict[str, str]:

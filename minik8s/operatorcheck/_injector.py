@@ -69,7 +69,7 @@ class Injector:
     """Handles the operator's requests. ``kinds`` maps a group and plural to the kind; ``client`` limits the writes that
     are fault points to those of one user or User-Agent.
 
-    ``struck`` says whether the fault was injected. A watch that it holds back goes on when ``released`` is set.
+    ``has_injected`` says whether the fault was injected. A watch that it holds back goes on when ``released`` is set.
     ``requests`` lists the requests since it was last cleared, and ``watches`` counts the open watches.
     """
 
@@ -83,7 +83,7 @@ class Injector:
         client: str = "",
     ) -> None:
         self.trace = Trace()
-        self.struck = False
+        self.has_injected = False
         self.released = asyncio.Event()
         self.view_revision = 0
         self.is_stale = False
@@ -145,7 +145,7 @@ class Injector:
         self.trace.accepts_stale |= accepts_stale
         if self.is_stale and accepts_stale:
             reply = await _staleview.read(call, self.view_revision, forward)
-            self.struck |= reply.status == 200
+            self.has_injected |= reply.status == 200
         else:
             reply = await forward(call)
         if call.verb == "watch" and reply.stream:
@@ -163,9 +163,12 @@ class Injector:
         return Occurrence(call.verb, ref._replace(name=name), call.subresource)
 
     def _fault_at(self, action: Action) -> str:
+        """Return the fault to inject at this action, or an empty string."""
         point = self._point
-        is_due = point and not self.struck and point.step == len(self.trace.steps) - 1 and point.action == action
-        return point.fault if point and is_due else ""
+        if point is None or self.has_injected:
+            return ""
+        current_step = len(self.trace.steps) - 1
+        return point.fault if point.step == current_step and point.action == action else ""
 
     async def _write(self, call: Call, occurrence: Occurrence, forward: Forward) -> Reply:
         if self._client and call.user != self._client and not call.header("user-agent").startswith(self._client):
@@ -183,18 +186,18 @@ class Injector:
         elif fault == "lost-reply":
             return self._fail(504)
         elif fault == "crash":
-            self.struck = True
+            self.has_injected = True
             self._hooks.crash()
             await asyncio.Future()  # the disconnect cancels this
         return reply
 
     def _fail(self, code: int) -> Reply:
-        self.struck = True
+        self.has_injected = True
         self._hooks.progress()
         return Reply.failure(code, *_FAILURES[code])
 
     def _record_write(self, call: Call, occurrence: Occurrence, reply: Reply, before: int) -> bool:
-        """Record a successful write, and return whether it changed anything. ``before`` is a revision from before it."""
+        """Record a successful write, and return whether it changed anything. ``before`` is a revision that precedes it."""
         metadata = reply.json().get("metadata") or {}
         revision = _revision(metadata)
         ref = occurrence.ref._replace(name=call.name or metadata.get("name", ""))
@@ -210,6 +213,7 @@ class Injector:
         return True
 
     async def _watch(self, call: Call, stream: AsyncGenerator[bytes, None]) -> AsyncGenerator[bytes, None]:
+        """Relay a watch's events. At the fault point, hold the rest back until released, and then expire the watch."""
         key = (call.group, call.plural, call.namespace)
         self.watches[key] += 1
         self.awaited.discard(key)
@@ -239,16 +243,16 @@ class Injector:
     def _hides(self, call: Call, event: Object, revision: int) -> bool:
         """Record an event, and return whether it is the one that the operator must not see."""
         metadata = event["object"]["metadata"]
-        once = (event["type"], metadata.get("uid", ""), revision)
-        if event["type"] == "BOOKMARK" or once in self._events:
+        event_id = (event["type"], metadata.get("uid", ""), revision)
+        if event["type"] == "BOOKMARK" or event_id in self._events:
             return False
-        self._events.add(once)
+        self._events.add(event_id)
         self._highest_revision = max(self._highest_revision, revision)
         name = name_pattern(metadata.get("name", ""), metadata.get("generateName", ""))
         occurrence = Occurrence(event["type"], Ref(call.group, self._kinds(call), metadata.get("namespace", ""), name))
         self.trace.steps[-1].events.append(occurrence)
         hides = bool(self._fault_at(self._numbering.count(occurrence)))
-        self.struck |= hides
+        self.has_injected |= hides
         return hides
 
 

@@ -24,7 +24,7 @@ from minik8s.operatorcheck._setup import Setup
 _NODE = "node-1"
 _STOP_TIMEOUT = 30.0
 #: Reasons for which a container waits in vain.
-_HOPELESS = frozenset((
+_FATAL_WAITING_REASONS = frozenset((
     "ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName", "CreateContainerConfigError",
     "CreateContainerError", "RunContainerError",
 ))  # fmt: skip
@@ -32,17 +32,18 @@ _HOPELESS = frozenset((
 
 def load_images(home: Home, setup: Setup) -> None:
     """Copy the operator's images from docker or podman, if they are there. The kubelet pulls any other. Blocks."""
-    spec = setup.template["spec"]
-    for image in sorted(
-        {container["image"] for container in [*(spec.get("initContainers") or ()), *spec["containers"]]}
-    ):
+    for image in sorted({container["image"] for container in _containers(setup.template["spec"])}):
         if image.startswith("mk8s.local/") or not _is_in_an_engine(image):
             continue
         command = [sys.executable, "-P", "-m", "minik8s", "image", "load", f"--name={home.name}", "--", image]
         variables = {**control.environment(), "MK8S_HOME": str(home.path.parent)}
-        done = subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
-        if done.returncode:
-            raise CheckError(f"cannot load the image {image}: {done.stderr.strip()}")
+        process = subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
+        if process.returncode:
+            raise CheckError(f"cannot load the image {image}: {process.stderr.strip()}")
+
+
+def _containers(pod_spec: Object) -> list[Object]:
+    return [*(pod_spec.get("initContainers") or ()), *pod_spec["containers"]]
 
 
 def _is_in_an_engine(image: str) -> bool:
@@ -57,11 +58,12 @@ def pod_of(setup: Setup, name: str, host: str, port: int) -> Object:
     template = copy.deepcopy(setup.template)
     spec = template["spec"]
     address = {"KUBERNETES_SERVICE_HOST": host, "KUBERNETES_SERVICE_PORT": str(port)}
-    for container in [*(spec.get("initContainers") or ()), *spec["containers"]]:
+    for container in _containers(spec):
         for key in ("startupProbe", "readinessProbe", "livenessProbe", "lifecycle", "resources"):
             container.pop(key, None)
         container["imagePullPolicy"] = "IfNotPresent"
-        container["env"] = [*(container.get("env") or ()), *({"name": k, "value": v} for k, v in address.items())]
+        variables = [{"name": variable, "value": value} for variable, value in address.items()]
+        container["env"] = [*(container.get("env") or ()), *variables]
     for key in ("nodeSelector", "affinity"):
         spec.pop(key, None)
     spec |= {"nodeName": _NODE, "restartPolicy": "Never", "terminationGracePeriodSeconds": 0}
@@ -119,17 +121,20 @@ class OperatorPod:
 
     async def _until_no_endpoint(self) -> None:
         """Wait until no webhook call can go to the Pod, whose address would soon answer nothing."""
-        recorder = self._observer.recorder
         deadline = time.monotonic() + _STOP_TIMEOUT
-        await recorder.catch_up()
-        while time.monotonic() < deadline and any(
-            address.get("targetRef", {}).get("name") == self._name
-            for ref, version in recorder.objects.items()
-            if ref.kind == "Endpoints"
-            for subset in version.obj.get("subsets") or ()
-            for address in subset.get("addresses") or ()
-        ):
+        await self._observer.recorder.catch_up()
+        while time.monotonic() < deadline and self._is_endpoint():
             await asyncio.sleep(0.02)
+
+    def _is_endpoint(self) -> bool:
+        for ref, version in self._observer.recorder.objects.items():
+            if ref.kind != "Endpoints":
+                continue
+            for subset in version.obj.get("subsets") or ():
+                addresses = subset.get("addresses") or ()
+                if any(address.get("targetRef", {}).get("name") == self._name for address in addresses):
+                    return True
+        return False
 
     def has_exited(self) -> bool:
         return bool(self._ending())
@@ -140,7 +145,7 @@ class OperatorPod:
         status = (pod.obj.get("status") or {}) if pod else {}
         for container in [*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())]:
             waiting = container["state"].get("waiting") or {}
-            if waiting.get("reason") in _HOPELESS:
+            if waiting.get("reason") in _FATAL_WAITING_REASONS:
                 return f"could not start ({waiting['reason']}: {waiting.get('message', '')})"
             if (ended := container["state"].get("terminated")) and container["name"] == self._setup.container["name"]:
                 return f"exited with code {ended['exitCode']}"

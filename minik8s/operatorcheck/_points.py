@@ -31,8 +31,8 @@ _POINT_ID = re.compile(
 class Action(NamedTuple):
     """A write or a watch event, named so that it is the same in every run.
 
-    ``verb`` is an API verb or an event type, and ``kind`` includes any subresource: ``Widget/status``. ``name`` includes
-    the namespace unless that is the default one, and has ``*`` for what is random.
+    ``verb`` is an API verb or an event type, and ``kind`` includes any subresource: ``Widget/status``. ``name``
+    includes the namespace unless that is the default one, and has ``*`` for its random parts.
     """
 
     verb: str
@@ -78,8 +78,8 @@ class Numbering:
 class Point(NamedTuple):
     """One fault at one place. Step 0 is the operator's start.
 
-    A ``stale`` point restarts the operator after step ``restart``, onto the view from just before the action, or without
-    an action from the end of ``step``.
+    A ``stale`` point restarts the operator after step ``restart``, onto the view from just before the action, or
+    without an action from the end of ``step``.
     """
 
     fault: Fault
@@ -95,14 +95,14 @@ class Point(NamedTuple):
     @classmethod
     def parse(cls, text: str) -> "Point":
         """Return the point with this ``id``. Raises ValueError."""
-        found = _POINT_ID.fullmatch(text)
-        if not found or found["fault"] not in CLASSES:
+        match = _POINT_ID.fullmatch(text)
+        if not match or match["fault"] not in CLASSES:
             raise ValueError(text)
-        is_stale = found["fault"] == "stale"
-        if is_stale != bool(found["restart"]) or not (is_stale or found["verb"]):
+        is_stale = match["fault"] == "stale"
+        if is_stale != bool(match["restart"]) or not (is_stale or match["verb"]):
             raise ValueError(text)
-        action = Action(found["verb"], found["kind"], found["name"], int(found["nth"])) if found["verb"] else None
-        return cls(cast(Fault, found["fault"]), int(found["step"]), action, int(found["restart"] or 0))
+        action = Action(match["verb"], match["kind"], match["name"], int(match["nth"])) if match["verb"] else None
+        return cls(cast(Fault, match["fault"]), int(match["step"]), action, int(match["restart"] or 0))
 
     def describe(self, titles: Sequence[str]) -> str:
         """Explain the fault in a sentence. ``titles`` name the steps, starting with step 0."""
@@ -112,14 +112,14 @@ class Point(NamedTuple):
             return f"After {titles[self.restart]} the operator restarted, and first saw the cluster as of {view}."
         if self.fault == "unseen-until-next":
             return f"The operator's watch showed neither '{self.action}' in {step} nor the next step, and then expired."
-        what = {
+        descriptions = {
             "crash": f"the operator was killed after '{self.action}', and restarted",
             "lost-reply": f"'{self.action}' was applied, but answered with 504",
             "unseen": f"the operator's watch expired instead of showing '{self.action}'",
         }
         if self.fault in ERROR_CODES:
             return f"In {step}, '{self.action}' failed with {ERROR_CODES[self.fault]}."
-        return f"In {step}, {what[self.fault]}."
+        return f"In {step}, {descriptions[self.fault]}."
 
 
 @dataclass
@@ -184,7 +184,8 @@ def schedule(points: Sequence[Point], seed: int) -> list[Point]:
     """Return the points in the order to try them, so that a short budget covers the most different ones.
 
     The classes of faults take turns. Within a class, each verb and kind comes once before any comes twice. The
-    operator's start, which is mostly library code, comes last. The seed decides the rest, and whether a write fails with 500 or with 503.
+    operator's start, which is mostly library code, comes last. The seed decides the rest, and whether a write fails
+    with 500 or with 503.
     """
     random = Random(seed)
     by_place = {(_likeness(point), point[1:]): point for point in _shuffled(points, random)}
@@ -206,6 +207,7 @@ def _hides_no_deletion(point: Point) -> bool:
 
 
 def _likeness(point: Point) -> Hashable:
+    """Return a key that is equal for points with the same fault, verb and kind. 500 and 503 count as one fault."""
     return "error" if point.fault in ERROR_CODES else point.fault, point.action and point.action[:2]
 
 

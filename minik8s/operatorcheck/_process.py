@@ -13,7 +13,7 @@ from minik8s.operatorcheck._sandbox import Sandbox
 
 #: Returns the command and its environment, given the proxy's URL.
 Launch = Callable[[str], tuple[Sequence[str], Mapping[str, str]]]
-#: The CPU time between two looks that timers alone may take.
+#: The CPU time between two samples that timers alone may take.
 _IDLE_CPU_SECONDS = 0.002
 
 
@@ -79,9 +79,10 @@ def _with_descendants(pid: int) -> list[int]:
 
 
 class Rounds:
-    """Tells when each of some processes has been seen asleep, and so has done all the work that it had.
+    """Detects when each of some processes has been seen asleep, and so has finished the work that it had.
 
-    On a loaded machine they are hardly ever asleep at the same time, since even a timer keeps one waiting for a CPU.
+    A round is complete once every process has been sampled asleep, not necessarily at the same time: on a loaded
+    machine that hardly ever happens, since even a timer keeps a process waiting for a CPU.
     """
 
     def __init__(self, pids: Callable[[], list[int]]) -> None:
@@ -89,14 +90,14 @@ class Rounds:
         self._awake: list[int] = []
         self._cpu_seconds: dict[int, float] = {}
 
-    def look(self) -> bool:
-        """Return whether this look completes a round. The next one then starts another."""
+    def sample(self) -> bool:
+        """Sample the processes that were still awake, and return whether the round is complete."""
         is_awake = _is_runnable if system.LINUX else self._has_run
         self._awake = list(filter(is_awake, self._awake or self._pids()))
         return not self._awake
 
     def _has_run(self, pid: int) -> bool:
-        """Return whether a process has been busy since it was last looked at. macOS calls even a sleeping one running."""
+        """Return whether a process has used the CPU since its last sample. macOS reports sleeping ones as running."""
         before = self._cpu_seconds.get(pid, 0.0)
         self._cpu_seconds[pid] = system.cpu_seconds(pid)
         return self._cpu_seconds[pid] - before > _IDLE_CPU_SECONDS
@@ -107,6 +108,7 @@ def _is_runnable(pid: int) -> bool:
     with suppress(OSError):  # the process or one of its threads may end meanwhile
         for thread in os.listdir(f"/proc/{pid}/task"):
             with suppress(OSError), open(f"/proc/{pid}/task/{thread}/stat", "rb", buffering=0) as file:
-                if file.read(128).rpartition(b") ")[2][:1] in (b"R", b"D"):
+                _, _, after_name = file.read(128).rpartition(b") ")
+                if after_name.startswith((b"R", b"D")):
                     return True
     return False

@@ -51,9 +51,8 @@ class Proxy:
         is_exposed = listener.getsockname()[0] == "0.0.0.0"
 
         def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-            ends = [(writer.get_extra_info(end) or [end])[0] for end in ("peername", "sockname")]
-            # A handshake may outlast its incarnation.
-            if self._listener is not listener or (is_exposed and ends[0] != ends[1]):
+            is_outdated = self._listener is not listener  # a handshake may outlast its incarnation
+            if is_outdated or (is_exposed and not _is_from_this_machine(writer)):
                 writer.transport.abort()
                 return
             task = asyncio.create_task(self._serve(reader, writer, handler))
@@ -119,19 +118,19 @@ class _Upstream:
         self._idle: list[Connection] = []
 
     async def forward(self, call: Call) -> Reply:
-        answer = await self._exchange(call)
-        headers = tuple(pair for pair in answer.listed if pair[0] != "connection")
-        if call.is_stream and answer.status == 200:
-            return Reply(answer.status, headers, stream=answer.body())
-        answer.keep = answer.headers.get("connection") != "close"
+        response = await self._exchange(call)
+        headers = tuple(pair for pair in response.listed if pair[0] != "connection")
+        if call.is_stream and response.status == 200:
+            return Reply(response.status, headers, stream=response.body())
+        response.keep = response.headers.get("connection") != "close"
         try:
-            body = b"".join([chunk async for chunk in answer.body()])
+            body = b"".join([chunk async for chunk in response.body()])
         except BaseException:
-            answer.close()
+            response.close()
             raise
-        if answer.keep:
-            self._idle.append((answer.reader, answer.writer))
-        return Reply(answer.status, headers, body)
+        if response.keep:
+            self._idle.append((response.reader, response.writer))
+        return Reply(response.status, headers, body)
 
     async def tunnel(
         self, call: Call, handler: Handler, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
@@ -155,6 +154,12 @@ class _Upstream:
             writer.transport.abort()
 
 
+def _is_from_this_machine(writer: asyncio.StreamWriter) -> bool:
+    peer = writer.get_extra_info("peername")
+    local = writer.get_extra_info("sockname")
+    return bool(peer and local and peer[0] == local[0])
+
+
 def _subject(certificate: dict[str, Any] | None) -> tuple[str, ...]:
     """Return the common name and the organizations of a verified client certificate; nothing without one."""
     pairs = [pair for part in (certificate or {}).get("subject", ()) for pair in part]
@@ -166,11 +171,13 @@ async def _read_call(reader: asyncio.StreamReader, writer: asyncio.StreamWriter,
     request_line, *lines = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1").split("\r\n")
     method, target, _ = request_line.split(" ")
     pairs = [(name.lower(), value.strip()) for name, _, value in (line.partition(":") for line in lines if line)]
-    given = dict(pairs)
-    if given.get("expect", "").lower() == "100-continue":
+    header_values = dict(pairs)
+    if header_values.get("expect", "").lower() == "100-continue":
         writer.write(b"HTTP/1.1 100 Continue\r\n\r\n")
-    chunked = "transfer-encoding" in given
-    body = b"".join([part async for part in httpstream.read_body(reader, chunked, int(given.get("content-length", 0)))])
+    chunked = "transfer-encoding" in header_values
+    body = b"".join(
+        [part async for part in httpstream.read_body(reader, chunked, int(header_values.get("content-length", 0)))]
+    )
     if chunked:
         await reader.readuntil(b"\r\n")
     headers = [(name, _as_json(value) if name == "accept" else value) for name, value in pairs]

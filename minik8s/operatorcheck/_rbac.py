@@ -90,28 +90,29 @@ def unused(objects: Collection[Object], account: Account, used: Collection[Permi
         for group in (needed.group, "*")
         for resource in (needed.resource, "*", f"*/{needed.resource.partition('/')[2]}")
     }
-    return sorted(granted - covering, key=lambda each: (each[1:], each.verb))
+    return sorted(granted - covering, key=lambda grant: (grant.group, grant.resource, grant.verb))
 
 
 def by_resource(granted: Iterable[Permission]) -> list[str]:
     """Return a line for each resource, such as ``deployments.apps: delete, patch``."""
     verbs = defaultdict(list)
-    for each in granted:
-        verbs[str(each._replace(verb="")).strip()].append(each.verb)
-    return [f"{resource}: {', '.join(its_verbs)}" for resource, its_verbs in verbs.items()]
+    for grant in granted:
+        verbs[str(grant._replace(verb="")).strip()].append(grant.verb)
+    return [f"{resource}: {', '.join(resource_verbs)}" for resource, resource_verbs in verbs.items()]
 
 
 def minimal_roles(used: Collection[Permission], account: Account | None) -> list[Object]:
-    """Return roles that allow exactly the used verbs: a Role for what was used only in the operator's own namespace, and
-    a ClusterRole for the rest.
+    """Return roles that allow exactly the used verbs.
+
+    A Role covers what was used only in the operator's own namespace, and a ClusterRole the rest.
     """
-    own = account.namespace if account else None
-    anywhere = {needed[:3] for needed in used if needed.namespace != own}
-    at_home = {needed[:3] for needed in used} - anywhere
+    own_namespace = account.namespace if account else None
+    cluster_wide = {needed[:3] for needed in used if needed.namespace != own_namespace}
+    namespaced = {needed[:3] for needed in used} - cluster_wide
     name = account.name if account else "operator"
     roles = [
-        {"kind": "ClusterRole", "metadata": {"name": name}, "rules": _rules(anywhere)},
-        {"kind": "Role", "metadata": {"name": name, "namespace": own}, "rules": _rules(at_home)},
+        {"kind": "ClusterRole", "metadata": {"name": name}, "rules": _rules(cluster_wide)},
+        {"kind": "Role", "metadata": {"name": name, "namespace": own_namespace}, "rules": _rules(namespaced)},
     ]
     return [{"apiVersion": f"{_RBAC}/v1", **role} for role in roles if role["rules"]]
 
@@ -121,9 +122,9 @@ def _rules(needs: Iterable[tuple[str, str, str]]) -> list[Object]:
     for verb, group, resource in sorted(needs):
         verbs[group, resource].append(verb)
     resources = defaultdict(list)
-    for (group, resource), its_verbs in sorted(verbs.items()):
-        resources[group, tuple(its_verbs)].append(resource)
+    for (group, resource), resource_verbs in sorted(verbs.items()):
+        resources[group, tuple(resource_verbs)].append(resource)
     return [
-        {"apiGroups": [group], "resources": names, "verbs": list(its_verbs)}
-        for (group, its_verbs), names in resources.items()
+        {"apiGroups": [group], "resources": names, "verbs": list(resource_verbs)}
+        for (group, resource_verbs), names in resources.items()
     ]

@@ -52,8 +52,8 @@ class Recorder:
 
     async def catch_up(self) -> None:
         """Wait until all changes so far are recorded. Raises CheckError if the watch has ended."""
-        answer = await self.store.json("POST", "/v3/kv/range", body={"key": _ALL_KEYS["key"]})
-        while self.revision < int(answer["header"]["revision"]):
+        response = await self.store.json("POST", "/v3/kv/range", body={"key": _ALL_KEYS["key"]})
+        while self.revision < int(response["header"]["revision"]):
             if self._task is None or self._task.done():
                 cause = self._task.exception() if self._task else None
                 raise CheckError(f"the watch on the cluster's store ended: {cause or 'the store has stopped'}")
@@ -68,9 +68,9 @@ class Recorder:
         server = urlsplit(self.store.config.server)
         location = httpstream.Location(server.hostname or "", server.port or 0, self.store.config.ssl_context())
         request = orjson.dumps({"createRequest": {**_ALL_KEYS, "startRevision": str(self.revision + 1)}})
-        answer = await httpstream.send(location, "POST", "/v3/watch", [("Host", location.authority)], request)
+        response = await httpstream.send(location, "POST", "/v3/watch", [("Host", location.authority)], request)
         tail = b""
-        async for chunk in answer.body():
+        async for chunk in response.body():
             *lines, tail = (tail + chunk).split(b"\n")
             for line in lines:
                 for event in orjson.loads(line)["result"].get("events") or ():
@@ -100,7 +100,7 @@ class Recorder:
             new = None
         else:
             new = Version(_decoded(key, b64decode(pair.get("value", ""))))
-            ref = Ref.of(new.obj)
+            ref = Ref.from_object(new.obj)
             self._refs[key] = ref
             old = self.objects.get(ref)
             self.objects[ref] = new

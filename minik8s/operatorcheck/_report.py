@@ -97,22 +97,25 @@ def as_text(result: Result, repeat: Repeat) -> str:
     for label, findings in (("Warning", result.warnings), ("Finding", result.bugs)):
         for number, finding in enumerate(findings, 1):
             body = _finding_lines(finding, repeat, _DETAILS_SHOWN)
-            sections.append([f"{label} {number} [{finding.category}]: {finding.summary}", *(f"  {x}" for x in body)])
+            sections.append(
+                [f"{label} {number} [{finding.category}]: {finding.summary}", *(f"  {line}" for line in body)]
+            )
     if suspects := [point for point, status in result.points.items() if status == "suspect"]:
         lines = [f"  {point.id}: {result.remarks[point]}" for point in suspects[:_DETAILS_SHOWN]]
-        more = [f"  and {len(suspects) - _DETAILS_SHOWN} more"] * (len(suspects) > _DETAILS_SHOWN)
-        sections.append(["Suspects:", *lines, *more, f"  To try one again: {repeat(suspects[0].id)}"])
+        if len(suspects) > _DETAILS_SHOWN:
+            lines.append(f"  and {len(suspects) - _DETAILS_SHOWN} more")
+        sections.append(["Suspects:", *lines, f"  To try one again: {repeat(suspects[0].id)}"])
     if result.points:
         sections.append(list(_table(result)))
     sections.append([*(f"Note: {note}" for note in result.notes), result.summary()])
     return "\n\n".join("\n".join(map(printable, lines)) for lines in sections) + "\n"
 
 
-def _finding_lines(finding: Finding, repeat: Repeat, most: int) -> Iterator[str]:
+def _finding_lines(finding: Finding, repeat: Repeat, max_details: int) -> Iterator[str]:
     yield from textwrap.wrap(finding.explanation, _WIDTH - 2, break_long_words=False, break_on_hyphens=False)
-    yield from (f"- {detail}" for detail in finding.details[:most])
-    if len(finding.details) > most:
-        yield f"- and {len(finding.details) - most} more"
+    yield from (f"- {detail}" for detail in finding.details[:max_details])
+    if len(finding.details) > max_details:
+        yield f"- and {len(finding.details) - max_details} more"
     if finding.also:
         more = f" and {len(finding.also) - 3} more" if len(finding.also) > 3 else ""
         yield f"The same appeared at {', '.join(finding.also[:3])}{more}."
@@ -171,7 +174,7 @@ def as_json(result: Result, repeat: Repeat) -> bytes:
 
 
 def as_junit(result: Result, repeat: Repeat) -> bytes:
-    """Return a test case for each point, and for each finding of the undisturbed runs. A warning passes, with output."""
+    """Return a test case for each point and each finding of the undisturbed runs. A warning passes, with output."""
     suite = ElementTree.Element("testsuite", name="mk8s operator check", time=f"{result.seconds:.1f}", errors="0")
 
     def add(group: str, name: str, finding: Finding | None) -> ElementTree.Element:

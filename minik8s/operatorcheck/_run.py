@@ -29,7 +29,7 @@ OPERATOR_LABEL = "minik8s.io/operator-under-test"
 BRIEF_QUIET = 0.3
 _TICK = 0.05
 _CALM_ROUNDS = 3
-_CALM_LOOKS = 200
+_CALM_SAMPLES = 200
 #: Quiet time passes in rounds in which every process is seen asleep, so that load only delays a run. A round counts for
 #: at most the first of these seconds, and ends after the second in any case.
 _ROUND_WORTH = 0.15
@@ -71,8 +71,10 @@ class Observer:
         """Return the kind that a request is for, or its plural if no such resource is served."""
         if (call.group, call.plural) not in self._kinds:
             name = f"{call.plural}.{call.group}"
-            if found := self.recorder.objects.get(Ref("apiextensions.k8s.io", "CustomResourceDefinition", "", name)):
-                return str(found.obj["spec"]["names"]["kind"])
+            if definition := self.recorder.objects.get(
+                Ref("apiextensions.k8s.io", "CustomResourceDefinition", "", name)
+            ):
+                return str(definition.obj["spec"]["names"]["kind"])
         return self._kinds.get((call.group, call.plural), call.plural)
 
     def component_pids(self) -> list[int]:
@@ -83,9 +85,9 @@ class Observer:
         """Wait until the cluster's components have nothing to do, but only for some seconds."""
         rounds = Rounds(self.component_pids().copy)
         completed = 0
-        for _ in range(_CALM_LOOKS):
+        for _ in range(_CALM_SAMPLES):
             await asyncio.sleep(0.03)
-            completed += rounds.look()
+            completed += rounds.sample()
             if completed == _CALM_ROUNDS:
                 break
         await self.recorder.catch_up()
@@ -196,6 +198,7 @@ class Run:
         self._has_crashed = True
 
     async def _supervise(self) -> None:
+        """Restart the operator after an injected crash or an exit. Raises OperatorFailed when giving up."""
         while True:
             await asyncio.sleep(_TICK)
             async with self._lifecycle:
@@ -211,12 +214,12 @@ class Run:
                 elif not self.injector.is_connected and time.monotonic() > self._started_at + _START_TIMEOUT:
                     await self._kill()
                     raise self._failure(
-                        f"the operator sent no request within {_START_TIMEOUT:g} s. It must find the API server through "
-                        "$KUBECONFIG, or in a Pod through $KUBERNETES_SERVICE_HOST and $KUBERNETES_SERVICE_PORT"
+                        f"the operator sent no request within {_START_TIMEOUT:g} s. It must find the API server "
+                        "through $KUBECONFIG, or in a Pod through $KUBERNETES_SERVICE_HOST and $KUBERNETES_SERVICE_PORT"
                     )
 
-    def _failure(self, what: str) -> OperatorFailed:
-        return OperatorFailed(f"{what}\nIts output ends with:\n{self.output[-_OUTPUT_SHOWN:].rstrip()}")
+    def _failure(self, reason: str) -> OperatorFailed:
+        return OperatorFailed(f"{reason}\nIts output ends with:\n{self.output[-_OUTPUT_SHOWN:].rstrip()}")
 
     def check_running(self) -> None:
         """Raise OperatorFailed if the operator has been given up."""
@@ -279,7 +282,7 @@ class Run:
         self._quiet = 0.0
         last = time.monotonic()
         deadline = last + seconds + _STEP_TIMEOUT
-        judged = -1
+        checked_revision = -1
         idle_since = last
         self.idle_requests = []
         while True:
@@ -296,8 +299,8 @@ class Run:
                 self.idle_requests += self.injector.requests
             self.idle_seconds = now - idle_since
             may_be_done = self._quiet >= min(BRIEF_QUIET, seconds) and not self.injector.awaited
-            if is_done and may_be_done and judged != self._recorder.revision:
-                judged = self._recorder.revision
+            if is_done and may_be_done and checked_revision != self._recorder.revision:
+                checked_revision = self._recorder.revision
                 if is_done(checkpoint := self.checkpoint()):
                     return checkpoint
             pods_are_settled = all(now > until for until in self._unsettled_pods.values())
@@ -313,7 +316,7 @@ class Run:
             return
         self._round_seconds += elapsed
         is_looping = bool(self.injector.requests)
-        is_complete = not self.injector.in_flight and (is_looping or self._rounds.look())
+        is_complete = not self.injector.in_flight and (is_looping or self._rounds.sample())
         if is_complete or self._round_seconds > _LONGEST_ROUND:
             self._quiet += min(self._round_seconds, _ROUND_WORTH)
             self._round_seconds = 0.0

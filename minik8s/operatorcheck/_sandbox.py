@@ -26,12 +26,12 @@ from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 from minik8s.operatorcheck import CheckError
 
 _MACHINE = ".machine"
-_NEWNS = 0x20000
-_NEWUSER = 0x10000000
-_NEWNET = 0x40000000
-_BIND = 1 << 12
-_REC = 1 << 14
-_SLAVE = 1 << 19
+_CLONE_NEWNS = 0x20000
+_CLONE_NEWUSER = 0x10000000
+_CLONE_NEWNET = 0x40000000
+_MS_BIND = 1 << 12
+_MS_REC = 1 << 14
+_MS_SLAVE = 1 << 19
 _LOOPBACK_INDEX = 1
 _MAX_MESSAGE = 1 << 20
 
@@ -81,9 +81,9 @@ class Root:
     def _link_entries(self, directory: Path) -> None:
         with (
             contextlib.suppress(FileNotFoundError, PermissionError, NotADirectoryError),
-            os.scandir(directory) as found,
+            os.scandir(directory) as entries,
         ):
-            for entry in found:
+            for entry in entries:
                 with contextlib.suppress(FileNotFoundError):  # removed meanwhile
                     target = os.readlink(entry.path) if entry.is_symlink() else f"/{_MACHINE}{entry.path}"
                     self._stored(Path(entry.path)).symlink_to(target)
@@ -96,47 +96,51 @@ class Sandbox:
     """
 
     def __init__(self, environment: Mapping[str, str], root: Root | None = None, *, own_network: bool = False) -> None:
-        self._channel, theirs = socket.socketpair()
-        command = [sys.executable, "-P", "-m", __name__, str(theirs.fileno())]
+        self._channel, helper_end = socket.socketpair()
+        command = [sys.executable, "-P", "-m", __name__, str(helper_end.fileno())]
         command += [str(root.folder)] if root else []
         command += ["network"] if own_network else []
-        with theirs:
+        with helper_end:
             self._helper = subprocess.Popen(
-                command, env=environment, stdin=subprocess.DEVNULL, pass_fds=[theirs.fileno()], start_new_session=True
+                command,
+                env=environment,
+                stdin=subprocess.DEVNULL,
+                pass_fds=[helper_end.fileno()],
+                start_new_session=True,
             )
-        if problem := self._ask("problem")[0]:
+        if problem := self._request("problem")[0]:
             self.close()
             raise IsolationUnavailable(problem)
 
     def socket(self) -> socket.socket:
         """Return a new TCP socket in the operator's network."""
-        return socket.socket(fileno=self._ask("socket")[1][0])
+        return socket.socket(fileno=self._request("socket")[1][0])
 
     def start(self, command: Sequence[str], environment: Mapping[str, str], output: Path) -> int:
         """Start the operator in a process group of its own, appending its output to a file. Return its pid."""
-        answer = self._ask("start", list(command), dict(environment), str(output))[0]
-        if isinstance(answer, str):
-            raise CheckError(f"cannot start {command[0]}: {answer}")
-        return int(answer)
+        reply = self._request("start", list(command), dict(environment), str(output))[0]
+        if isinstance(reply, str):
+            raise CheckError(f"cannot start {command[0]}: {reply}")
+        return int(reply)
 
     def kill(self) -> int | None:
         """Kill the operator's process group, and return the operator's exit code; None if there is no operator."""
-        code: int | None = self._ask("kill")[0]
+        code: int | None = self._request("kill")[0]
         return code
 
     def close(self) -> None:
         self._channel.close()
         self._helper.wait()
 
-    def _ask(self, *request: object) -> tuple[Any, list[int]]:
+    def _request(self, *request: object) -> tuple[Any, list[int]]:
         with contextlib.suppress(ConnectionError):
             self._channel.sendall(_encode(request))
             # An answer is short and sent at once, so it arrives whole.
-            answer, descriptors, _, _ = socket.recv_fds(self._channel, _MAX_MESSAGE, 1)
+            reply, descriptors, _, _ = socket.recv_fds(self._channel, _MAX_MESSAGE, 1)
             for descriptor in descriptors:
                 os.set_inheritable(descriptor, False)
-            if answer:
-                return json.loads(answer), descriptors
+            if reply:
+                return json.loads(reply), descriptors
         raise CheckError("the helper process that runs the operator has ended")
 
 
@@ -149,6 +153,7 @@ def _encode(message: object) -> bytes:
 
 
 def _isolate(root: str, own_network: bool) -> None:
+    """Move this process into new namespaces and into ``root``. Without privileges, that takes a user namespace."""
     libc = ctypes.CDLL(None, use_errno=True)
 
     def check(result: int) -> None:
@@ -158,13 +163,13 @@ def _isolate(root: str, own_network: bool) -> None:
     folder = os.getcwd()
     user = os.geteuid()
     group = os.getegid()
-    spaces = _NEWNS | (_NEWNET if own_network else 0)
+    spaces = _CLONE_NEWNS | (_CLONE_NEWNET if own_network else 0)
     if libc.unshare(spaces):
-        check(libc.unshare(spaces | _NEWUSER))
+        check(libc.unshare(spaces | _CLONE_NEWUSER))
         for name, text in (("setgroups", "deny"), ("uid_map", f"{user} {user} 1"), ("gid_map", f"{group} {group} 1")):
             Path("/proc/self", name).write_text(text)
-    check(libc.mount(b"", b"/", None, _REC | _SLAVE, None))  # the next mount must never show outside
-    check(libc.mount(b"/", os.fsencode(f"{root}/{_MACHINE}"), None, _BIND | _REC, None))
+    check(libc.mount(b"", b"/", None, _MS_REC | _MS_SLAVE, None))  # the next mount must never show outside
+    check(libc.mount(b"/", os.fsencode(f"{root}/{_MACHINE}"), None, _MS_BIND | _MS_REC, None))
     if own_network:
         with Rtnetlink() as netlink:
             netlink.set_up(_LOOPBACK_INDEX)
@@ -175,6 +180,8 @@ def _isolate(root: str, own_network: bool) -> None:
 
 
 class _Helper:
+    """The helper's side: starts and kills the operator, and creates sockets, as the parent requests."""
+
     def __init__(self) -> None:
         self._process: subprocess.Popen[bytes] | None = None
 
@@ -204,11 +211,11 @@ class _Helper:
         for message in channel.makefile("rb"):
             verb, *arguments = json.loads(message)
             if verb == "socket":
-                with socket.socket() as made:
-                    socket.send_fds(channel, [_encode(None)], [made.fileno()])
+                with socket.socket() as new_socket:
+                    socket.send_fds(channel, [_encode(None)], [new_socket.fileno()])
             else:
-                answer = problem if verb == "problem" else getattr(self, verb)(*arguments)
-                channel.sendall(_encode(answer))
+                reply = problem if verb == "problem" else getattr(self, verb)(*arguments)
+                channel.sendall(_encode(reply))
 
 
 def main(descriptor: str, root: str = "", network: str = "") -> None:

@@ -124,13 +124,13 @@ class Search:
 
         async def run() -> Observation:
             timeout = self._limits.timeout if linger else 0.0
-            seen = await self._pool.run(
+            observation = await self._pool.run(
                 lambda bed: Trial(bed, self._plan, self._expectation).observe(step, timeout, linger=linger)
             )
-            self.permissions |= seen.trace.permissions
-            for number, checkpoint in enumerate(seen.checkpoints):
+            self.permissions |= observation.trace.permissions
+            for number, checkpoint in enumerate(observation.checkpoints):
                 self._expectation.baseline.learn(number, checkpoint)
-            return seen
+            return observation
 
         if (step, linger) not in self._controls:
             self._controls[step, linger] = asyncio.create_task(run())
@@ -144,8 +144,10 @@ class Search:
         counts = Counter(result.points.values())
         text = f"{result.explored} of {len(result.points)} fault points explored; findings: {len(result.bugs)}"
         text += f", suspects: {counts['suspect']}" if counts["suspect"] else ""
-        left = self._deadline - time.monotonic()
-        self._display.status(f"{text}; {left:.0f} s of the budget left" if 0 < left < float("inf") else text)
+        seconds_left = self._deadline - time.monotonic()
+        self._display.status(
+            f"{text}; {seconds_left:.0f} s of the budget left" if 0 < seconds_left < float("inf") else text
+        )
 
     # -- one point --
 
@@ -170,13 +172,14 @@ class Search:
                 self._verdict.notify_all()
 
     def _has_turn(self, signature: _Signature) -> bool:
-        """Return whether a suspect may be confirmed now. Those alike wait for the first's verdict, which may be theirs."""
+        """Return whether a suspect may be confirmed now. It waits for the verdict on an earlier one like it."""
         is_first = signature not in self._pending.values() or signature in self._recovered
         return is_first and signature not in self._findings and len(self._pending) < _WAITING_SUSPECTS
 
     def _take_turn(self, point: Point, differences: list[Difference]) -> bool:
+        """Mark a point as a suspect, and return whether it may be confirmed now."""
         signature = _signature(differences)
-        self._set(point, "suspect", f"{differences[0].text}; the budget ran out before it could be confirmed")
+        self._set_status(point, "suspect", f"{differences[0].text}; the budget ran out before it could be confirmed")
         if point in self._pending or self._has_turn(signature):
             self._pending[point] = signature
         self._show_progress()
@@ -198,7 +201,7 @@ class Search:
             if point in self._pending:
                 self._recovered.add(self._pending[point])
             status: Status = "passed" if outcome.status in ("passed", "wrong") else "not reached"
-            self._set(point, status, "" if outcome.waited_in is None else "it recovered, but slowly")
+            self._set_status(point, status, "" if outcome.waited_in is None else "it recovered, but slowly")
             return None
         can_heal = differences[0].can_heal
         has_turn = outcome.waited_in == outcome.step if can_heal else self._take_turn(point, differences)
@@ -224,32 +227,36 @@ class Search:
         return outcome.differences(self._expectation.baseline) if outcome.status == "wrong" else []
 
     async def _confirm(self, outcome: Outcome, control: asyncio.Task[Observation]) -> None:
+        """Give a suspect its final status, after repeating it and waiting for the undisturbed ``control`` run."""
         point = outcome.point
         is_repeated = self._limits.only is not None or await self._happens_again(outcome)
         await asyncio.shield(control)
         if not (differences := self._differences(outcome)):  # the baseline has learnt that this varies
-            self._set(point, "passed")
+            self._set_status(point, "passed")
         elif finding := self._findings.get(_signature(differences)):
             self._attach(point, finding)
         elif is_repeated:
             self._report(outcome, differences)
         else:
-            self._set(point, "suspect", f"{differences[0].text}; that did not happen again")
+            self._set_status(point, "suspect", f"{differences[0].text}; that did not happen again")
 
     async def _happens_again(self, outcome: Outcome) -> bool:
         for _ in range(_ATTEMPTS - 1):
             first = _signature(self._differences(outcome))
-            if not first or first & _signature(self._differences(await self._run(outcome.point, lambda *_: 0.0))):
+            if not first:
+                return True
+            repetition = await self._run(outcome.point, patience=lambda *_: 0.0)
+            if first & _signature(self._differences(repetition)):
                 return True
         return False
 
-    def _set(self, point: Point, status: Status, remark: str = "") -> None:
+    def _set_status(self, point: Point, status: Status, remark: str = "") -> None:
         self._result.points[point] = status
         self._result.remarks[point] = remark
 
     def _attach(self, point: Point, finding: Finding) -> None:
         finding.also.append(point.id)
-        self._set(point, "failed")
+        self._set_status(point, "failed")
 
     def _report(self, outcome: Outcome, differences: list[Difference]) -> None:
         point = outcome.point
@@ -258,10 +265,11 @@ class Search:
         explanation = f"{point.describe(titles)} {when} {titles[outcome.step]}, unlike in the runs without a fault:"
         details = [difference.text for difference in differences]
         finding = Finding(CLASSES[point.fault], details[0], explanation, details, only=point.id, output=outcome.output)
-        self._findings[_signature(differences)] = self._findings[self._pending[point]] = finding
-        self._set(point, "failed")
+        self._findings[_signature(differences)] = finding
+        self._findings[self._pending[point]] = finding
+        self._set_status(point, "failed")
         self.add(finding)
 
 
 def _signature(differences: list[Difference]) -> _Signature:
-    return frozenset(difference[:3] for difference in differences)
+    return frozenset((difference.category, difference.kind, difference.path) for difference in differences)

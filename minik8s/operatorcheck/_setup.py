@@ -1,4 +1,4 @@
-"""Reads the setup manifests: which Deployment is the operator, where its webhooks are, and what its container expects."""
+"""Reads the setup manifests: the operator's Deployment, its webhooks, and what its container expects."""
 
 import copy
 from base64 import b64decode, b64encode
@@ -47,7 +47,7 @@ _REQUIRED = (
 
 
 class Mount(NamedTuple):
-    """A volume of the operator's container. ``source`` is its Secret or ConfigMap; without one it is an empty directory.
+    """A volume of the operator's container. ``source`` is its Secret or ConfigMap, or None for an empty directory.
 
     ``items`` maps keys to relative paths if the volume selects some. ``sub_path`` makes it a single file.
     """
@@ -77,23 +77,23 @@ class Setup:
             _check_shape(obj)
         defined = {obj["spec"]["group"] for obj in objects if obj["kind"] == "CustomResourceDefinition"}
         absent = set(_ADD_ON_GROUPS) - defined
-        self.skipped = [obj for obj in objects if Ref.of(obj).group in absent]
-        self.objects = [_in_namespace(obj, namespace) for obj in objects if Ref.of(obj).group not in absent]
+        self.skipped = [obj for obj in objects if Ref.from_object(obj).group in absent]
+        self.objects = [_in_namespace(obj, namespace) for obj in objects if Ref.from_object(obj).group not in absent]
         self._namespace = namespace
         self.deployment = self._find_deployment(name)
 
     def _find_deployment(self, name: str) -> Object | None:
-        deployments = [obj for obj in self.objects if Ref.of(obj)[:2] == ("apps", "Deployment")]
+        deployments = [obj for obj in self.objects if Ref.from_object(obj)[:2] == ("apps", "Deployment")]
         names = ", ".join(map(meta.name, deployments)) or "none"
         if name:
-            found = [obj for obj in deployments if meta.name(obj) == name]
-            if not found:
+            candidates = [obj for obj in deployments if meta.name(obj) == name]
+            if not candidates:
                 raise CheckError(f"the setup has no Deployment {name} (it has: {names})")
-            return found[0]
-        found = [obj for obj in deployments if _account_of(obj) in bound_accounts(self.objects)]
-        if len(found) > 1:
+            return candidates[0]
+        candidates = [obj for obj in deployments if _account_of(obj) in bound_accounts(self.objects)]
+        if len(candidates) > 1:
             raise CheckError(f"several Deployments may be the operator: choose one of {names} with --deployment")
-        return found[0] if found else None
+        return candidates[0] if candidates else None
 
     @property
     def account(self) -> Account | None:
@@ -113,7 +113,7 @@ class Setup:
         annotations = (self.template.get("metadata") or {}).get("annotations") or {}
         wanted = annotations.get("kubectl.kubernetes.io/default-container", "manager")
         containers: list[Object] = self.template["spec"]["containers"]
-        return next((each for each in containers if each.get("name") == wanted), containers[0])
+        return next((container for container in containers if container.get("name") == wanted), containers[0])
 
     @property
     def operator_namespace(self) -> str:
@@ -123,18 +123,18 @@ class Setup:
         """Return the Services through which the API server may call the operator, with each ``targetPort`` a number.
         One that a webhook names and the setup lacks is made up.
         """
-        given = {Ref.of(obj): obj for obj in self.objects if Ref.of(obj)[:2] == ("", "Service")}
+        declared = {Ref.from_object(obj): obj for obj in self.objects if Ref.from_object(obj)[:2] == ("", "Service")}
         labels = ((self.template.get("metadata") or {}).get("labels") or {}).items()
         services = {
             ref: obj
-            for ref, obj in given.items()
+            for ref, obj in declared.items()
             if (selector := obj["spec"].get("selector")) and selector.items() <= labels
         }
         for config in (config for obj in self.objects for config in client_configs(obj) if config.get("service")):
             named = config["service"]
             ref = Ref("", "Service", named["namespace"], named["name"])
             spec = {"ports": [{"port": named.get("port") or 443, "targetPort": _WEBHOOK_PORT}]}
-            services[ref] = given.get(ref) or {**_new("Service", ref.namespace, ref.name), "spec": spec}
+            services[ref] = declared.get(ref) or {**_new("Service", ref.namespace, ref.name), "spec": spec}
         return {ref: self._with_port_numbers(service) for ref, service in services.items()}
 
     def _with_port_numbers(self, service: Object) -> Object:
@@ -153,8 +153,10 @@ class Setup:
             volume = volumes.get(mount["name"], {})
             path = Path("/", mount["mountPath"])
             if source := volume.get("secret") or volume.get("configMap"):
-                kind, name = ("Secret", "secretName") if "secret" in volume else ("ConfigMap", "name")
-                ref = Ref("", kind, self.operator_namespace, source[name])
+                if "secret" in volume:
+                    ref = Ref("", "Secret", self.operator_namespace, source["secretName"])
+                else:
+                    ref = Ref("", "ConfigMap", self.operator_namespace, source["name"])
                 items = {item["key"]: item["path"] for item in source.get("items") or ()}
                 mounts.append(Mount(path, ref, items, mount.get("subPath", "")))
             elif "emptyDir" in volume:
@@ -177,8 +179,8 @@ class Setup:
         values: dict[str, str] = {}
         for source in self.container.get("envFrom") or ():
             for key, kind in (("secretRef", "Secret"), ("configMapRef", "ConfigMap")):
-                found = data(kind, source[key]["name"]) if key in source else {}
-                values |= {source.get("prefix", "") + name: value for name, value in found.items()}
+                variables = data(kind, source[key]["name"]) if key in source else {}
+                values |= {source.get("prefix", "") + name: value for name, value in variables.items()}
         for variable in self.container.get("env") or ():
             source = variable.get("valueFrom") or {}
             value = fields.get(source.get("fieldRef", {}).get("fieldPath")) if source else variable.get("value", "")
@@ -195,9 +197,9 @@ class Setup:
         ``certificate`` (``tls.crt``, ``tls.key``, ``ca.crt``), which also fills the Secrets that cert-manager would.
         ``relayed`` Services lead to a process on this machine, and lose their selector.
         """
-        objects = {Ref.of(obj): copy.deepcopy(obj) for obj in self.objects}
+        objects = {Ref.from_object(obj): copy.deepcopy(obj) for obj in self.objects}
         if self.deployment:
-            objects[Ref.of(self.deployment)]["spec"]["replicas"] = 0
+            objects[Ref.from_object(self.deployment)]["spec"]["replicas"] = 0
         for ref, service in self.webhook_services().items() if relayed else ():
             service["spec"].pop("selector", None)
             objects[ref] = service
@@ -222,7 +224,7 @@ class Setup:
 
 def _check_shape(obj: Object) -> None:
     """Raise CheckError unless an object has the fields that are read before the API server has validated it."""
-    shape = _SHAPES.get(Ref.of(obj)[:2], {})
+    shape = _SHAPES.get(Ref.from_object(obj)[:2], {})
     if problem := mismatch(obj, shape) or next(_missing(obj, shape, ""), ""):
         raise CheckError(f"in the setup, {obj['kind']} {meta.name(obj)}: {problem}")
 

@@ -40,7 +40,7 @@ class Target(NamedTuple):
     api_version: str = ""
 
     @classmethod
-    def of(cls, obj: Object) -> "Target":
+    def from_object(cls, obj: Object) -> "Target":
         return cls(obj["kind"], meta.name(obj), meta.namespace(obj), obj["apiVersion"])
 
     def __str__(self) -> str:
@@ -49,7 +49,7 @@ class Target(NamedTuple):
 
 @dataclass
 class Change:
-    """One request. ``body`` is the object to apply, a merge patch, or the sample that ``update`` changes as it sees fit.
+    """One request. ``body`` is the object to apply, a merge patch, or the sample from which ``update`` derives an edit.
 
     ``edit`` is the JSON patch that the first run chose for an ``update``, and that all others repeat.
     """
@@ -66,12 +66,12 @@ class Step(NamedTuple):
 
 
 def applying(objects: Sequence[Object]) -> list[Change]:
-    """Return the changes that apply objects, with Namespaces and CRDs first. A ``generateName`` becomes a fixed name."""
+    """Return the changes that apply objects, Namespaces and CRDs first. A ``generateName`` becomes a fixed name."""
     changes = []
     for number, obj in enumerate(objects):
         if not obj["metadata"].get("name"):
             obj = {**obj, "metadata": {**obj["metadata"], "name": f"{obj['metadata']['generateName']}{number}"}}
-        changes.append(Change("apply", Target.of(obj), obj))
+        changes.append(Change("apply", Target.from_object(obj), obj))
     return sorted(changes, key=lambda change: change.target.kind not in ("Namespace", "CustomResourceDefinition"))
 
 
@@ -109,8 +109,8 @@ def edits(sample: Object) -> list[Object]:
         elif isinstance(value, str) and (path[0] == "data" or _TEXT.fullmatch(key)):
             ranked.append((2, path, str(int(value) + 1) if re.fullmatch(r"[0-9]{1,9}", value) else _other_text(value)))
     ranked.sort(key=lambda edit: (edit[0], len(edit[1])))
-    found = [{"op": "replace", "path": _pointer(path), "value": value} for _, path, value in ranked[:8]]
-    return [*found, {"op": "add", "path": _pointer(("metadata", "labels", _UPDATE_LABEL)), "value": "true"}]
+    replacements = [{"op": "replace", "path": _pointer(path), "value": value} for _, path, value in ranked[:8]]
+    return [*replacements, {"op": "add", "path": _pointer(("metadata", "labels", _UPDATE_LABEL)), "value": "true"}]
 
 
 def _other_text(text: str) -> str:
@@ -133,14 +133,14 @@ def _pointer(path: Sequence[str | int]) -> str:
 class User:
     """Performs changes as the cluster's administrator, in ``namespace`` unless they name another.
 
-    A refusal is final after ``patience`` seconds, since a webhook may need a moment to learn of an earlier change.
+    A refusal is final after ``retry_seconds`` seconds, since a webhook may need a moment to learn of an earlier change.
     """
 
-    def __init__(self, observer: Observer, namespace: str, patience: float) -> None:
+    def __init__(self, observer: Observer, namespace: str, retry_seconds: float) -> None:
         self._observer = observer
         self._client = observer.client
         self._namespace = namespace
-        self._patience = patience
+        self._retry_seconds = retry_seconds
 
     async def perform(self, change: Change, check: Callable[[], None] = lambda: None) -> Ref:
         """Make the change, and return the object's name. Calls ``check`` before each retry. Raises StepRefused."""
@@ -159,7 +159,7 @@ class User:
                 return await send()
             except ApiError as error:
                 is_unreachable = error.code >= 500 and "webhook" in error.message
-                if time.monotonic() > began + (_WEBHOOK_TIMEOUT if is_unreachable else self._patience):
+                if time.monotonic() > began + (_WEBHOOK_TIMEOUT if is_unreachable else self._retry_seconds):
                     raise
             await asyncio.sleep(0.2)
             check()
@@ -201,7 +201,7 @@ class User:
     async def _resource(self, target: Target) -> ApiResource:
         """Find the target's resource. A kind whose CRD exists is waited for, since it is served a moment later."""
         deadline = time.monotonic() + _WEBHOOK_TIMEOUT
-        while not (found := self._served(target)):
+        while not (resource := self._served(target)):
             await self._observer.recorder.catch_up()
             if not self._is_defined(target) or time.monotonic() > deadline:
                 where = f" in {target.api_version}" if target.api_version else ""
@@ -210,7 +210,7 @@ class User:
                 )
             await asyncio.sleep(0.05)
             await self._observer.discover()
-        return found
+        return resource
 
     def _served(self, target: Target) -> ApiResource | None:
         word, _, group = target.kind.lower().partition(".")

@@ -64,9 +64,9 @@ class Testbed:
 
         def start() -> None:
             self._cluster = temporary.start(options, Progress(quiet=True))
-            self._cleanup.push_async_callback(_to_the_end, self._cluster.stop)
+            self._cleanup.push_async_callback(_run_uninterrupted, self._cluster.stop)
 
-        await _to_the_end(start)
+        await _run_uninterrupted(start)
 
     async def set_up(self) -> None:
         """Apply the setup, prepare the operator's surroundings, and remember this state for ``reset``."""
@@ -93,12 +93,12 @@ class Testbed:
                 self.host = Host(plan.setup, plan.command, folder, own_network=not plan.host_network)
                 self._cleanup.push_async_callback(self.host.close)
 
-            await _to_the_end(isolate)
+            await _run_uninterrupted(isolate)
             assert self.host
             await self.host.prepare(self.observer, certificate)
             self.operator = self.host.operator
         else:
-            await _to_the_end(partial(_pod.load_images, home, plan.setup))
+            await _run_uninterrupted(partial(_pod.load_images, home, plan.setup))
             pod = _pod.OperatorPod(home, self.observer, plan.setup)
             self.operator = pod
             await pod.prepare()
@@ -134,7 +134,7 @@ class Testbed:
 
 
 class Pool:
-    """Lends testbeds, and starts another while all are in use, up to ``size``. ``warn`` gets what the user should know."""
+    """Lends testbeds, and starts another while all are in use, up to ``size``. ``warn`` shows the user a warning."""
 
     def __init__(self, plan: Plan, size: int, warn: Callable[[str], None]) -> None:
         self._plan = plan
@@ -142,7 +142,7 @@ class Pool:
         self._size = 1 if plan.host_network else size
         self._all: list[Testbed] = []
         self._idle: list[Testbed] = []
-        self._places = asyncio.Semaphore(1)
+        self._slots = asyncio.Semaphore(1)
         self._starting = asyncio.Lock()
 
     @contextlib.asynccontextmanager
@@ -154,7 +154,7 @@ class Pool:
             yield bed
         finally:
             self._idle.append(bed)
-            self._places.release()
+            self._slots.release()
 
     async def run(self, work: Callable[[Testbed], Awaitable[_T]]) -> _T:
         """Do a run on a testbed. Repeat it if the operator chose a random port, and this machine had it in use."""
@@ -170,7 +170,7 @@ class Pool:
 
     async def _acquire(self) -> Testbed:
         while True:
-            await self._places.acquire()
+            await self._slots.acquire()
             try:
                 return self._idle.pop() if self._idle else await self._start()
             except ClusterError as error:  # its place stays taken
@@ -178,7 +178,7 @@ class Pool:
                     raise
                 self._warn(f"going on with fewer clusters, since another did not start: {error}")
             except asyncio.CancelledError:
-                self._places.release()
+                self._slots.release()
                 raise
 
     async def _start(self) -> Testbed:
@@ -191,11 +191,11 @@ class Pool:
             if bed.host and bed.host.isolation_problem:
                 self._size = 1
                 self._warn(
-                    f"{bed.host.isolation_problem}. So one copy of the operator runs at a time, on this machine's ports, "
-                    "and without its Deployment's volumes"
+                    f"{bed.host.isolation_problem}. So one copy of the operator runs at a time, on this machine's "
+                    "ports, and without its Deployment's volumes"
                 )
             for _ in range(self._size - 1):
-                self._places.release()
+                self._slots.release()
         return bed
 
     async def close(self) -> None:
@@ -204,7 +204,7 @@ class Pool:
             self._warn(f"cleaning up failed: {error}")
 
 
-async def _to_the_end(work: Callable[[], _T]) -> _T:
+async def _run_uninterrupted(work: Callable[[], _T]) -> _T:
     """Run blocking work in a thread. A cancellation waits for it, so that what it makes can be removed."""
     future = asyncio.ensure_future(asyncio.to_thread(work))
     try:

@@ -31,7 +31,9 @@ class Expectation:
         self.baseline = Baseline([observation.checkpoints for observation in observations])
         self.watches = frozenset.intersection(*(observation.watches for observation in observations))
         self.panics = {panic for observation in observations for panic in observation.panics}
-        self.pauses = [max(each) for each in zip(*(observation.pauses for observation in observations), strict=False)]
+        self.pauses = [
+            max(step_pauses) for step_pauses in zip(*(observation.pauses for observation in observations), strict=False)
+        ]
 
 
 @dataclass
@@ -55,18 +57,18 @@ class Outcome:
         """Return what is wrong by today's baseline. Damage that is beyond repair stands alone, since the run did not
         wait for the rest to heal.
         """
-        found = _differences(baseline, self.point, self.step, self.checkpoint) if self.checkpoint else []
-        found = [*self.failures, *found]
-        return [difference for difference in found if not difference.can_heal] or found
+        differences = _differences(baseline, self.point, self.step, self.checkpoint) if self.checkpoint else []
+        differences = [*self.failures, *differences]
+        return [difference for difference in differences if not difference.can_heal] or differences
 
 
 def _differences(baseline: Baseline, point: Point | None, step: int, checkpoint: Checkpoint) -> list[Difference]:
     fault = point.fault if point else ""
-    found = baseline.differences(step, checkpoint, saw_all=not fault.startswith("unseen"))
+    differences = baseline.differences(step, checkpoint, saw_all=not fault.startswith("unseen"))
     if point and fault == "unseen-until-next" and step == point.step + 1:
         # The deletions of two steps have run together.
-        return [difference for difference in found if difference.what != "recreated"]
-    return found
+        return [difference for difference in differences if difference.category != "recreated"]
+    return differences
 
 
 class Trial:
@@ -123,7 +125,7 @@ class Trial:
     def _differences(self, step: int, checkpoint: Checkpoint) -> list[Difference]:
         assert self._expectation
         return _differences(
-            self._expectation.baseline, self._point if self._injector.struck else None, step, checkpoint
+            self._expectation.baseline, self._point if self._injector.has_injected else None, step, checkpoint
         )
 
     # -- without a fault --
@@ -132,14 +134,14 @@ class Trial:
         """Run the steps up to ``last`` undisturbed, or until a deletion is stuck for ``timeout`` seconds. ``linger``
         waits that long after the last step in any case. Raises CheckError.
         """
-        seen = Observation(self._injector.trace)
+        observation = Observation(self._injector.trace)
         async with self._running():
             for step in range(last + 1):
                 try:
                     await self._perform(step)
                     checkpoint = await self._reach(step)
                     if self._expectation is None:
-                        seen.idle.append(Idle(self._run.idle_requests, self._run.idle_seconds))
+                        observation.idle.append(Idle(self._run.idle_requests, self._run.idle_seconds))
                     if linger and step == last:
                         checkpoint = await self._run.rest(timeout)
                     elif self._is_stuck(checkpoint):
@@ -150,15 +152,15 @@ class Trial:
                     raise CheckError(await self._refusal(step, error)) from None
                 except OperatorFailed as error:
                     raise CheckError(f"without any fault, in {self._plan.titles[step]}, {error}") from None
-                seen.add(checkpoint, self._run.longest_pause, self._applied, self._deleted)
+                observation.add(checkpoint, self._run.longest_pause, self._applied, self._deleted)
                 if step == 0:
-                    seen.watches = frozenset(+self._injector.watches)
+                    observation.watches = frozenset(+self._injector.watches)
                 if self._is_stuck(checkpoint):
                     break
-        seen.exits = self._run.exits[:]
-        seen.panics = self._run.panics
-        seen.output = await self._run.output_tail()
-        return seen
+        observation.exits = self._run.exits[:]
+        observation.panics = self._run.panics
+        observation.output = await self._run.output_tail()
+        return observation
 
     def _is_stuck(self, checkpoint: Checkpoint) -> bool:
         return not self._deleted.isdisjoint(stuck_finalizers(checkpoint))
@@ -180,9 +182,9 @@ class Trial:
             try:
                 await self._disturb(outcome, self._expectation.baseline, patience)
             except (StepRefused, OperatorFailed) as error:
-                outcome.status = "wrong" if self._injector.struck else "undisturbed"
+                outcome.status = "wrong" if self._injector.has_injected else "undisturbed"
                 outcome.failures.append(Difference("failure", "", type(error).__name__, str(error).partition("\n")[0]))
-        for panic in sorted(self._run.panics - self._expectation.panics) if self._injector.struck else ():
+        for panic in sorted(self._run.panics - self._expectation.panics) if self._injector.has_injected else ():
             outcome.status = "wrong"
             outcome.failures.append(Difference("failure", "", panic, f"the operator panicked: {panic}"))
         outcome.waited_in = self._waited_in
@@ -196,23 +198,26 @@ class Trial:
             await self._perform(step)
             if point.fault.startswith("unseen") and step >= point.step and await self._stays_blind(step, point):
                 continue
-            checkpoint = await self._judge(step, patience)
+            checkpoint = await self._final_state(step, patience)
             if point.fault == "stale" and not self._differences(step, checkpoint):
-                checkpoint = await self._travel_back(step, point, patience) or checkpoint
+                checkpoint = await self._restart_on_stale_view(step, point, patience) or checkpoint
             if self._differences(step, checkpoint):
-                outcome.status = "wrong" if self._injector.struck else "undisturbed"
+                outcome.status = "wrong" if self._injector.has_injected else "undisturbed"
                 outcome.checkpoint = checkpoint
-                if not self._injector.struck:
+                if not self._injector.has_injected:
                     baseline.learn(step, checkpoint)
                 return
-            if step == max(point.step, point.restart) and not self._injector.struck:
+            if step == max(point.step, point.restart) and not self._injector.has_injected:
                 break
-        outcome.status = "passed" if self._injector.struck else "not reached"
+        outcome.status = "passed" if self._injector.has_injected else "not reached"
 
-    async def _judge(self, step: int, patience: Patience) -> Checkpoint:
+    async def _final_state(self, step: int, patience: Patience) -> Checkpoint:
+        """Return the state after a step. If it is wrong but could heal, wait for as long as ``patience`` allows."""
         checkpoint = await self._reach(step)
         differences = self._differences(step, checkpoint)
-        can_heal = self._injector.struck and differences and all(each.can_heal for each in differences)
+        can_heal = (
+            self._injector.has_injected and differences and all(difference.can_heal for difference in differences)
+        )
         if can_heal and (seconds := patience(step, differences)):
             self._waited_in = step
             return await self._reach(step, seconds)
@@ -226,15 +231,15 @@ class Trial:
         if injector.released.is_set():
             return False
         checkpoint = await self._run.rest(
-            self._plan.settle, lambda checkpoint: injector.struck or not self._differences(step, checkpoint)
+            self._plan.settle, lambda checkpoint: injector.has_injected or not self._differences(step, checkpoint)
         )
         is_first = point.fault == "unseen-until-next" and step == point.step
-        if injector.struck and is_first and self._deleted.isdisjoint(checkpoint.objects):
+        if injector.has_injected and is_first and self._deleted.isdisjoint(checkpoint.objects):
             return True
         injector.released.set()
         return False
 
-    async def _travel_back(self, step: int, point: Point, patience: Patience) -> Checkpoint | None:
+    async def _restart_on_stale_view(self, step: int, point: Point, patience: Patience) -> Checkpoint | None:
         """If it is time, restart the operator onto the point's old view, let it catch up, and return the state."""
         injector = self._injector
         if step == point.step and point.action is None:
@@ -247,4 +252,4 @@ class Trial:
         await self._run.rest(min(_STALE_QUIET, self._plan.settle))
         injector.is_stale = False
         injector.released.set()
-        return await self._judge(step, patience)
+        return await self._final_state(step, patience)

@@ -10,7 +10,8 @@
 - :mod:`testing.cluster`: the class behind the ``cluster`` fixture
 - :mod:`testing.objects`: applies, reads and waits for objects
 - :mod:`testing.report`: the cluster diagnostics attached to a failed test
-- :mod:`testing.faults`: ``cluster.faults``, with :mod:`testing.crashpoints`; :mod:`testing.faultrun` is ``--mk8s-faults``
+- :mod:`testing.faults`: ``cluster.faults``, which explores crashes with :mod:`operatorcheck.crashpoints`
+- :mod:`testing.faultrun`: what ``--mk8s-faults`` does around each test
 - :mod:`testing.clients`: preconfigured third-party clients
 """
 

@@ -48,8 +48,8 @@ class KubectlError(AssertionError):
     """kubectl exited with a non-zero code. The message includes its output."""
 
     def __init__(self, arguments: tuple[str, ...], done: "subprocess.CompletedProcess[str]") -> None:
-        said = (done.stderr.strip() or done.stdout.strip())[-4000:]
-        super().__init__(f"kubectl {' '.join(arguments)} ended with exit code {done.returncode}:\n{said}")
+        output = (done.stderr.strip() or done.stdout.strip())[-4000:]
+        super().__init__(f"kubectl {' '.join(arguments)} ended with exit code {done.returncode}:\n{output}")
         self.returncode = done.returncode
         self.stdout = done.stdout
         self.stderr = done.stderr
@@ -68,7 +68,7 @@ class Cluster:
 
     ``nodes``, ``runtime``, ``etcd``, ``apiservers`` and ``config`` are as for ``mk8s up``. With ``context``, it
     instead connects to that context of your kubeconfig and starts or removes nothing. The ``namespace`` attribute is
-    the default namespace. ``faults`` starts it for fault injection. All methods block, and may be called from any thread.
+    the default namespace. ``faults`` starts it for fault injection. All methods block, and any thread may call them.
 
     On macOS, where no container runs, the default node is a hollow one.
     """
@@ -159,7 +159,7 @@ class Cluster:
         return self._background.run(self.objects.wait_for(reference, condition, namespace or self.namespace, timeout))
 
     def why(self, reference: str, namespace: str = "") -> Diagnosis:
-        """Return what ``mk8s why`` says about an object such as ``deployment/web``: ``healthy``, ``findings``, ``text()``."""
+        """Diagnose an object such as ``deployment/web``, as ``mk8s why`` does. See ``healthy`` and ``text()``."""
         __tracebackhide__ = True
         return self._background.run(self.objects.why(reference, namespace or self.namespace))
 
@@ -194,15 +194,15 @@ class Cluster:
         background.
         """
         readable = re.sub(r"[^a-z0-9]+", "-", name.lower()).strip("-")[:40].strip("-") or "test"
-        made = f"{readable}-{secrets.token_hex(3)}"
-        before = self.namespace
-        self._background.run(self._make_namespace(made))
-        self.namespace = made
+        unique_name = f"{readable}-{secrets.token_hex(3)}"
+        previous = self.namespace
+        self._background.run(self._make_namespace(unique_name))
+        self.namespace = unique_name
         try:
-            yield made
+            yield unique_name
         finally:
-            self.namespace = before
-            self._background.spawn(self.client.resource("v1", "namespaces").delete(made))
+            self.namespace = previous
+            self._background.spawn(self.client.resource("v1", "namespaces").delete(unique_name))
 
     async def _make_namespace(self, name: str) -> None:
         """Create a namespace and its default ServiceAccount, so that pods need not wait for the controller to create
@@ -220,10 +220,10 @@ class Cluster:
     @property
     def environment(self) -> dict[str, str]:
         """The current environment plus the variables that point kubectl and ``mk8s`` at this cluster."""
-        return {**os.environ, **self._names}
+        return {**os.environ, **self._cluster_variables}
 
     @property
-    def _names(self) -> dict[str, str]:
+    def _cluster_variables(self) -> dict[str, str]:
         return self.own.environment if self.own else {"KUBECONFIG": str(self.kubeconfig)}
 
     def kubectl(self, *arguments: str, input: str = "", timeout: float = 120.0) -> str:
@@ -231,32 +231,32 @@ class Cluster:
         __tracebackhide__ = True
         program = shutil.which("kubectl")
         command, variables = ([program], self.environment) if program else self._mk8s()
-        done = subprocess.run(
+        process = subprocess.run(
             [*command, f"--namespace={self.namespace}", *arguments],
             input=input, capture_output=True, text=True, timeout=timeout, env=variables, check=False,
         )  # fmt: skip
-        if done.returncode:
-            raise KubectlError(arguments, done)
-        return done.stdout
+        if process.returncode:
+            raise KubectlError(arguments, process)
+        return process.stdout
 
     def _mk8s(self) -> tuple[Names, dict[str, str]]:
         """Return the command prefix and the environment that run ``mk8s`` against this cluster."""
-        return [sys.executable, "-P", "-m", "minik8s"], {**environment(), **self._names}
+        return [sys.executable, "-P", "-m", "minik8s"], {**environment(), **self._cluster_variables}
 
     @contextlib.contextmanager
     def port_forward(self, target: str, port: int | str) -> Iterator[int]:
-        """Forward a local port to ``service/web`` or ``pod/web-0`` for the duration of the block, and yield its number."""
+        """Forward a local port to ``service/web`` or ``pod/web-0`` during the block, and yield its number."""
         command, variables = self._mk8s()
         command += ["port-forward", f"--namespace={self.namespace}", target, f":{port}"]
         output: Any = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
         with subprocess.Popen(command, env=variables, **output) as process:
             try:
                 assert process.stdout
-                said = process.stdout.readline()
-                found = re.match(r"Forwarding from 127\.0\.0\.1:(\d+)", said)
-                if not found:
-                    raise ClusterError(f"cannot forward to {target}: {said}{process.stdout.read()}")
-                yield int(found[1])
+                first_line = process.stdout.readline()
+                match = re.match(r"Forwarding from 127\.0\.0\.1:(\d+)", first_line)
+                if not match:
+                    raise ClusterError(f"cannot forward to {target}: {first_line}{process.stdout.read()}")
+                yield int(match[1])
             finally:
                 process.terminate()
 
@@ -286,12 +286,12 @@ class Cluster:
         """
         self._image("build", str(folder), f"--tag={tag}", f"--from={base}", f"--to={to}", f"--cmd={cmd}")
 
-    def _image(self, what: str, *arguments: str) -> None:
+    def _image(self, subcommand: str, *arguments: str) -> None:
         command, variables = self._mk8s()
-        command += ["image", what, f"--name={self.home.name}", *arguments]
-        done = subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
-        if done.returncode:
-            raise ClusterError(f"image {what} {arguments[0]}: {done.stderr.strip()}")
+        command += ["image", subcommand, f"--name={self.home.name}", *arguments]
+        process = subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
+        if process.returncode:
+            raise ClusterError(f"image {subcommand} {arguments[0]}: {process.stderr.strip()}")
 
     # -- processes --
 
@@ -301,14 +301,14 @@ class Cluster:
         return [name for name in self.home.processes_recorded() if name not in ("guard", "supervisor")]
 
     def kill(self, component: str, number: int = signal.SIGKILL) -> int:
-        """Send a signal to a cluster component and return its pid. The supervisor restarts a killed component shortly."""
+        """Send a signal to a cluster component and return its pid. The supervisor soon restarts a killed one."""
         record = pidfile.load(self.home.run / f"{component}.pid") if component in self.components else None
         if record is None or not record.kill(number):
             raise ClusterError(f"{component} is not running; the components are {', '.join(self.components)}")
         return record.pid
 
     def status(self) -> Status:
-        """Return what ``mk8s status`` shows: the ``processes``, the ``nodes``, and whether all of them are ``healthy``."""
+        """Return what ``mk8s status`` shows: the ``processes``, the ``nodes``, and whether all are ``healthy``."""
         return self._background.run(collect(self.home))
 
     def reboot(self, node: str) -> None:

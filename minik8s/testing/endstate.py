@@ -19,7 +19,7 @@ _MASKS = (
 
 
 def render(objects: Iterable[Object]) -> str:
-    """Return the objects as sorted YAML documents. A generated name becomes its prefix and ``*``, wherever it occurs."""
+    """Return the objects as sorted YAML documents. Every generated name is replaced by its prefix and ``*``."""
     objects = list(objects)
     generated = {
         obj["metadata"]["name"]: f"{prefix}*"

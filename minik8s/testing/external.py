@@ -15,18 +15,19 @@ def kubeconfig(context: str, folder: Path) -> Path:
     is unknown.
     """
     paths = [path for path in os.environ.get("KUBECONFIG", "").split(os.pathsep) if path]
-    whole = merged([path for path in paths or [os.path.expanduser("~/.kube/config")] if os.path.exists(path)])
-    known = {entry["name"]: entry for entry in whole["contexts"]}
-    if context not in known:
-        raise ClusterError(f"your kubeconfig has no context {context!r} (it has: {', '.join(known) or 'none'})")
-    chosen = known[context]["context"]
+    paths = paths or [os.path.expanduser("~/.kube/config")]
+    config = merged([path for path in paths if os.path.exists(path)])
+    contexts = {entry["name"]: entry for entry in config["contexts"]}
+    if context not in contexts:
+        raise ClusterError(f"your kubeconfig has no context {context!r} (it has: {', '.join(contexts) or 'none'})")
+    chosen = contexts[context]["context"]
     document = {
         "apiVersion": "v1",
         "kind": "Config",
         "current-context": context,
-        "contexts": [known[context]],
-        "clusters": [entry for entry in whole["clusters"] if entry["name"] == chosen["cluster"]],
-        "users": [entry for entry in whole["users"] if entry["name"] == chosen.get("user")],
+        "contexts": [contexts[context]],
+        "clusters": [entry for entry in config["clusters"] if entry["name"] == chosen["cluster"]],
+        "users": [entry for entry in config["users"] if entry["name"] == chosen.get("user")],
     }
     target = folder / "kubeconfig"
     write(target, orjson.dumps(document))

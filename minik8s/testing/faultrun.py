@@ -52,7 +52,7 @@ class FaultRun:
             return 0
 
     def report(self, path: str) -> str:
-        """Describe the injected faults and how to repeat them. ``path`` is the test as the command line would name it."""
+        """Describe the injected faults and how to repeat them. ``path`` names the test on pytest's command line."""
         flags = [] if self._seed is None else [f"--mk8s-faults={self._seed}"]
         flags += ["--mk8s-fault-targets=components"] if self._components else []
         command = shlex.join(["pytest", *flags, path])

@@ -7,8 +7,8 @@ from typing import Any
 
 from minik8s.cluster.apifaults import FaultClient, InjectedFault
 from minik8s.kubeclient import ApiError
+from minik8s.operatorcheck.crashpoints import CrashPoint, ExploredCluster, Explorer
 from minik8s.testing.background import BackgroundLoop
-from minik8s.testing.crashpoints import CrashPoint, ExploredCluster, Explorer
 from minik8s.testing.objects import NotInTime
 
 #: The User-Agents of what a test sets up and checks with: the ``cluster`` fixture, kubectl and ``mk8s``.
@@ -40,8 +40,8 @@ class FaultRule:
         deadline = time.monotonic() + timeout
         while not self.fired:
             if time.monotonic() > deadline:
-                given = ", ".join(f"{key}={value!r}" for key, value in self._rule.items() if value)
-                raise NotInTime(f"not within {timeout:g} s: nothing matched the rule {given}")
+                criteria = ", ".join(f"{key}={value!r}" for key, value in self._rule.items() if value)
+                raise NotInTime(f"not within {timeout:g} s: nothing matched the rule {criteria}")
             time.sleep(0.02)
 
     def release(self) -> None:
@@ -108,7 +108,7 @@ class Faults:
         return self._add("timeout", kind, match)
 
     def random(self, seed: int | str, *, components: bool = False) -> None:
-        """Inject all of these faults at random, in place of any rules. ``components`` aims them at the cluster's own."""
+        """Inject all of these faults at random, in place of any rules. ``components`` targets the cluster's own."""
         self._run(self._client.configure(str(seed), _TEST_TOOLS, "components" if components else "programs"))
 
     def clear(self) -> None:

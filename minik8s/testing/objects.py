@@ -65,13 +65,13 @@ class Objects:
         for obj in objects:
             resource = await self._resource_of(obj)
             meta = obj.get("metadata") or {}
-            where = resource.in_namespace(meta.get("namespace") or namespace)
+            scope = resource.in_namespace(meta.get("namespace") or namespace)
             if "name" not in meta and "generateName" in meta:
-                applied.append(await resource.at(self.client).create(obj, where))
+                applied.append(await resource.at(self.client).create(obj, scope))
                 continue
             patch = resource.at(self.client).patch
             applied.append(
-                await patch(meta["name"], obj, where, content_type=APPLY_PATCH, field_manager=FIELD_MANAGER, force=True)
+                await patch(meta["name"], obj, scope, content_type=APPLY_PATCH, field_manager=FIELD_MANAGER, force=True)
             )
         for obj in objects:
             if obj["kind"] == _CRD:
@@ -93,9 +93,9 @@ class Objects:
         api_version = obj.get("apiVersion", "")
         kind = obj.get("kind", "")
         for _ in range(2):
-            found = await self._mapper.by_kind(api_version, kind)
-            if found:
-                return found
+            resource = await self._mapper.by_kind(api_version, kind)
+            if resource:
+                return resource
             # the kind may have been defined since the last discovery
             self._mapper = RESTMapper(self.client, self._cache)
         raise LookupError(
@@ -146,12 +146,12 @@ class Objects:
         If the condition is ``delete``, return the object as it was last seen.
         """
         resource, name = await self._parse(reference)
-        where = resource.in_namespace(namespace)
+        scope = resource.in_namespace(namespace)
         wait = _Wait(condition)
         try:
-            return await self._watch(resource, name, where, wait, timeout)
+            return await self._watch(resource, name, scope, wait, timeout)
         except TimeoutError:
-            raise NotInTime(await self._timeout_message(resource, reference, where, wait, timeout)) from None
+            raise NotInTime(await self._timeout_message(resource, reference, scope, wait, timeout)) from None
 
     async def _watch(
         self, resource: ApiResource, name: str, namespace: str | None, wait: "_Wait", timeout: float
@@ -184,12 +184,14 @@ class Objects:
         obj = {"apiVersion": resource.api_version, "kind": resource.kind, **wait.last}
         lines += ["why:", _indented((await diagnose(self.client, obj)).text())]
         lines += ["it was:", _indented(as_yaml(concealed(obj)))]
-        events = await events_about(_ClientSession(self.client), obj)  # type: ignore[arg-type]  # it needs the client alone
+        events = await events_about(_ClientSession(self.client), obj)  # type: ignore[arg-type]
         lines += ["its events:", *(f"  {format_event(event)}" for event in events)] if events else ["it has no events"]
         return "\n".join(lines)
 
 
 class _ClientSession:
+    """Stands in for the CLI's session where only its client is used."""
+
     def __init__(self, client: Client) -> None:
         self.client = client
 

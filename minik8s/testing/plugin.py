@@ -1,4 +1,4 @@
-"""The pytest plugin. It is loaded wherever minik8s is installed, so it imports nothing until a test requests a cluster."""
+"""The pytest plugin. Every pytest run loads it, so it imports nothing until a test requests a cluster."""
 
 import os
 import sys
@@ -15,14 +15,14 @@ if TYPE_CHECKING:
     from minik8s.testing.faultrun import FaultRun
 
 #: The keyword arguments of ``@pytest.mark.cluster``.
-_SHAPE = ("nodes", "runtime", "etcd", "apiservers", "config", "hollow_nodes", "faults")
+_MARKER_ARGUMENTS = ("nodes", "runtime", "etcd", "apiservers", "config", "hollow_nodes", "faults")
 _MARKER = (
     "cluster(nodes=1, runtime='native', etcd=1, apiservers=1, config='', hollow_nodes=0, faults=False): "
     "the configuration of this test's cluster fixture"
 )
 
 #: The kubeconfig of the cluster that the ``cluster`` fixture currently provides.
-_named = pytest.StashKey[str]()
+_current_kubeconfig = pytest.StashKey[str]()
 _fault_run: "pytest.StashKey[FaultRun]" = pytest.StashKey()
 
 
@@ -47,12 +47,13 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--mk8s-fault-targets",
         choices=("programs", "components"),
         default="programs",
-        help="who gets the random faults: the programs under test, or the cluster's own components, which are also paused",
+        help="who gets the random faults: the programs under test, or the cluster's own components, "
+        "which are also paused",
     )
 
 
 def pytest_load_initial_conftests(args: list[str]) -> None:
-    """Give a bare ``--mk8s-faults`` its seed, so that it does not take a following path for one and all workers agree."""
+    """Give a bare ``--mk8s-faults`` a seed, so that all workers agree and a following path is not taken for one."""
     if "--mk8s-faults" in args:
         seed = os.environ.setdefault("MK8S_FAULT_SEED", str(int.from_bytes(os.urandom(3))))
         args[:] = [f"--mk8s-faults={seed}" if word == "--mk8s-faults" else word for word in args]
@@ -67,25 +68,25 @@ def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> Non
     """Say how many faults struck in a run with ``--mk8s-faults``, and why if none did. On macOS, say that pods were
     hollow.
     """
-    reports = [report for some in terminalreporter.stats.values() for report in some]
+    reports = [report for category in terminalreporter.stats.values() for report in category]
     if any(getattr(report, "mk8s_hollow", False) for report in reports):
         terminalreporter.write_line(
             "minik8s: containers need Linux, so the nodes were hollow: their pods ran no program"
         )
     if (seed := _seed(config)) is None:
         return
-    struck = [count for report in reports if (count := getattr(report, "mk8s_faults", 0))]
-    outcome = f"faults injected: {sum(struck)}; tests that got any: {len(struck)}"
-    if not struck:
+    fault_counts = [count for report in reports if (count := getattr(report, "mk8s_faults", 0))]
+    outcome = f"faults injected: {sum(fault_counts)}; tests that got any: {len(fault_counts)}"
+    if not fault_counts:
         outcome = "no fault was injected; they strike only other programs that use the cluster fixture's cluster"
     terminalreporter.write_line(f"minik8s: --mk8s-faults={seed}: {outcome}")
 
 
 def _seed(config: pytest.Config) -> int | None:
-    given = config.getoption("--mk8s-faults")
-    if given is not None and not (given.isascii() and given.isdigit()):
-        raise pytest.UsageError(f"--mk8s-faults: the seed must be a whole number, not {given!r}")
-    return None if given is None else int(given)
+    seed = config.getoption("--mk8s-faults")
+    if seed is not None and not (seed.isascii() and seed.isdigit()):
+        raise pytest.UsageError(f"--mk8s-faults: the seed must be a whole number, not {seed!r}")
+    return None if seed is None else int(seed)
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -103,10 +104,10 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     marker = metafunc.definition.get_closest_marker("cluster")
     if marker is None or not marker.kwargs or not uses_cluster_fixture(metafunc.definition):
         return
-    unknown = set(marker.kwargs) - set(_SHAPE)
+    unknown = set(marker.kwargs) - set(_MARKER_ARGUMENTS)
     if unknown:
         raise pytest.UsageError(
-            f"{metafunc.definition.nodeid}: @pytest.mark.cluster takes {', '.join(_SHAPE)}, not {', '.join(unknown)}"
+            f"{metafunc.definition.nodeid}: @pytest.mark.cluster takes {', '.join(_MARKER_ARGUMENTS)}, not {', '.join(unknown)}"
         )
     name = ",".join(f"{key}={os.path.basename(str(value))}" for key, value in sorted(marker.kwargs.items()))
     metafunc.parametrize("cluster", [marker.kwargs], ids=[name], indirect=True, scope="session")
@@ -137,8 +138,8 @@ def _clusters(request: pytest.FixtureRequest) -> "Iterator[Callable[[dict[str, A
         return started[key]
 
     yield get
-    with ThreadPoolExecutor(len(started) or 1) as all_at_once:
-        list(all_at_once.map(Cluster.close, started.values()))
+    with ThreadPoolExecutor(len(started) or 1) as threads:
+        list(threads.map(Cluster.close, started.values()))
 
 
 @pytest.fixture(scope="session")
@@ -148,11 +149,11 @@ def cluster(request: pytest.FixtureRequest, _clusters: "Callable[[dict[str, Any]
     """
     from minik8s.testing import clients
 
-    found = _clusters(getattr(request, "param", {}))
-    request.config.stash[_named] = str(found.kubeconfig)
-    clients.point_at(str(found.kubeconfig))
-    yield found
-    del request.config.stash[_named]
+    running = _clusters(getattr(request, "param", {}))
+    request.config.stash[_current_kubeconfig] = str(running.kubeconfig)
+    clients.point_at(str(running.kubeconfig))
+    yield running
+    del request.config.stash[_current_kubeconfig]
 
 
 @pytest.fixture
@@ -209,7 +210,7 @@ def httpx_client(cluster: "Cluster") -> Any:
 
 
 def uses_cluster_fixture(item: pytest.Item) -> bool:
-    """Return whether a test uses this plugin's ``cluster`` fixture, directly or through an override that requests it."""
+    """Return whether a test uses this plugin's ``cluster`` fixture, directly or through an override."""
     definitions = getattr(getattr(item, "_fixtureinfo", None), "name2fixturedefs", {}).get("cluster", ())
     for definition in reversed(definitions):
         if definition.func.__module__ == __name__:
@@ -227,8 +228,8 @@ def pytest_runtest_protocol(item: pytest.Item) -> Iterator[None]:
     from minik8s.testing import clients
 
     before = os.environ.get("KUBECONFIG")
-    if _named in item.config.stash:  # otherwise the fixture sets it, before its dependents run
-        clients.point_at(item.config.stash[_named])
+    if _current_kubeconfig in item.config.stash:  # otherwise the fixture sets it, before its dependents run
+        clients.point_at(item.config.stash[_current_kubeconfig])
     try:
         return (yield)
     finally:

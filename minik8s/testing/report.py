@@ -1,4 +1,4 @@
-"""Collects diagnostics for a failed test: events, the pods' diagnoses and logs, and the components' warnings and errors."""
+"""Collects diagnostics for a failed test: events, the pods' diagnoses and logs, and the components' errors."""
 
 import datetime
 import re
@@ -47,7 +47,7 @@ class FailureReporter:
         """Return the non-empty report sections as ``(heading, text)``. Never raises, so as not to hide the test's own
         failure.
         """
-        found = []
+        sections = []
         for heading, collect in (
             ("events", self._events),
             ("pods", self._pods),
@@ -59,9 +59,9 @@ class FailureReporter:
             except Exception as error:
                 text = f"unavailable: {type(error).__name__}: {error}"
             if text:
-                where = f" in namespace {self._cluster.namespace}" if heading in ("events", "pods") else ""
-                found.append((f"{heading}{where}", text))
-        return found
+                scope = f" in namespace {self._cluster.namespace}" if heading in ("events", "pods") else ""
+                sections.append((f"{heading}{scope}", text))
+        return sections
 
     def _limitations(self) -> str:
         """Return the host warnings that ``mk8s up`` would print. The plugin starts clusters without printing them."""
@@ -91,9 +91,10 @@ class FailureReporter:
             parts.append(f"--- {diagnosis.text()}")
             containers = (pod.get("status") or {}).get("containerStatuses") or []
             has_run = any("waiting" not in (c.get("state") or {}) or c.get("restartCount") for c in containers)
-            if has_run and not (len(containers) == 1 and any(finding.log for finding in diagnosis.findings)):
-                said = self._cluster.kubectl("logs", name, "--all-containers", f"--tail={_POD_LINES}", timeout=10)
-                parts.append(said.rstrip())
+            is_log_shown = len(containers) == 1 and any(finding.log for finding in diagnosis.findings)
+            if has_run and not is_log_shown:
+                log = self._cluster.kubectl("logs", name, "--all-containers", f"--tail={_POD_LINES}", timeout=10)
+                parts.append(log.rstrip())
         return "\n".join(parts)
 
     def _component_errors(self) -> str:
@@ -102,8 +103,8 @@ class FailureReporter:
             lines = self._cluster.log_file(name).read_bytes()[size:].decode(errors="replace").splitlines()
             first = next((number for number, line in enumerate(lines) if _WARNING_OR_ERROR.match(line)), None)
             if first is not None:
-                loud = [line for line in lines[first:] if not re.match(r"[ID]\d{4} ", line)]
-                parts += [f"--- {name}", *loud[-_COMPONENT_LINES:]]
+                problems = [line for line in lines[first:] if not re.match(r"[ID]\d{4} ", line)]
+                parts += [f"--- {name}", *problems[-_COMPONENT_LINES:]]
         return "\n".join(parts)
 
 

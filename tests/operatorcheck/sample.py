@@ -13,11 +13,12 @@ import os
 import sys
 from collections import Counter
 
-from minik8s.cli.local._stepfile import read_objects
+from minik8s.cli.local._operator import _read_manifests
 from minik8s.operatorcheck._explorer import Explorer
 from minik8s.operatorcheck._points import CLASSES, schedule
 from minik8s.operatorcheck._search import Display, Limits
 from minik8s.operatorcheck._setup import Setup
+from minik8s.operatorcheck._stepfile import read_objects
 from minik8s.operatorcheck._steps import default_steps
 from minik8s.operatorcheck._testbed import Plan
 from tests.testing.faults.sample import COMMAND, PROJECT
@@ -55,7 +56,12 @@ async def explore(bug, choose, jobs):
             task.cancel()
 
     os.environ["PLANTED_BUG"] = bug
-    plan = Plan(Setup(read_objects([SETUP]), "default"), default_steps(read_objects([SAMPLE])), COMMAND, settle=2)
+    plan = Plan(
+        Setup(read_objects([SETUP], _read_manifests), "default"),
+        default_steps(read_objects([SAMPLE], _read_manifests)),
+        COMMAND,
+        settle=2,
+    )
     explorer = Chosen(plan, Limits(jobs, budget=86_400, timeout=5 if bug else 70), Display(len, done, print))
     explorer.choose = choose
     task = asyncio.create_task(explorer.run())

@@ -13,9 +13,9 @@ LOGIN = obj("Secret", "login")
 
 
 def after_deletion(left, written=()):
-    seen = Observation(Trace(created={Ref.of(left): 1}, written=set(map(Ref.of, written))))
+    seen = Observation(Trace(created={Ref.from_object(left): 1}, written=set(map(Ref.from_object, written))))
     seen.add(state(), 0, [], [])
-    seen.add(state(LOGIN, left), 0, [WIDGET, Ref.of(LOGIN)], [WIDGET])
+    seen.add(state(LOGIN, left), 0, [WIDGET, Ref.from_object(LOGIN)], [WIDGET])
     return [finding.is_warning for finding in lasting_findings(seen, 1, "step 1", 70)]
 
 

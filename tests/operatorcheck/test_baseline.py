@@ -16,11 +16,11 @@ def obj(kind, name, metadata=(), **content):
 
 def state(*objects, before=(), deleted=(), written=()):
     def by_ref(found):
-        return {Ref.of(each): Version(each) for each in found}
+        return {Ref.from_object(each): Version(each) for each in found}
 
     now = by_ref(objects)
-    counts = Counter(map(Ref.of, deleted))
-    return Checkpoint(now, by_ref(before), by_ref(deleted) | now, counts, frozenset(map(Ref.of, written)))
+    counts = Counter(map(Ref.from_object, deleted))
+    return Checkpoint(now, by_ref(before), by_ref(deleted) | now, counts, frozenset(map(Ref.from_object, written)))
 
 
 def differences(undisturbed, found, **how):

@@ -3,8 +3,9 @@
 import pytest
 
 from minik8s.cli.__main__ import main
-from minik8s.cli.local._stepfile import read_steps
+from minik8s.cli.local._operator import _read_manifests
 from minik8s.operatorcheck._sandbox import Root
+from minik8s.operatorcheck._stepfile import read_steps
 from minik8s.operatorcheck._steps import Target, default_steps, edits
 
 WIDGET = "{apiVersion: x.io/v1, kind: Widget, metadata: {name: a}}"
@@ -13,7 +14,7 @@ WIDGET = "{apiVersion: x.io/v1, kind: Widget, metadata: {name: a}}"
 @pytest.fixture
 def refusal(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("minik8s.cli.local._operator.Explorer", None)
+    monkeypatch.setattr("minik8s.operatorcheck.command.Explorer", None)
     monkeypatch.setattr("gc.freeze", lambda: None)
     (tmp_path / "a.yaml").write_text(f"---\n{WIDGET}")
 
@@ -83,7 +84,7 @@ def test_a_malformed_setup_object_is_named(refusal, text, message):
 def test_a_step_file_names_objects_and_files_beside_it(tmp_path):
     (tmp_path / "a.yaml").write_text(f"---\n{WIDGET}")
     (tmp_path / "s.yaml").write_text("steps:\n- apply: a.yaml\n- {delete: [wg/a, wg/b], namespace: n1, name: clean up}")
-    apply, delete = read_steps(str(tmp_path / "s.yaml"))
+    apply, delete = read_steps(str(tmp_path / "s.yaml"), _read_manifests)
     assert apply.changes[0].target == Target("Widget", "a", "", "x.io/v1")
     assert delete.name == "clean up"
     assert [change.target for change in delete.changes] == [Target("wg", "a", "n1"), Target("wg", "b", "n1")]

@@ -103,15 +103,15 @@ class Explorer:
         with self._operator_behind_proxy(command, {**self.cluster.environment, **env}):
             writes = self._learn()
             attempts = {number: self._crash(number, writes) for number in _chosen(writes, only)}
-            if not state and any(not each.failure and self._problem(each) for each in attempts.values()):
+            if not state and any(not run.failure and self._problem(run) for run in attempts.values()):
                 self._learn_more()
         points = [
             CrashPoint(number, str(writes[number - 1]) if attempt.was_killed else "", self._problem(attempt))
             for number, attempt in attempts.items()
         ]
-        if wrong := [point for point in points if point.problem]:
-            reports = (_report(point, writes[point.number - 1]) for point in wrong)
-            raise AssertionError(f"{len(wrong)} of {len(points)} crash points end wrong.\n\n" + "\n\n".join(reports))
+        if failed := [point for point in points if point.problem]:
+            reports = (_report(point, writes[point.number - 1]) for point in failed)
+            raise AssertionError(f"{len(failed)} of {len(points)} crash points end wrong.\n\n" + "\n\n".join(reports))
         return points
 
     @contextlib.contextmanager
@@ -136,10 +136,11 @@ class Explorer:
     def _learn(self) -> list[Action]:
         """Learn the expected state, and return the operator's writes."""
         __tracebackhide__ = True
-        attempts = [self._undisturbed() for _ in range(_FIRST_RUNS - bool(self._state))]
+        runs = _FIRST_RUNS - 1 if self._state else _FIRST_RUNS
+        attempts = [self._undisturbed() for _ in range(runs)]
         self._expected = attempts[0].state
         self._baseline = Baseline([[attempt.checkpoint] for attempt in attempts if attempt.checkpoint])
-        writes = common_actions([each.writes for each in attempts], self._baseline.names, self.cluster.namespace)
+        writes = common_actions([run.writes for run in attempts], self._baseline.names, self.cluster.namespace)
         if not writes:
             raise AssertionError("the operator wrote nothing: check `client`, and that the scenario waits for its work")
         return writes
@@ -165,12 +166,15 @@ class Explorer:
         attempt = self._attempt(Point("crash", 0, writes[number - 1]), 0.0)
         if not attempt.was_killed and attempt.checkpoint and self._baseline:
             self._baseline.learn(0, attempt.checkpoint)
-        outcome = "ok" if attempt.was_killed else "not reached"
-        outcome = "WRONG" if self._problem(attempt) else outcome
+        if self._problem(attempt):
+            outcome = "WRONG"
+        else:
+            outcome = "ok" if attempt.was_killed else "not reached"
         print(f"crash point {number} of {len(writes)}, {writes[number - 1]}: {outcome}", file=sys.stderr)
         return attempt
 
     def _attempt(self, point: Point | None, quiet: float) -> _Attempt:
+        """Run the scenario once, with a crash at ``point`` if there is one, and then restore the cluster."""
         self.clear()
         self.run(self._observer.calm())
         names = self._baseline.names if self._baseline else Names()
@@ -189,7 +193,7 @@ class Explorer:
             self.run(run.stop())
             self.clear()
             self.cluster.restore(self._snapshot)
-        attempt.was_killed = run.injector.struck
+        attempt.was_killed = run.injector.has_injected
         return attempt
 
     async def _new_run(self, point: Point | None, options: RunOptions) -> Run:
@@ -214,6 +218,7 @@ class Explorer:
         return f"the scenario failed: {error}\nThe operator's output ends with:\n{self.run(run.output_tail())}"
 
     def _problem(self, attempt: _Attempt) -> str:
+        """Describe how a run failed or ended in an unexpected state. Return an empty string if it ended well."""
         assert self._baseline
         if attempt.failure or attempt.checkpoint is None:
             return attempt.failure
@@ -235,14 +240,14 @@ def _chosen(writes: list[Action], only: str | int | None) -> list[int]:
 
 def _report(point: CrashPoint, action: Action) -> str:
     if point.write:
-        what = f"Killed after write {point.number}, {action}"
+        circumstance = f"Killed after write {point.number}, {action}"
     else:
-        what = f"Without any crash, in a run that never came to '{action}'"
-    return f"{what}: {point.problem}\nTo repeat: pass write={str(action)!r}"
+        circumstance = f"Without any crash, in a run that never came to '{action}'"
+    return f"{circumstance}: {point.problem}\nTo repeat: pass write={str(action)!r}"
 
 
 def _redirected(server: str, proxy: str, folder: Path, word: str) -> str:
-    """Return an argument or a variable that leads to the proxy, if it is the server's URL or names a kubeconfig for it."""
+    """Rewrite an argument or a variable to lead to the proxy, if it has the server's URL or names a kubeconfig."""
     flag, equals, path = word.rpartition("=") if word.startswith("-") else ("", "", word)
     with contextlib.suppress(OSError, ValueError):
         file = Path(path)

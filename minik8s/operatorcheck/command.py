@@ -1,0 +1,208 @@
+"""Runs ``mk8s operator check``: turns the options into a plan, explores it, and writes the reports."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import shlex
+import shutil
+import signal
+import sys
+from collections.abc import Container
+from functools import partial
+from pathlib import Path
+from typing import Protocol
+
+import uvloop
+
+from minik8s.cluster import ClusterError
+from minik8s.cluster.lifecycle.progress import Progress
+from minik8s.componentbase.formats.printable import printable
+from minik8s.componentbase.formats.reader import ReadError
+from minik8s.componentbase.host import system
+from minik8s.kubeclient import ApiError, TransportError
+from minik8s.operatorcheck import CheckError, _report
+from minik8s.operatorcheck._explorer import Explorer
+from minik8s.operatorcheck._points import Point
+from minik8s.operatorcheck._search import Display, Limits
+from minik8s.operatorcheck._setup import Setup
+from minik8s.operatorcheck._stepfile import ManifestReader, read_objects, read_steps
+from minik8s.operatorcheck._steps import Step, applying, default_steps
+from minik8s.operatorcheck._testbed import Plan
+
+#: What :func:`run` raises if the operator cannot be checked. Their messages are meant for the user.
+ERRORS = (CheckError, ClusterError, ReadError, ApiError, TransportError)
+
+_EXIT_FINDINGS = 1
+_EXIT_INTERRUPTED = 130
+#: Each job has a cluster, and a machine has room for 32.
+_MAX_JOBS = 16
+
+
+class InvalidOptions(CheckError):
+    """An option has a bad value, or contradicts another."""
+
+
+class Options(Protocol):
+    """The flags of ``mk8s operator check``. Durations are in seconds."""
+
+    #: The operator's command.
+    words: list[str]
+    setup: list[str]
+    apply: list[str]
+    steps: str
+    deployment: str
+    namespace: str
+    host_network: bool
+    budget: float
+    settle: float
+    timeout: float
+    jobs: int
+    seed: int
+    only: list[str]
+    json: str
+    junit: str
+
+    @property
+    def given(self) -> Container[str]:
+        """The names of the flags that the user has set."""
+
+
+def run(options: Options, read_manifests: ManifestReader) -> int:
+    """Check the operator and print the report. Return 1 if there are findings, 130 if interrupted, and else 0.
+
+    Raises one of :data:`ERRORS`, after reporting what was found until then.
+    """
+    plan = _plan(options, read_manifests)
+    limits = _limits(options, len(plan.steps))
+    for path in filter(None, (options.json, options.junit)):
+        _check_writable(path, options)
+
+    progress = Progress(sys.stderr)
+    for obj in plan.setup.skipped:
+        note = f"leaving out {obj['kind']} {obj['metadata'].get('name')}: the check needs no such add-on"
+        progress.note(printable(note))
+    display = Display(progress.update, lambda text: progress.done(printable(text)), progress.note)
+    explorer = Explorer(plan, limits, display)
+    try:
+        uvloop.run(_explore(explorer, progress))
+    except ERRORS:
+        if explorer.result.steps:
+            explorer.result.is_interrupted = True
+            _write_reports(explorer.result, options)
+        raise
+    _write_reports(explorer.result, options)
+    return _exit_code(explorer.result, options)
+
+
+def _plan(options: Options, read_manifests: ManifestReader) -> Plan:
+    if not options.apply and not options.steps:
+        raise InvalidOptions("name the samples with --apply, or a step file with --steps")
+    if options.words and shutil.which(options.words[0]) is None:
+        raise CheckError(f"{options.words[0]}: there is no such command, or it is not executable")
+    if options.host_network and not options.words:
+        raise InvalidOptions("--host-network is for a COMMAND; a Deployment's Pod has a network already")
+
+    samples = read_objects(options.apply, read_manifests)
+    if options.steps:
+        steps = read_steps(options.steps, read_manifests)
+        if samples:
+            steps.insert(0, Step("create", applying(samples)))
+    else:
+        steps = default_steps(samples)
+
+    namespace = options.namespace or "default"
+    setup = Setup(read_objects(options.setup, read_manifests), namespace, options.deployment)
+    if not options.words and setup.deployment is None:
+        raise InvalidOptions(
+            "name the operator: a command after --, or a Deployment in --setup. If no role is bound to that "
+            "Deployment's service account, select it with --deployment"
+        )
+    return Plan(setup, steps, options.words, namespace, options.settle, options.host_network)
+
+
+def _limits(options: Options, steps: int) -> Limits:
+    for flag in ("budget", "settle", "timeout"):
+        if getattr(options, flag) <= 0:
+            raise InvalidOptions(f"--{flag} must be more than 0s")
+    if not 0 <= options.jobs <= _MAX_JOBS:
+        raise InvalidOptions(f"--jobs {options.jobs}: use 1 to {_MAX_JOBS}")
+    jobs = options.jobs or min(2 * system.cpu_count(), _MAX_JOBS)
+    only = tuple(_parse_point(text, steps) for text in options.only if text != _report.UNDISTURBED)
+    return Limits(jobs, options.budget, options.timeout, options.seed, only if options.only else None)
+
+
+def _parse_point(text: str, steps: int) -> Point:
+    try:
+        point = Point.parse(text)
+    except ValueError:
+        raise InvalidOptions(
+            f"--only {text}: use a fault point from a report, such as crash:1:create:Deployment:web:1, or 'undisturbed'"
+        ) from None
+    if max(point.step, point.restart) > steps:
+        raise InvalidOptions(f"--only {text}: there are only {steps} steps")
+    return point
+
+
+def _check_writable(path: str, options: Options) -> None:
+    """Raise CheckError now, and not after a long run, if a report cannot be written or would replace another file."""
+    others = [*options.setup, *options.apply, options.steps, *options.words[:1], options.json, options.junit]
+    if sum(os.path.realpath(other) == os.path.realpath(path) for other in filter(None, others)) > 1:
+        raise CheckError(f"{path} is named twice: choose another file for the report")
+    target = Path(path)
+    if target.is_dir() or not os.access(target if target.exists() else f"{target.parent}/.", os.W_OK):
+        raise CheckError(f"cannot write a report to {path}: choose another file")
+
+
+async def _explore(explorer: Explorer, progress: Progress) -> None:
+    """Run the explorer behind a spinner. A signal cancels it, and it then removes its clusters."""
+    task = asyncio.create_task(explorer.run())
+
+    def interrupt() -> None:
+        progress.note("interrupted: removing the clusters")
+        if not task.cancelling():
+            task.cancel()
+
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
+            asyncio.get_running_loop().add_signal_handler(number, interrupt)
+    async with progress.spinning("starting"):
+        await asyncio.wait([task])
+    with contextlib.suppress(asyncio.CancelledError):
+        task.result()
+
+
+def _write_reports(result: _report.Result, options: Options) -> None:
+    repeat = partial(_repeat_command, options)
+    for path, render in ((options.json, _report.as_json), (options.junit, _report.as_junit)):
+        if path:
+            Path(path).write_bytes(render(result, repeat))
+    print(_report.as_text(result, repeat), end="")
+
+
+def _exit_code(result: _report.Result, options: Options) -> int:
+    if result.is_interrupted:
+        return _EXIT_INTERRUPTED
+    if result.bugs:
+        return _EXIT_FINDINGS
+    if result.points and not result.explored:
+        cause = "the operator never got there" if options.only else "raise --budget"
+        raise CheckError(f"no fault was injected: {cause}")
+    return 0
+
+
+def _repeat_command(options: Options, only: str) -> str:
+    """Return the command line that checks one point, with the flags that decide how a run goes."""
+    words = [os.environ.get("MK8S_COMMAND", "mk8s"), "operator", "check"]
+    words += [f"--{flag}={path}" for flag in ("setup", "apply") for path in getattr(options, flag)]
+    words += [
+        f"--{flag}={getattr(options, flag)}" for flag in ("steps", "deployment", "namespace") if flag in options.given
+    ]
+    words += [f"--{flag}={getattr(options, flag):g}s" for flag in ("settle", "timeout") if flag in options.given]
+    if options.host_network:
+        words.append("--host-network")
+    words.append(f"--only={only}")
+    if options.words:
+        words += ["--", *options.words]
+    return shlex.join(words)
