@@ -208,7 +208,8 @@ class Ranking:
             listed = {_identity(each): each for each in effects if each is not refined and not each.rule.is_echo}
             for symptom in map(self._placed, sorted(listed.values(), key=self._distance)):
                 advice = f"Start with its cause, in {finding.path[-1]}."
-                findings.append(replace(symptom, role="symptom", caused_by=finding.path[-1], advice=advice, field=""))
+                advised = replace(symptom, advice=advice, link=None, field="")
+                findings.append(replace(advised, role="symptom", caused_by=finding.path[-1]))
         return tuple(findings)
 
     def _distance(self, effect: Observation) -> int:
@@ -251,7 +252,7 @@ def _merged(effect: Finding, cause: Finding) -> Finding:
     details = (cause.message, *cause.details, *effect.details)
     log = (*(line for line in cause.log if line not in effect.log), *effect.log)
     named = replace(effect, rule=cause.rule, role="cause", cause=cause.message)
-    return replace(named, details=details, advice=cause.advice, field=cause.field, log=log)
+    return replace(named, details=details, advice=cause.advice, link=cause.link, field=cause.field, log=log)
 
 
 def judge(vertex: Vertex, *rules: str) -> list[Finding]:

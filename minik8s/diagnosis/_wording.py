@@ -9,12 +9,13 @@ import string
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
-from minik8s.diagnosis.model import Ref
+from minik8s.diagnosis.model import AdviceLink, Ref
 
 #: How alike, from 0 to 1, a name must be to count as a misspelling.
 _SIMILAR = 0.65
 #: How many items of a list are shown.
 SHOWN = 5
+_FORMATTER = string.Formatter()
 
 
 def some(items: Iterable[object], limit: int = SHOWN) -> str:
@@ -57,11 +58,19 @@ def _ref(value: Any) -> Ref:
     return ref_of(value) or value
 
 
-_FORMATS: dict[str, Callable[[Any], str]] = {
+#: The forms that are shown as a command, and that the dashboard can link to. The last two take a Container vertex.
+_LINKS: dict[str, Callable[[Any], AdviceLink]] = {
+    "edit": lambda value: AdviceLink(_ref(value), "yaml"),
+    "describe": lambda value: AdviceLink(_ref(value), "events"),
+    "logs": lambda value: AdviceLink(_ref(value), "logs"),
+    "log": lambda container: AdviceLink(container.ref, "logs", container.name),
+    "previous_log": lambda container: AdviceLink(container.ref, "logs", container.name, previous=True),
+}
+_FORMATS: dict[str, Callable[[Any], object]] = {
+    **_LINKS,
     "": _text,
     "if": lambda _: "",  # only decides whether the template applies
     "args": lambda value: _ref(value).arguments,
-    "edit": lambda value: f"mk8s edit {_ref(value).arguments}",
     "flag": lambda value: _ref(value).namespace_flag,
     "name": lambda value: _ref(value).name,
     "namespace": lambda value: _ref(value).namespace,
@@ -74,20 +83,33 @@ _FORMATS: dict[str, Callable[[Any], str]] = {
 
 def fill(template: str, values: Mapping[str, Any]) -> list[str]:
     """Return the line that a template makes, or none if it does not apply. ``{items:each}`` makes one for each item."""
-    formatter = string.Formatter()
     lines = [""]
-    for literal, name, form, _ in formatter.parse(template):
-        try:
-            value: Any = formatter.get_field(name, (), values)[0] if name else True
-        except (LookupError, TypeError):
-            return []
-        if value is None or value is False or value in ("", (), [], {}, set()):
-            return []
+    for literal, name, form, _ in _FORMATTER.parse(template):
         parts = [""]
         if name:
-            parts = list(map(_text, value)) if form == "each" else [_FORMATS[form or ""](value)]
+            if (value := _lookup(name, values)) is None:
+                return []
+            parts = list(map(_text, value)) if form == "each" else [str(_FORMATS[form or ""](value))]
         lines = [line + literal + part for line in lines for part in parts]
     return lines
+
+
+def _lookup(name: str, values: Mapping[str, Any]) -> Any:
+    """Return the value of a template's field, or None if it is missing, False or empty."""
+    try:
+        value, _ = _FORMATTER.get_field(name, (), values)
+    except (LookupError, TypeError):
+        return None
+    return None if value is False or value in ("", (), [], {}, set()) else value
+
+
+def link(templates: Iterable[str], values: Mapping[str, Any]) -> AdviceLink | None:
+    """Return the link that the first template that applies has as a field, if any."""
+    template = next((template for template in templates if fill(template, values)), "")
+    for _, name, form, _ in _FORMATTER.parse(template):
+        if name and form in _LINKS:
+            return _LINKS[form](_lookup(name, values))
+    return None
 
 
 def first(templates: Iterable[str], values: Mapping[str, Any]) -> str:

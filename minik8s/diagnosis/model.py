@@ -15,8 +15,8 @@ _CONTROL = re.compile(r"[\x00-\x08\x0a-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]"
 #: Up to this many nodes get a line each; more are grouped by verdict, with up to this many names in the text.
 _NODE_LINES = 20
 _NODE_NAMES = 30
-#: The command that a piece of advice ends in -> the dashboard's tab that shows the same.
-_TABS = {"logs": "logs", "edit": "yaml", "describe": "events"}
+#: A tab of the dashboard -> the command that shows the same.
+_COMMANDS = {"logs": "logs", "yaml": "edit", "events": "describe"}
 _AFFECTED_NAMES = 8
 
 
@@ -91,6 +91,29 @@ class Hop:
 
 
 @dataclass(frozen=True)
+class AdviceLink:
+    """What a piece of advice tells the user to open: a ``tab`` of an object in the dashboard, or the same by command.
+
+    ``container`` and ``previous`` select one log of a pod.
+    """
+
+    ref: Ref
+    tab: Literal["logs", "yaml", "events"]
+    container: str = ""
+    previous: bool = False
+
+    def __str__(self) -> str:
+        command = f"mk8s {_COMMANDS[self.tab]} {self.ref.arguments}"
+        if self.container:
+            command += f" -c {self.container}"
+        return f"{command} --previous" if self.previous else command
+
+    def to_json(self) -> Object:
+        """Return the link as JSON data."""
+        return {"object": self.ref.to_json(), "tab": self.tab, "container": self.container, "previous": self.previous}
+
+
+@dataclass(frozen=True)
 class Finding:
     """One cause or symptom. ``path`` leads from the object that was asked about to the object at fault.
 
@@ -101,7 +124,7 @@ class Finding:
 
     ``rule`` names the rule that found it. ``cause`` is the line of ``details`` that names the cause, if ``message``
     only describes its effect. A symptom follows its cause in a list of findings, and has that cause's object in
-    ``caused_by``; without one, its cause is unknown.
+    ``caused_by``; without one, its cause is unknown. ``link`` is what the advice's command opens.
     """
 
     path: tuple[Ref, ...]
@@ -121,6 +144,7 @@ class Finding:
     role: Literal["cause", "symptom"] = "cause"
     cause: str = ""
     caused_by: Ref | None = None
+    link: AdviceLink | None = None
 
     @classmethod
     def about(cls, obj: Object, reason: str, message: str, advice: str = "", *details: str) -> "Finding":
@@ -141,16 +165,10 @@ class Finding:
         """Return a copy of this finding that names the hop at which a request fails, between these two objects."""
         return replace(self, hop=hop, edge=(source, target) if source and target else None)
 
-    def _link(self) -> Object | None:
-        """Return the object and the dashboard's tab that show what the advice's command shows, if there are any."""
-        for ref in () if self.cluster else (*reversed(self.path), *(self.edge or ())):
-            for verb, tab in _TABS.items():
-                _, named, flags = f"{self.advice} ".rpartition(f": mk8s {verb} {ref.arguments} ")
-                if named:
-                    words = flags.split()
-                    container = words[1] if words[:1] == ["-c"] and words[1:] else ""
-                    previous = "--previous" in words
-                    return {"object": ref.to_json(), "tab": tab, "container": container, "previous": previous}
+    def _link_json(self) -> Object | None:
+        """Return the link, if its object is in this cluster and on the finding's path or edge."""
+        if self.link and not self.cluster and self.link.ref in (*self.path, *(self.edge or ())):
+            return self.link.to_json()
         return None
 
     def to_json(self) -> Object:
@@ -173,7 +191,7 @@ class Finding:
             "edge": [ref.to_json() for ref in self.edge] if self.edge else None,
             "affects": [ref.to_json() for ref in self.affects],
             "cluster": self.cluster,
-            "link": self._link(),
+            "link": self._link_json(),
             "rule": self.rule,
             "role": self.role,
             "cause": self.cause,

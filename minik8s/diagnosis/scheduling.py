@@ -17,4 +17,6 @@ def explained(finding: Finding, pod: Object, events: list[Object], nodes: list[O
     condition = {"type": "PodScheduled", "status": "False", "message": finding.message}
     rejected = {**pod, "status": {**pod["status"], "phase": "Pending", "conditions": [condition]}}
     [full] = judge(Pod(Facts.given(0, pod, events, Node=nodes), rejected), "unschedulable")
-    return replace(finding, message=full.message, advice=full.advice, details=full.details, nodes=full.nodes)
+    return replace(
+        finding, message=full.message, advice=full.advice, link=full.link, details=full.details, nodes=full.nodes
+    )

@@ -1,6 +1,7 @@
 """Certificates, the lines of a log that matter, and the links in advice."""
 
 import base64
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -10,6 +11,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from minik8s.diagnosis import Finding
 from minik8s.diagnosis._facts import certificates, logs
+from tests.diagnosis import memory
 from tests.diagnosis.objects import NOW, pod
 
 
@@ -42,9 +44,16 @@ def test_a_certificate_must_fit_its_key_its_host_and_the_date():
 
 
 def test_advice_links_to_the_tab_that_it_names():
-    finding = Finding.about(pod(), "Crash", "", "Its log: mk8s logs pod/web -n shop -c init --previous")
-    link = {"object": finding.path[0].to_json(), "tab": "logs", "container": "init", "previous": True}
+    [finding] = memory.ask(memory.crashed("it broke")).findings
+    assert finding.advice.endswith(": mk8s logs pod/web -n shop -c main")
+    link = {"object": finding.path[0].to_json(), "tab": "logs", "container": "main", "previous": False}
     assert finding.to_json()["link"] == link
+    assert replace(finding, advice="Other words.").to_json()["link"] == link
+
+
+def test_a_command_in_the_wording_alone_makes_no_link():
+    finding = Finding.about(pod(), "Crash", "", "Its log: mk8s logs pod/web -n shop -c init --previous")
+    assert finding.to_json()["link"] is None
 
 
 def test_the_line_that_matters_is_shown_with_the_end_of_the_log():

@@ -140,7 +140,7 @@ def status_lags(it: Other | Gateway) -> Seen:
 
 @symptom("{reason}")
 @says("{message}")
-@advises("See all its events: mk8s describe {obj:args}")
+@advises("See all its events: {obj:describe}")
 def last_event_warns(it: Other) -> Seen:
     """The last event of an object without conditions is a recent Warning."""
     warning = last_event(it.facts.warnings(it.obj))
@@ -222,7 +222,7 @@ def namespace_content(it: Deleted) -> Seen:
 @symptom("Terminating")
 @says("{it.is_stopping:if}its containers have until {it.obj[metadata][deletionTimestamp]} to stop")
 @says("its deletion is in progress")
-@advises("{it.is_stopping:if}Wait, and see whether the program exits on SIGTERM: mk8s logs {obj:args}", CONTROLLERS)
+@advises("{it.is_stopping:if}Wait, and see whether the program exits on SIGTERM: {obj:logs}", CONTROLLERS)
 def terminating(it: Deleted) -> Seen:
     """A deleted pod has not stopped, or nothing is seen to hold a deleted object."""
     if it.is_stopping or not (any(finalizer.function(it)) or any(namespace_content.function(it))):
@@ -291,7 +291,7 @@ def _effect(it: Component) -> str:
 @says(
     "it is {it.state}: {effect}", "it is cut off from the network: its pods are unreachable, and their status is stale"
 )
-@advises("{is_paused:if}Resume it: mk8s resume {it.name}", "{effect:if}Read its log: mk8s logs component/{it.name}")
+@advises("{is_paused:if}Resume it: mk8s resume {it.name}", "{effect:if}Read its log: {obj:logs}")
 @advises("Reconnect it: mk8s partition --heal {it.name}")
 def component_stopped(it: Component) -> Seen:
     """A component is paused or down, or a node is partitioned."""
@@ -304,8 +304,8 @@ def component_stopped(it: Component) -> Seen:
 @cause("NotReady")
 @says("it runs, but is not ready: {it.report}")
 @shows("until it is, {effect}")
-@advises("{is_cut_off:if}Check server and CA in its kubeconfig (mk8s up rewrites it): mk8s logs component/{it.name}")
-@advises("Read its log: mk8s logs component/{it.name}")
+@advises("{is_cut_off:if}Check server and CA in its kubeconfig (mk8s up rewrites it): {obj:logs}")
+@advises("Read its log: {obj:logs}")
 def component_not_ready(it: Component) -> Seen:
     """A component runs, but fails its readiness check, for example because it cannot reach the API server."""
     if it.state == "not ready":

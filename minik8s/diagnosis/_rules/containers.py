@@ -25,7 +25,6 @@ from minik8s.diagnosis._rules.table import (
 )
 from minik8s.diagnosis.model import Ref
 
-_LOG = "mk8s logs {obj:args} -c {it.name}"
 _COMMAND = "Check the container's command, workingDir and volume mounts against what the image contains."
 _PULL = (
     "Check the image's name and tag. A private registry needs imagePullSecrets; "
@@ -83,8 +82,8 @@ def cannot_start(it: Container) -> Seen:
 @shows("{is_timed:if}the kubelet probably killed it: it ran for as long as a failing {it.probe.kind} probe allows")
 @shows("{is_graceful:if}exit code 0 only means that it shut down cleanly when told to", "{it.probe}")
 @shows("exit code {code} usually means that {meaning}", "restarts: {restarts}")
-@advises("{it.is_running:if}Read what it logged before it ended: " + _LOG + " --previous")
-@advises("Read what it logged before it ended: " + _LOG)
+@advises("{it.is_running:if}Read what it logged before it ended: {it:previous_log}")
+@advises("Read what it logged before it ended: {it:log}")
 def exits(it: Container) -> Seen:
     """The container has failed or keeps exiting. One that runs again after a single restart is only noted."""
     if it.has_exited and it.ended.get("reason") != "StartError":
@@ -108,7 +107,7 @@ def exits(it: Container) -> Seen:
 @symptom("{reason}")
 @says("{it.probe.failure}", "the {it.probe.kind} probe of container {it.name} has not succeeded yet")
 @shows("container {it.name}, {it.probe}", "the pod listens on {listening}")
-@advises("See why the program does not pass the probe: " + _LOG)
+@advises("See why the program does not pass the probe: {it:log}")
 def not_ready(it: Container) -> Seen:
     """A readiness or startup probe keeps the container from being ready."""
     if it.state is State.UNREADY and it.probe:
@@ -119,7 +118,7 @@ def not_ready(it: Container) -> Seen:
 @symptom("PodInitializing")
 @says("init container {it.name} has not finished")
 @advises(
-    "If it is meant to keep running, make it a sidecar with restartPolicy: Always. Else see what it waits for: " + _LOG
+    "If it is meant to keep running, make it a sidecar with restartPolicy: Always. Else see what it waits for: {it:log}"
 )
 def initializing(it: Container) -> Seen:
     """An init container has not finished."""
@@ -130,7 +129,7 @@ def initializing(it: Container) -> Seen:
 @symptom("LogError")
 @says("{is_repeated:if}container {it.name} runs, but keeps logging errors")
 @says("container {it.name} runs, but its log ends in an error: {line}")
-@advises("Read its whole log: " + _LOG)
+@advises("Read its whole log: {it:log}")
 def logs_errors(it: Container) -> Seen:
     """A running container keeps logging errors. If its log merely ends in one, that is noted."""
     if it.state is State.FINE and it.lines:
@@ -318,7 +317,7 @@ def probe_command(it: Container) -> Seen:
 @shows("it mounts {mounts}")
 @advises(
     "{is_missing:if}If it serves its health at another path, correct the probe's. Else see why it lacks this one: "
-    + _LOG
+    "{it:log}"
 )
 @advises("{is_guarded:if}The kubelet sends no credentials: probe a path that needs none, or send them in httpHeaders.")
 @advises("If the program checks the Host header, set it in httpHeaders; if it speaks TLS, set scheme: HTTPS.")
@@ -335,7 +334,7 @@ def probe_path(it: Container) -> Seen:
 @shows("its CPU limit of {limit} may be what slows it down")
 @advises(
     "Find out how long the check takes. If that is normal, raise timeoutSeconds above it; if not, the program hangs: "
-    + _LOG
+    "{it:log}"
 )
 def probe_timeout(it: Container) -> Seen:
     """A probe times out, and the program logs no error."""

@@ -226,7 +226,7 @@ def no_such_port(it: Connection) -> Seen:
 
 @symptom("NoEndpoints", echo=True)
 @says("its EndpointSlices list no ready pod for port {it.port.number}")
-@advises("{it.backends.serving:if}Its pods are ready. " + CONTROLLERS, "Look at its pods: mk8s describe {obj:args}")
+@advises("{it.backends.serving:if}Its pods are ready. " + CONTROLLERS, "Look at its pods: {obj:describe}")
 def no_endpoints(it: Connection) -> Seen:
     """A Service's port has no ready endpoint. That counts if somebody calls it, or if it has pods."""
     if it.is_offered and it.backends.slices is not None and not it.ready:
@@ -488,7 +488,7 @@ def wrong_target(it: Connection) -> Seen:
 @symptom("NotListening")
 @says("nothing listens on port {listener.port}/{it.port.protocol}, although the pod is sent traffic there")
 @shows("it listens on {listening}")
-@advises("See why the program does not listen: mk8s logs {obj:args}")
+@advises("See why the program does not listen: {obj:logs}")
 def not_listening(it: Connection | Direct) -> Seen:
     """A pod does not listen on the port, and the Service is not at fault."""
     if (listener := _misdirected(it)) and not (isinstance(it, Connection) and any(wrong_target.function(it))):

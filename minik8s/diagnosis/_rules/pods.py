@@ -254,7 +254,7 @@ def waits_for_kubelet(it: Pod) -> Seen:
 
 @symptom("ProbeFlapping")
 @says("it is ready, but a probe keeps failing ({times} times): {message}")
-@advises("See what the program does at those moments: mk8s logs {obj:args}")
+@advises("See what the program does at those moments: {obj:logs}")
 def probe_flaps(it: Pod) -> Seen:
     """The pod is ready, but a probe has kept failing since."""
     if meta.condition_is_true(it.obj, "Ready") and all(each.state is State.FINE for each in it.containers):

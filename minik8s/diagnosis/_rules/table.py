@@ -8,7 +8,7 @@ that are its evidence. The first decorator gives its role and reason, and the ot
 import enum
 import functools
 from collections.abc import Callable, Collection, Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from minik8s.apimachinery.meta import Object
@@ -199,24 +199,27 @@ def observe(vertex: Vertex, names: Collection[str] = ()) -> list[Observation]:
 
 
 def _worded(rule: Rule, vertex: Vertex, evidence: Evidence) -> Observation:
+    """Fill in a rule's templates with its evidence."""
     about = _wording.ref_of(evidence.about) or vertex.ref
     values = {"it": vertex, "obj": about, **evidence.values}
     source, target = evidence.edge
     finding = Finding(
-        (about,),
-        _wording.first([rule.reason], values),
-        " ".join(_wording.first(rule.messages, values).split()),
-        _wording.first(rule.advice, values),
-        tuple(line for template in rule.details for line in _wording.fill(template, values)),
-        tuple(filter(None, evidence.log)),
-        evidence.nodes,
+        path=(about,),
+        reason=_wording.first([rule.reason], values),
+        message=" ".join(_wording.first(rule.messages, values).split()),
+        advice=_wording.first(rule.advice, values),
+        link=_wording.link(rule.advice, values),
+        details=tuple(line for template in rule.details for line in _wording.fill(template, values)),
+        log=tuple(filter(None, evidence.log)),
+        nodes=evidence.nodes,
         field=evidence.field,
         hop=evidence.hop,
         edge=(source, target) if source and target else None,
+        cluster=vertex.facts.cluster,
+        rule=rule.name,
+        role="symptom" if rule.role is Role.SYMPTOM else "cause",
     )
-    finding = replace(finding, rule=rule.name, cluster=vertex.facts.cluster)
-    involved = [each for value in evidence.values.values() for each in (value if type(value) is list else [value])]
-    named = frozenset(filter(None, (about, vertex.ref, source, *map(_wording.ref_of, involved))))
-    return Observation(
-        rule, vertex, evidence.weight, replace(finding, role="symptom") if rule.role is Role.SYMPTOM else finding, named
-    )
+    named = [about, vertex.ref, source]
+    for value in evidence.values.values():
+        named += map(_wording.ref_of, value if type(value) is list else [value])
+    return Observation(rule, vertex, evidence.weight, finding, frozenset(filter(None, named)))

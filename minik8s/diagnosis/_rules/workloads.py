@@ -103,7 +103,7 @@ def progressing(it: Workload) -> Seen:
 
 @symptom("{condition[reason]}")
 @says("{condition[message]}")
-@advises("See what holds its pods back: mk8s describe {obj:args}")
+@advises("See what holds its pods back: {obj:describe}")
 def rollout_late(it: Deployment) -> Seen:
     """A rollout has passed its deadline."""
     condition = meta.get_condition(it.obj, "Progressing") or {}
