@@ -27,6 +27,7 @@ from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session
 from minik8s.componentbase.auth.kubeconfig import ConfigError
 from minik8s.diagnosis import diagnose, survey
+from minik8s.diagnosis.topology import read_topology
 from minik8s.kubeclient import streams
 from minik8s.kubeclient.rest import ApiError
 from minik8s.kubeclient.wire import TransportError
@@ -58,6 +59,7 @@ class Calls:
             "history": partial(_rollback.history, session),
             "rollback": partial(_rollback.roll_back, session),
             "survey": self._survey,
+            "topology": self._topology,
             "why": self._diagnose,
             "trace": self._trace,
         }
@@ -132,6 +134,11 @@ class Calls:
         stopped = _stopped.stopped(_stopped.components(self._session.config))
         await self._client.request("GET", "/api")
         return (await survey(self._client, namespace, stopped=stopped)).to_json()
+
+    async def _topology(self, namespace: str) -> dict[str, Any]:
+        """Return the map's graph. An API server that does not answer is an error, not an empty cluster."""
+        await self._client.request("GET", "/api")
+        return (await read_topology(self._client, namespace)).to_json()
 
     async def _trace(self, path: str, everything: bool) -> dict[str, Any]:
         """Return the rows and milestones that ``mk8s trace`` prints for the trace at ``path``, and its totals."""

@@ -1,8 +1,9 @@
-// Joins objects into applications by the edges that `mk8s why` follows (parents, backends, selectors and owners), and lays them out.
+// Groups objects into applications by the edges of `mk8s why`'s graph (see diagnosis/topology.py), and lays them out.
 import { discovery } from "./discovery.js";
 import { byName, compare, count, groupBy, sum } from "./format.js";
+import { call } from "./gateway.js";
 import { KINDS, defineKind } from "./kinds.js";
-import { informer } from "./live.js";
+import { informer, poll } from "./live.js";
 import { severity } from "./status.js";
 
 // Traffic and ownership both lead to the pods. An application is named after the first of its kinds in this order.
@@ -19,10 +20,6 @@ const GATEWAY_KINDS = {
 export const mappedKind = (name) => KINDS[name] ?? GATEWAY_KINDS[name];
 
 export const isMapped = (kind) => KINDS[kind.kind] === kind && kind.kind in COLUMNS;
-
-export const selects = (selector, labels = {}) => Boolean(selector) && Object.entries(selector).every(([key, value]) => labels[key] === value);
-
-export const controllerOf = ({ metadata }) => metadata.ownerReferences?.find((reference) => reference.controller)?.uid;
 
 /** Return an Ingress's backends as `{host, path, service}`. */
 export const backends = ({ spec }) =>
@@ -45,54 +42,52 @@ function link(parent, child) {
   child.parents.push(parent);
 }
 
-/** Return the vertices of one namespace's objects, linked from Gateway to pod. */
-function connect(objects) {
-  const retired = ({ kind, spec, status }) => kind === "ReplicaSet" && !spec.replicas && !status?.replicas;
-  const vertices = objects.filter((object) => !(retired(object) && controllerOf(object))).sort(byName).map((object) => vertex(object));
-  const byUid = new Map(vertices.map((found) => [found.object.metadata.uid, found]));
-  const ofKind = (kind) => vertices.filter(({ object }) => object.kind === kind);
-  for (const child of vertices) {
-    const owner = byUid.get(controllerOf(child.object));
-    if (owner?.column < child.column) link(owner, child);
-  }
-  for (const service of ofKind("Service")) {
-    const { selector } = service.object.spec;
-    for (const pod of ofKind("Pod")) if (selects(selector, pod.object.metadata.labels)) link(service, pod);
-    if (!selector || service.children.length) continue;
-    service.status = ["idle", "Selects no pods"];
-    // It is drawn beside the workload whose pods it would select.
-    for (const workload of vertices.filter(({ object }) => selects(selector, object.spec.template?.metadata?.labels))) {
-      service.kin.push(workload);
-      workload.kin.push(service);
-    }
-  }
-  const named = new Map(vertices.map((each) => [`${each.object.kind}/${each.object.metadata.namespace}/${each.object.metadata.name}`, each]));
-
-  /** Return the vertex that a route names, or a stand-in for one that is missing or in another namespace. */
-  function target(kind, { object: { metadata: own } }, { name, namespace = own.namespace }) {
-    const key = `${kind}/${namespace}/${name}`, status = namespace === own.namespace ? ["bad", "Not found"] : ["plain", `in ${namespace}`];
-    if (!named.has(key)) named.set(key, vertex({ kind, metadata: { name, namespace }, spec: {} }, { status }));
-    return named.get(key);
-  }
-
-  for (const ingress of ofKind("Ingress")) {
-    for (const { service } of backends(ingress.object)) link(ingress, target("Service", ingress, service));
-  }
-  for (const route of ofKind("HTTPRoute")) {
-    const { parentRefs = [], rules = [] } = route.object.spec;
-    for (const parent of parentRefs) if ((parent.kind ?? "Gateway") === "Gateway") link(target("Gateway", route, parent), route);
-    for (const backend of rules.flatMap(({ backendRefs = [] }) => backendRefs)) {
-      if ((backend.kind ?? "Service") === "Service" && backend.weight !== 0) link(route, target("Service", route, backend));
-    }
-  }
-  return vertices;
+/** Return `{value, loaded, error}` with the graph of a namespace, or of all. It is read again when `objects` come, go or change. */
+export function topology(scope, objects) {
+  const shape = JSON.stringify(objects.map(({ metadata, spec }) => [metadata.uid, metadata.generation, metadata.labels, spec.selector]));
+  return poll(`topology ${scope}`, 10, () => call("topology", { namespace: scope }), shape);
 }
 
-/** Return the applications among the objects: `{namespace, name, vertices}` for each connected component. */
-export function applications(objects) {
+const keyOf = ({ kind, metadata }) => `${kind}/${metadata.namespace}/${metadata.name}`;
+const isRetired = ({ kind, metadata, spec, status }) => kind === "ReplicaSet" && metadata.ownerReferences && !spec.replicas && !status?.replicas;
+
+/** Return the vertices of one namespace's objects, linked by the graph's edges. */
+function connect(namespace, objects, edges) {
+  const vertices = new Map(objects.toSorted(byName).map((object) => [keyOf(object), vertex(object)]));
+  const own = [...vertices.values()];
+
+  /** Add a stand-in for an object that a route names, and that is missing or in another namespace. */
+  function standIn(key) {
+    const [kind, home, name] = key.split("/");
+    const status = home === namespace ? ["bad", "Not found"] : ["plain", `in ${home}`];
+    vertices.set(key, vertex({ kind, metadata: { name, namespace: home }, spec: {} }, { status }));
+  }
+
+  for (const [source, target, relation] of edges) {
+    if (relation === "routes") [source, target].filter((key) => !vertices.has(key)).forEach(standIn);
+    const [from, to] = [vertices.get(source), vertices.get(target)];
+    if (!from || !to) continue;
+    if (relation === "intends") {
+      from.kin.push(to);
+      to.kin.push(from);
+    } else if (from.column < to.column) link(from, to);
+  }
+  for (const service of own.filter(({ object }) => object.kind === "Service")) {
+    if (service.object.spec.selector && !service.children.length) service.status = ["idle", "Selects no pods"];
+  }
+  return own;
+}
+
+/** Return the applications among the objects: `{namespace, name, vertices}` for each connected component of the graph. */
+export function applications(objects, graph) {
+  // An object that is newer than the graph has no edges yet, and would look like an application of its own.
+  const known = new Set(graph.objects);
+  const drawn = objects.filter((object) => known.has(keyOf(object)) && !isRetired(object));
+  // An edge from a Gateway belongs to the route's namespace.
+  const edges = groupBy(graph.edges, ([source, target]) => (source.startsWith("Gateway/") ? target : source).split("/")[1]);
   const seen = new Set(), found = [];
-  for (const [namespace, own] of groupBy(objects, ({ metadata }) => metadata.namespace)) {
-    for (const first of connect(own)) {
+  for (const [namespace, own] of groupBy(drawn, ({ metadata }) => metadata.namespace)) {
+    for (const first of connect(namespace, own, edges.get(namespace) ?? [])) {
       if (seen.has(first)) continue;
       const component = new Set([first]);
       for (const { parents, children, kin } of component) for (const next of [...parents, ...children, ...kin]) component.add(next);

@@ -1,7 +1,7 @@
 // Finds the pods of an object, and lets the user choose one of their containers.
 import { computed, ref } from "./lib/vue.js";
 import { byName } from "./format.js";
-import { controllerOf, isMapped, selects } from "./graph.js";
+import { isMapped } from "./graph.js";
 import { KINDS, fieldsEqual } from "./kinds.js";
 import { informer } from "./live.js";
 import { route } from "./place.js";
@@ -9,6 +9,10 @@ import { blockingInit, containerStatus } from "./status.js";
 import { select } from "./widgets.js";
 
 const OWNS = { Deployment: KINDS.ReplicaSet, CronJob: KINDS.Job };
+
+const selects = (selector, labels = {}) => Boolean(selector) && Object.entries(selector).every(([key, value]) => labels[key] === value);
+
+const controllerOf = ({ metadata }) => metadata.ownerReferences?.find((reference) => reference.controller)?.uid;
 
 /** Return whether objects of this kind are pods or own them. */
 export const runsPods = (kind) => isMapped(kind) && kind !== KINDS.Service && kind !== KINDS.Ingress;

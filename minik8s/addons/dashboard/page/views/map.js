@@ -3,7 +3,7 @@
 import { hosts, ports } from "../columns.js";
 import { el, h, icon } from "../dom.js";
 import { count } from "../format.js";
-import { applications, layOut, mappedKind, mappedSources, markFaults } from "../graph.js";
+import { applications, layOut, mappedKind, mappedSources, markFaults, topology } from "../graph.js";
 import { KINDS, objectHref } from "../kinds.js";
 import { informer } from "../live.js";
 import { briefly, survey } from "../panels/diagnosis.js";
@@ -77,9 +77,10 @@ function load(scope) {
   const settled = sources.every(({ loaded, error }) => loaded || error), loaded = settled && sources.some((source) => source.loaded);
   const nodes = new Map(informer(KINDS.Node).items.map((node) => [node.metadata.name, node]));
   const findings = survey(scope).value?.findings ?? [];
+  const objects = sources.flatMap(({ items }) => items), graph = topology(scope, objects);
   return {
-    waiting: placeholder({ loaded, error: settled && !loaded ? sources[0].error : null }, "applications"),
-    found: loaded ? applications(sources.flatMap(({ items }) => items)) : [],
+    waiting: placeholder(loaded ? graph : { error: settled ? sources[0].error : null }, "applications"),
+    found: loaded && graph.loaded ? applications(objects, graph.value) : [],
     draw(application, focus) {
       const own = markFaults(application, findings);
       return h("section.card", { key: `${application.namespace}/${application.vertices[0].object.metadata.uid}` },
