@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
-from minik8s.diagnosis._facts import access, logs, names, network, podspec
+from minik8s.diagnosis._facts import access, calls, logs, names, network, podspec
 from minik8s.diagnosis._facts.graph import FAN_OUT, Edge, Relation, Vertex
 from minik8s.diagnosis._facts.names import Address
 from minik8s.diagnosis._facts.policies import Denial
@@ -376,7 +376,7 @@ class Container(Vertex):
         configured = names.addresses(self.spec, plain, files)
         # Of a Secret's value, only the name of a Service may be shown.
         hidden = [each._replace(port=0) for each in self.secret_addresses]
-        return configured + [each for each in hidden if network.resolve(self.facts, each.host, self.namespace)]
+        return configured + [each for each in hidden if calls.resolve(self.facts, each.host, self.namespace)]
 
     @property
     def secret_addresses(self) -> list[Address]:
@@ -415,7 +415,7 @@ class Container(Vertex):
             is_run = address.is_run and not names.is_local(address.host)
             is_certain = is_blamed or is_run or (is_anonymous and self._is_implied(address))
             may_explain = is_blamed or (is_anonymous and not is_own_error)
-            call = network.Call.at(self.facts, self.obj, address, is_certain)
+            call = calls.Call.at(self.facts, self.obj, address, is_certain)
             edges.append(Edge(call, Relation.DEPENDS if may_explain else Relation.BESIDE))
         return edges
 
@@ -433,21 +433,21 @@ class Container(Vertex):
         clear = list(filter(logs.is_network_error, self.failures))
         if not clear or len(self.addresses) == 1:
             return bool(clear)
-        is_service = network.resolve(self.facts, address.host, self.namespace) is not None
+        is_service = calls.resolve(self.facts, address.host, self.namespace) is not None
         return is_service != any(map(logs.is_unresolved, clear)) and not names.is_local(address.host)
 
     @cached_property
     def servers(self) -> list["Container"]:
         """The containers behind the Services that its trouble may come from, one pod of each."""
-        calls = [edge.target for edge in self.calls if edge.relation is Relation.DEPENDS]
-        services = [each.service for each in calls if isinstance(each, network.Call) and each.service]
+        targets = [edge.target for edge in self.calls if edge.relation is Relation.DEPENDS]
+        services = [each.service for each in targets if isinstance(each, calls.Call) and each.service]
         pods = [pod for each in services for pod in (network.Backends.at(self.facts, each).pods or [])[:1]]
         return [Container.at(self.facts, pod, spec["name"]) for pod in pods for spec in pod["spec"]["containers"]]
 
     @property
     def dns_denial(self) -> Denial | None:
         """The denial of its DNS queries by NetworkPolicies."""
-        return network.dns_denial(self.facts, self.obj) if self.is_running or self.has_exited else None
+        return calls.dns_denial(self.facts, self.obj) if self.is_running or self.has_exited else None
 
     def edges(self) -> Iterator[Edge]:
         if not (self.is_running or self.has_exited):
@@ -460,7 +460,7 @@ class Container(Vertex):
         ):
             for socket in self.sockets.connecting[:_MOST_LOGGED] if self.sockets else ():
                 address = Address(socket.address, socket.port, "a connection that it is waiting for")
-                yield Edge(network.Call.at(self.facts, self.obj, address, True))
+                yield Edge(calls.Call.at(self.facts, self.obj, address, True))
         yield from access.refusals(self, self.log, is_refused=bool(self.line(r"\b403\b|forbidden")))
         claims = [(self.volume(each).get("persistentVolumeClaim") or {}).get("claimName", "") for each in self.mounts]
         yield from self.to(self.facts.get(Ref("PersistentVolumeClaim", name, self.namespace)) for name in claims)

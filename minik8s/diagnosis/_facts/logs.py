@@ -8,6 +8,7 @@ from typing import NamedTuple
 from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis._facts.names import Address
 
+PATH = re.compile(r"(?<![\w/:.])/[\w@+.-]+(?:/[\w@+.-]+)*")
 _SHOWN = 10
 _TAIL = 4
 _HOST = r"['\"]?(?P<host>[a-zA-Z0-9][\w.-]*)"
@@ -169,3 +170,9 @@ def denials(lines: Sequence[str]) -> list[Denial]:
             attributes |= {"subresource": subresource, "namespace": match["namespace"] or ""}
             found.setdefault(match[0], Denial(match["user"], attributes, line))
     return list(found.values())
+
+
+def last_path(line: str) -> str:
+    """Return the last absolute path in a line, or an empty string."""
+    paths = PATH.findall(line)
+    return str(paths[-1]).rstrip(".") if paths else ""

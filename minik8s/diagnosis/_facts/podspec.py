@@ -8,6 +8,8 @@ from minik8s.apimachinery import meta, volumes
 from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis.model import Ref
 
+#: The kinds of workloads that users write, and that have a pod template.
+TEMPLATED_KINDS = ("Deployment", "StatefulSet", "DaemonSet", "CronJob")
 #: The name of a variable or key whose value lets its holder in.
 CREDENTIAL = re.compile(r"PASS|PWD|AUTH(?!.*(URL|HOST|PORT|ADDR))|TOKEN|SECRET|KEY$", re.IGNORECASE)
 _CHART_LABELS = {"helm.sh/chart", "chart", "app.kubernetes.io/instance"}

@@ -12,10 +12,11 @@ from urllib.parse import quote, unquote, urlsplit
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis import _wording
-from minik8s.diagnosis._facts import certificates, names, network, podspec, routing, status
+from minik8s.diagnosis._facts import calls, certificates, names, network, podspec, routing, status
+from minik8s.diagnosis._facts.calls import Call
 from minik8s.diagnosis._facts.gateways import Gateway, HTTPRoute, Ingress
 from minik8s.diagnosis._facts.graph import Edge, Relation, Vertex
-from minik8s.diagnosis._facts.network import Call, Connection, Direct, Port
+from minik8s.diagnosis._facts.network import Connection, Direct, Port
 from minik8s.diagnosis._facts.policies import ANYBODY, Peer
 from minik8s.diagnosis._facts.routing import Route
 from minik8s.diagnosis._facts.store import Facts
@@ -123,7 +124,7 @@ class Request(Vertex):
     @cached_property
     def call(self) -> Call | None:
         """The call that it is, if it comes from a pod or names a Service."""
-        is_service = network.resolve(self.facts, self.url.host, self.home) is not None
+        is_service = calls.resolve(self.facts, self.url.host, self.home) is not None
         if not is_service and any(route.host and route.has_host(self.host) for route in self.known):
             return None
         is_inside = is_service or names.is_qualified(self.host) or not ("." in self.host or self.similar_host)

@@ -1,26 +1,18 @@
-"""Rules about names, Services, NetworkPolicies and sockets."""
+"""Rules about Services: their selectors, ports and endpoints, and the sockets of their pods."""
 
-import re
-from ipaddress import ip_address, ip_network
 from typing import Any
 
 from minik8s.apimachinery import meta
-from minik8s.apimachinery.selectors import from_label_selector
-from minik8s.diagnosis._facts import labels, logs, names, network, podspec, policies, status
-from minik8s.diagnosis._facts.containers import Container
+from minik8s.diagnosis._facts import labels, network, podspec, status
 from minik8s.diagnosis._facts.network import (
-    Alias,
     Backends,
-    Call,
     Connection,
     Direct,
     Flow,
     Listener,
-    NetworkPolicy,
     Service,
 )
-from minik8s.diagnosis._facts.policies import ANYBODY, EGRESS, INGRESS
-from minik8s.diagnosis._facts.workloads import Budget
+from minik8s.diagnosis._facts.policies import ANYBODY
 from minik8s.diagnosis._rules.table import (
     CONTROLLERS,
     HINT,
@@ -41,156 +33,6 @@ from minik8s.diagnosis.model import Ref
 
 #: Labels that tell applications apart, where others tell versions of one application apart.
 _IDENTITY = ("app", "component", "tier", "app.kubernetes.io/name", "app.kubernetes.io/component")
-_TEMPLATES = ("Deployment", "StatefulSet", "DaemonSet", "CronJob")
-_shows_source = shows("the address is in {it.address.source}")
-
-
-# -- names ------------------------------------------------------------------------------------------------------------
-
-
-@cause("DNSBlocked")
-@says("it selects {pod} and does not allow port 53/UDP to the DNS server, so no name resolves")
-@shows("{rules:each}", "{is_tcp:if}port 53 is allowed for TCP only, which is the default protocol; queries use UDP")
-@advises("Add an egress rule for port 53, UDP and TCP, to the namespace kube-system: {obj:edit}")
-def dns_blocked(it: Call | Container) -> Seen:
-    """Egress policies drop a pod's DNS queries."""
-    if denial := it.dns_denial:
-        is_felt = it.is_certain if isinstance(it, Call) else any(map(logs.is_unresolved, it.lines))
-        ports = [port for rule in denial.policy["spec"].get(EGRESS) or () for port in rule.get("ports") or ()]
-        is_tcp = {port.get("protocol", "TCP") for port in ports if port.get("port") == policies.DNS_PORT} == {"TCP"}
-        weight = firm_if(is_felt, SUSPECT if denial.rules or isinstance(it, Call) else HINT)
-        yield seen(denial.policy, weight, field="spec.egress", hop="dns", pod=it.ref, rules=denial.rules, is_tcp=is_tcp)
-
-
-@cause("NoClusterDNS")
-@says(
-    "{it.spec[hostNetwork]:if}with hostNetwork and dnsPolicy {policy} it does not ask the cluster's DNS for {it.host}"
-)
-@says("with dnsPolicy {policy} it does not use the cluster's DNS, so {it.host} does not resolve")
-@advises("{it.spec[hostNetwork]:if}Set dnsPolicy to ClusterFirstWithHostNet.", "Set dnsPolicy to ClusterFirst.")
-def no_cluster_dns(it: Call) -> Seen:
-    """A pod calls a Service by name, and does not ask the cluster's DNS server."""
-    if it.resolved and not it.uses_cluster_dns:
-        policy = it.spec.get("dnsPolicy") or "ClusterFirst"
-        yield seen(None, firm_if(it.is_certain), field="spec.dnsPolicy", hop="dns", policy=policy)
-
-
-@cause("NameNotResolved")
-@says("{it.host} does not resolve: there is no Service {wanted:name} in namespace {wanted:namespace}")
-@says("{it.host} does not resolve: a Service's name is NAME.NAMESPACE.svc.cluster.local")
-@shows("closest: {meant} in namespace {meant:namespace}")
-@_shows_source
-@advises("{is_elsewhere:if}Use the name {meant:name}.{meant:namespace}. A short name works only in its own namespace.")
-@advises("Use the name {meant:name}.", "Create the Service, or correct the name.")
-def name_not_resolved(it: Call) -> Seen:
-    """No Service has a name that is called. One with a similar name, or in another namespace, is suggested."""
-    is_host = (
-        it.is_certain or it.address.port or "." in it.host or "HOST" in it.address.variable or not it.address.variable
-    )
-    if is_host and it.is_dangling:
-        wanted = next((each.ref for each in reversed(names.candidates(it.host, it.namespace))), None)
-        is_elsewhere = bool(it.suggestion and meta.namespace(it.suggestion) != it.namespace)
-        weight = firm_if(it.is_certain, SUSPECT if it.suggestion and not it.is_shipped else HINT)
-        yield seen(
-            None,
-            weight,
-            hop="dns",
-            edge=(it.ref, wanted),
-            wanted=wanted,
-            meant=it.suggestion,
-            is_elsewhere=is_elsewhere,
-        )
-
-
-@cause("{reason}", proximate=True)
-@says("{is_plain:if}{it.host} does not resolve: only a headless Service gives its pods names")
-@says("{is_unready:if}{it.host} does not resolve: a pod has a name only while it is ready")
-@says("{it.host} does not resolve: no pod of the Service has that hostname and subdomain")
-@shows("the hostnames that resolve are {known}")
-@advises("{is_plain:if}Create the Service again with clusterIP: None.")
-@advises(
-    "{is_unready:if}Get the pod ready. If pods must find each other before that, set publishNotReadyAddresses: true."
-)
-@advises("Set the StatefulSet's serviceName, or the pod's subdomain, to {obj:name}; or correct the name.")
-def pod_name_not_resolved(it: Call) -> Seen:
-    """A name of the form POD.SERVICE has no record."""
-    if not (it.resolved and (hostname := it.resolved[0].hostname)):
-        return
-    service = it.resolved[1]
-    listed = [e for each in Backends.at(it.facts, service).slices or () for e in each.get("endpoints") or ()]
-    ready = [each for each in listed if (each.get("conditions") or {}).get("ready") is not False]
-    known = sorted(each.get("hostname") or re.sub("[.:]", "-", each["addresses"][0]) for each in ready)
-    if not network.is_headless(service):
-        yield seen(
-            service,
-            firm_if(it.is_certain),
-            field="spec.clusterIP",
-            hop="dns",
-            reason="ServiceNotHeadless",
-            is_plain=True,
-        )
-    elif hostname not in known:
-        is_unready = any(each.get("hostname") == hostname for each in listed)
-        yield seen(
-            service, firm_if(it.is_certain), hop="dns", reason="NameNotResolved", is_unready=is_unready, known=known
-        )
-
-
-@cause("CallsLocalhost")
-@says("it calls {it.address}, which is the pod itself, and nothing there has that port")
-@shows("the pod listens on {listening}")
-@_shows_source
-@advises(
-    "To reach another pod, use its Service's name, such as {meant[0]}.", "Use the right port, or another pod's Service."
-)
-def calls_localhost(it: Call) -> Seen:
-    """A pod calls itself, on a port that none of its containers has."""
-    if not (it.is_local and it.is_certain and it.address.port):
-        return
-    sockets = it.facts.sockets(it.obj)
-    # A container that has ended cannot listen, and has a finding of its own.
-    has_ended = any("running" not in (each.get("state") or {}) for each in it.status.get("containerStatuses") or ())
-    is_declared = has_ended and it.address.port in [each["containerPort"] for each in podspec.ports(it.obj)]
-    is_alone = len(it.spec["containers"]) == 1 and not it.spec.get("hostNetwork")
-    if not is_declared and (is_alone if isinstance(sockets, str) else not sockets.on_port(it.address.port, "TCP")):
-        services = [each for each in it.facts.all("Service", it.namespace) if not network.selects(each, it.obj)]
-        ports = [(meta.name(each), port) for each in services for port in network.ports_of(each)]
-        meant = [f"{name}:{port.number}" for name, port in ports if it.address.port in (port.number, port.target)]
-        yield seen(
-            None,
-            firm_if(meant),
-            hop="socket",
-            meant=meant,
-            listening=not isinstance(sockets, str) and sockets.describe(),
-        )
-
-
-@cause("UnknownAddress")
-@says("it calls {it.host}, an address of the cluster that no Service or pod has")
-@_shows_source
-@advises("Use a Service's name: the addresses of pods change, and so do those of Services that are made again.")
-def stale_address(it: Call) -> Seen:
-    """A pod calls an address of the cluster that nothing has."""
-    if it.is_certain and not (it.is_name or it.is_local or it.service or it.holders) and it.facts.all("Pod"):
-        ranges = [cidr for each in it.facts.all("ServiceCIDR") for cidr in each["spec"]["cidrs"]]
-        ranges += [cidr for node in it.facts.all("Node") for cidr in node["spec"].get("podCIDRs") or ()]
-        if it.facts.all("Service") and any(ip_address(it.host) in ip_network(each) for each in ranges):
-            yield seen(hop="dns")
-
-
-@cause("InvalidExternalName")
-@says("externalName {it.host} is served as a CNAME, to which no search path is applied{whole:if}")
-@says("externalName {it.host} is served as a CNAME, which must be a DNS name of another host")
-@advises("Write the whole name: {whole}.svc.cluster.local")
-@advises("For an IP address, use a Service without a selector, and an EndpointSlice with that address.")
-def bad_external_name(it: Alias) -> Seen:
-    """An ExternalName is an address, or an incomplete name."""
-    if names.is_ip(it.host) or it.host == "localhost":
-        yield seen(field="spec.externalName", hop="dns")
-    elif "." not in it.host:
-        yield seen(field="spec.externalName", hop="dns", whole=f"{it.host}.NAMESPACE")
-    elif it.wanted and not it.is_complete and (it.host.endswith(".svc") or it.facts.get(it.wanted.ref)):
-        yield seen(field="spec.externalName", hop="dns", whole=f"{it.wanted.name}.{it.wanted.namespace}")
 
 
 # -- Services ---------------------------------------------------------------------------------------------------------
@@ -289,7 +131,7 @@ def no_selector(it: Backends) -> Seen:
         owners = [network.Endpoints.at(it.facts, each) for each in listed if not meta.controller_of(each)]
         strays = [each.ref for each in owners if each.service.name not in services]
         has_namesake = any(
-            meta.name(each) == it.name for kind in _TEMPLATES for each in it.facts.all(kind, it.namespace)
+            meta.name(each) == it.name for kind in podspec.TEMPLATED_KINDS for each in it.facts.all(kind, it.namespace)
         )
         yield seen(None, firm_if(strays or has_namesake), hop="endpoints", strays=strays[:3])
 
@@ -508,110 +350,3 @@ def undeclared_target(it: Connection) -> Seen:
             yield _refused(it, it.listeners[0], None, it.port.field("targetPort"), declared=declared)._replace(
                 weight=firm_if(not it.is_shipped)
             )
-
-
-# -- policies ---------------------------------------------------------------------------------------------------------
-
-
-@cause("DeniedByNetworkPolicy")
-@says("{is_anybody:if}it selects {own.name} and admits nobody to port {port}")
-@says("{is_ingress:if}it selects {own.name}, and no ingress rule admits {other.name} to port {port}")
-@says("it selects {own.name}, and no egress rule lets it reach {other.name} on port {port}")
-@shows("{rules:each}", "{is_closed:if}it has no {direction} rule, so it denies everything")
-@advises("{is_port:if}If this traffic is wanted, allow port {port}, the pod's port and not the Service's: {obj:edit}")
-@advises(
-    "{is_closed:if}If this traffic is wanted, add an {direction} rule for just these pods and port {port}: {obj:edit}"
-)
-@advises("If this traffic is wanted, make a rule match its labels, namespace or address, and port {port}: {obj:edit}")
-def denied_by_policy(it: Flow) -> Seen:
-    """NetworkPolicies deny a connection, or admit nobody to a Service's port. The nearest rule is named."""
-    for denial in filter(None, (each.denial for each in it.verdicts.values())):
-        own, other = denial.connection.ends(denial.direction)
-        is_spare = len(it.spec.get("ports") or ()) > 1 and denial.field.endswith(".ports")
-        is_loose_end = is_spare or (it.is_shipped and podspec.is_shipped(denial.policy))
-        yield seen(
-            denial.policy,
-            firm_if(it.is_felt or not (it.client.pod or is_loose_end)),
-            field=denial.field,
-            hop=denial.direction,
-            edge=(it.client.ref, it.ref) if it.client.ref else (it.ref, denial.connection.target.ref),
-            own=own,
-            other=other,
-            port=f"{denial.connection.port}/{denial.connection.protocol}",
-            direction=denial.direction,
-            rules=denial.rules[:8],
-            is_anybody=other == ANYBODY,
-            is_ingress=denial.direction == INGRESS,
-            is_closed=not denial.rules,
-            is_port=denial.field.endswith(".ports"),
-        )
-
-
-@note("NetworkPolicies admit only some clients; to check one: mk8s why {obj:args} --from pod/NAME")
-def admits_some(it: Connection) -> Seen:
-    """Policies limit who may reach a Service that was asked about."""
-    verdict = it.verdicts.get(INGRESS) if it.is_asked_about and it.client == ANYBODY else None
-    if verdict and verdict.state == "ok" and verdict.ref and verdict.ref.kind == "NetworkPolicy":
-        yield seen()
-
-
-@cause("NoMatchingPods")
-@says("no pod in namespace {it.namespace} matches its selector {selector}, so it has no effect")
-@shows("closest: {near:each}")
-@advises("Make the selector and the pods' labels agree: {obj:edit}")
-def selects_nothing(it: NetworkPolicy | Budget) -> Seen:
-    """A NetworkPolicy or a budget selects no pod, nor any workload's template."""
-    field = "podSelector" if isinstance(it, NetworkPolicy) else "selector"
-    selector = from_label_selector(it.spec.get(field))
-    if (pods := it.facts.items("Pod", it.namespace)) is None or selector.empty:
-        return
-    templates = (podspec.from_template(each) for kind in _TEMPLATES for each in it.facts.all(kind, it.namespace))
-    if not any(selector.matches(meta.labels(pod)) for group in (pods, templates) for pod in group):
-        near = labels.nearest((it.spec.get(field) or {}).get("matchLabels") or {}, pods)
-        yield seen(None, SUSPECT, field=f"spec.{field}", selector=str(selector), near=near)
-
-
-@cause("RulesIgnored")
-@says("its {direction} rules have no effect, because policyTypes lacks {title}")
-@advises("Add {title} to policyTypes: {obj:edit}")
-def rules_ignored(it: NetworkPolicy) -> Seen:
-    """A NetworkPolicy has rules for a direction that it does not list."""
-    for direction in (INGRESS, EGRESS):
-        if it.spec.get(direction) and direction.title() not in it.spec.get("policyTypes", ()):
-            yield seen(None, SUSPECT, field="spec.policyTypes", direction=direction, title=direction.title())
-
-
-@cause("NoMatchingPeers")
-@says("a rule allows nobody: no pod in namespace {homes} has the labels {pods}")
-@says("a rule allows nobody: no namespace has the labels {spaces}")
-@advises("{homes:if}Correct the labels. For pods of another namespace, add a namespaceSelector to the same entry.")
-@advises("Label the namespace, or select it by the label kubernetes.io/metadata.name.")
-def idle_peer(it: NetworkPolicy) -> Seen:
-    """An entry of a NetworkPolicy that was asked about matches no namespace or no pod."""
-    if not it.is_asked_about or not (namespaces := it.facts.namespaces()) or not it.facts.all("Pod"):
-        return
-    everybody = [*it.facts.all("Pod"), policies.dns_server().pod or {}]
-    for direction, key in ((INGRESS, "from"), (EGRESS, "to")):
-        entries = [
-            (i, n, e) for _, i, rule in policies.rules([it.obj], direction) for n, e in enumerate(rule.get(key) or ())
-        ]
-        for index, number, entry in (each for each in entries if not each[2].get("ipBlock")):
-            spaces = from_label_selector(entry.get("namespaceSelector"))
-            pods = from_label_selector(entry.get("podSelector") or {})
-            homes = (
-                [name for name, given in namespaces.items() if spaces.matches(given)]
-                if "namespaceSelector" in entry
-                else [it.namespace]
-            )
-            if not (
-                homes
-                and (pods.empty or any(meta.namespace(p) in homes and pods.matches(meta.labels(p)) for p in everybody))
-            ):
-                yield seen(
-                    None,
-                    SUSPECT,
-                    field=f"spec.{direction}[{index}].{key}[{number}]",
-                    homes=homes,
-                    pods=str(pods),
-                    spaces=str(spaces),
-                )

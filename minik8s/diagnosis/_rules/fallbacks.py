@@ -1,0 +1,88 @@
+"""The least specific explanations of a failing program. They come last, so any other refinement wins."""
+
+import posixpath
+import re
+
+from minik8s.apimachinery import meta
+from minik8s.diagnosis import _wording
+from minik8s.diagnosis._facts import calls, logs, names, podspec, workloads
+from minik8s.diagnosis._facts.containers import Container, State
+from minik8s.diagnosis._rules.programs import SHELLS
+from minik8s.diagnosis._rules.table import (
+    Seen,
+    advises,
+    refinement,
+    says,
+    seen,
+    shows,
+)
+
+#: A shorter value appears in a log line by chance.
+_TELLING_LENGTH = 3
+
+
+@refinement(proximate=True)
+@says("the error names the value {value:quoted} of {variable}", "the error names {variable}")
+@says("the error names {path}, which comes from {source}", "the error is about its configuration, from {source}")
+@advises("Correct it there, as the error says: {source:edit}", "Correct it in the container's env, as the error says.")
+def blamed_setting(it: Container) -> Seen:
+    """An error names one of the container's variables, its value, or a file from a ConfigMap."""
+    for line in (each for each in reversed(it.errors) if not logs.is_network_error(each)):
+        for variable in it.variables.values():
+            is_shown = not variable.is_secret and not podspec.CREDENTIAL.search(variable.name)
+            is_telling = is_shown and len(variable.value) >= _TELLING_LENGTH
+            words = [variable.name, *([variable.value] if is_telling else ())]
+            if any(re.search(rf"(?<![\w/.-]){re.escape(word)}(?![\w/-])", line) for word in words):
+                yield seen(
+                    field=it.field("env"),
+                    variable=variable,
+                    value=is_shown and variable.value,
+                    source=variable.source,
+                    log=[line],
+                )
+        for mount in (each for each in it.mounts if it.config_map(each).name):
+            path = next((name for name in it.files(mount) if name in line and not name.endswith((".sh", ".py"))), "")
+            if path or re.search("(?i)config|setting|pars(e|ing)|yaml|json", line):
+                yield seen(path=path, source=it.config_map(mount), log=[line])
+
+
+@refinement(proximate=True)
+@says("it cannot reach {address}, which is no Service of the cluster; the address is in {address.source}")
+@advises("Check that address, and that whatever has it runs and can be reached from the nodes.")
+def outside_unreachable(it: Container) -> Seen:
+    """A network error names a configured address outside the cluster."""
+    for line in filter(logs.is_network_error, reversed(it.errors)):
+        for address in (each for each in it.addresses if each.host in line and not names.is_local(each.host)):
+            if not calls.resolve(it.facts, address.host, it.namespace):
+                yield seen(address=address, log=[line])
+
+
+@refinement(proximate=True)
+@says("{is_shell:if}a shell without input ends at once")
+@says("{is_background:if}the command puts its program in the background and ends, which ends the container")
+@says("exit code 0 means that the command finished, but restartPolicy Always expects it to keep running")
+@advises("Run a command that stays in the foreground, or use a Job for work that ends.")
+def command_ends(it: Container) -> Seen:
+    """The command finishes, where it is expected to keep running."""
+    if it.state is State.CRASHING and it.ended.get("exitCode") == 0 and not it.probe:
+        is_shell = len(it.command) == 1 and posixpath.basename(it.command[0]) in SHELLS
+        yield seen(
+            field=it.field("command"), is_shell=is_shell, is_background="".join(it.command).rstrip().endswith("&")
+        )
+
+
+@refinement(proximate=True)
+@says("this began with a rollout: the pods of revision {revision} are ready, and the template has changed since")
+@shows("{changes:each}")
+@advises(
+    "Correct that change, or go back: mk8s rollout undo deployment/{deployment}{obj:flag} --to-revision={revision}"
+)
+def rollout_broke_it(it: Container) -> Seen:
+    """The container fails in a new revision, while the pods of an older one are ready."""
+    owner = it.owner if it.state is not State.FINE else None
+    older = workloads.earlier_revision(it.facts, owner) if owner and owner["kind"] == "ReplicaSet" else None
+    if owner and older and (older.get("status") or {}).get("readyReplicas"):
+        changes = podspec.changes(older["spec"]["template"]["spec"], owner["spec"]["template"]["spec"])
+        deployment = (meta.controller_of(owner) or {})["name"]
+        if changes and (it.has_exited or (it.probe and it.probe.failure)):
+            yield seen(revision=workloads.revision(older), changes=changes[: _wording.SHOWN], deployment=deployment)

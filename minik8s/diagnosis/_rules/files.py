@@ -1,0 +1,235 @@
+"""Rules about files that a program cannot find, read, write or run, from its log and its volumes."""
+
+import posixpath
+import re
+from typing import Any
+
+from minik8s.apimachinery.meta import Object
+from minik8s.diagnosis._facts import logs, podspec
+from minik8s.diagnosis._facts.containers import Container
+from minik8s.diagnosis._rules.programs import TOKEN_DIRECTORY, spec_weight
+from minik8s.diagnosis._rules.table import (
+    Seen,
+    advises,
+    refinement,
+    says,
+    seen,
+    shows,
+)
+
+_EXEC = re.compile(r"\bexec[: ]")
+_FILE_VOLUMES = ("configMap", "secret", "projected", "downwardAPI")
+_NOT_FOUND = r"no such file|(sh|line \d+): .*: not found|(command|file) not found|ENOENT|nonexistent"
+_NOT_FOUND += r"|/\S+ (does not exist|not found|is missing)"
+_DENIED = "permission denied|EACCES|operation not permitted"
+
+
+def _file_volume(it: Container, mount: Object) -> str:
+    return next((each for each in _FILE_VOLUMES if each in it.volume(mount)), "")
+
+
+def _user(it: Container) -> str:
+    return f"user {user}" if (user := it.security("runAsUser")) else "the container's user"
+
+
+@refinement()
+@says("{is_covering:if}volume {mount[name]} covers {mount[mountPath]}, where the runtime must mount {path}")
+@says(
+    "{path} is in the {kind} volume {mount[name]}, which is always read-only",
+    "volume {mount[name]} is mounted read-only",
+)
+@says("readOnlyRootFilesystem is set, and the program writes to {path}")
+@advises("{is_covering:if}Mount it at a directory of its own, or single files with subPath.")
+@advises("{kind:if}Write elsewhere, or copy the files into an emptyDir volume with an init container.")
+@advises("{mount:if}If the program is meant to write there, remove readOnly.", "Mount an emptyDir volume for {path}.")
+def read_only(it: Container) -> Seen:
+    """The program writes to a read-only volume or root file system."""
+    line = it.line("read-only file ?system")
+    mount = it.mount_of(logs.last_path(line))
+    if mount or (line and it.security("readOnlyRootFilesystem")):
+        is_covering = bool(re.search("mount ?point", line))
+        path = logs.last_path(line) or "a file of the image"
+        yield seen(
+            field=it.field("volumeMounts"),
+            mount=mount,
+            path=path,
+            kind=_file_volume(it, mount),
+            is_covering=is_covering,
+            log=[line],
+        )
+
+
+@refinement()
+@says("subPath {mount[subPath]} is not in volume {mount[name]}, which has {files}, so the mount is an empty directory")
+@says("volume {mount[name]} is mounted at {mount[mountPath]} as a directory, not as a file")
+@advises("Set the mount's subPath to the name of the file's key.")
+def sub_path(it: Container) -> Seen:
+    """A mount's subPath names no key, or is missing where a file is meant."""
+    line = it.line("is a directory|not a directory|EISDIR")
+    for mount in it.mounts:
+        wanted = mount.get("subPath")
+        files = list(it.files(mount)) if wanted else []
+        if files and not any(f"{name}/".startswith(f"{wanted}/") for name in files):
+            yield seen(None, spec_weight(it), field=it.field("volumeMounts"), mount=mount, files=files)
+        elif not wanted and mount["mountPath"] in line:
+            yield seen(field=it.field("volumeMounts"), mount=mount, log=[line])
+
+
+@refinement()
+@says("{is_bind:if}{user} may not bind a port below 1024 without NET_BIND_SERVICE")
+@says("the program lacks a privilege: it drops {dropped}", "the program lacks a privilege: it runs as {user}")
+@advises("{is_bind:if}Listen on a port from 1024, and point the Service's targetPort at it.")
+@advises("Do without the call; or, if the program is meant to make it, add the one capability that it needs.")
+def privilege(it: Container) -> Seen:
+    """The program binds a low port, or makes a call that needs a capability."""
+    line = it.line(_DENIED)
+    is_bind = bool(
+        re.search(r"(?i)\b(bind|listen)", line) or (line and not logs.last_path(line) and it.line(r"\.bind\("))
+    )
+    if is_bind or "not permitted" in line.lower():
+        dropped = ((it.spec.get("securityContext") or {}).get("capabilities") or {}).get("drop")
+        field = it.field("ports" if is_bind else "securityContext.capabilities")
+        yield seen(field=field, is_bind=is_bind, user=_user(it), dropped=dropped, log=[line])
+
+
+@refinement()
+@says("{is_run:if}{path} comes from volume {mount[name]}, whose files have the mode {mode}, so it is not executable")
+@says("{path} comes from volume {mount[name]}, whose files have the mode {mode}, so {user} may not read it")
+@says("{is_run:if}{path} is not an executable file", "{user} has no access to {path} in volume {mount[name]}")
+@says("{user} has no access to {path}")
+@advises("{is_run:if}{mode:if}Set the volume's defaultMode to 0755.")
+@advises("{is_run:if}Make the file executable in the image (chmod +x), or run it through its interpreter.")
+@advises(
+    "{is_host:if}Change the directory's owner on the node or in an init container; fsGroup skips hostPath volumes."
+)
+@advises("{mount:if}Set the pod's securityContext.fsGroup, so that the volume is given to that group.")
+@advises("Give it to this user in the image, or mount an emptyDir volume there.")
+def file_permission(it: Container) -> Seen:
+    """The container's user may not read, write or run a file."""
+    line = it.line(_DENIED)
+    if path := logs.last_path(line):
+        mount = it.mount_of(path)
+        kind = _file_volume(it, mount)
+        mode = it.volume(mount)[kind].get("defaultMode", 0o644) if kind else 0
+        is_run = bool(_EXEC.search(line) or it.command[:1] == [path] or mode & 0o004)
+        values: dict[str, Any] = {
+            "mode": f"{mode:04o}" if kind else "",
+            "is_host": "hostPath" in it.volume(mount),
+            "user": _user(it),
+        }
+        yield seen(
+            field=it.field("command" if is_run else "securityContext"),
+            log=[line],
+            path=path,
+            mount=mount,
+            is_run=is_run,
+            **values,
+        )
+
+
+@refinement()
+@says("the pod has no service account token: automountServiceAccountToken is false")
+@advises("If the program is meant to call the API, set automountServiceAccountToken: true in the pod.")
+def no_token(it: Container) -> Seen:
+    """The program reads a service account token that is not mounted."""
+    if it.line(_NOT_FOUND) and (line := it.line(TOKEN_DIRECTORY)) and not it.mount_of(TOKEN_DIRECTORY):
+        yield seen(log=[line])
+
+
+@refinement()
+@says("{relative} is not in its workingDir, {it.spec[workingDir]}", "its workingDir does not exist")
+@advises("Correct workingDir, or use an absolute path.")
+def working_directory(it: Container) -> Seen:
+    """The working directory is missing, or lacks a file."""
+    line = it.line(_NOT_FOUND) if it.spec.get("workingDir") else ""
+    if (relative := re.search(r"(?<![\w/.])\./[\w./-]+", line)) or re.search("chdir|working directory", line):
+        yield seen(field=it.field("workingDir"), relative=relative and relative[0], log=[line])
+
+
+@refinement()
+@says("{path} exists, but its interpreter does not: {first_line}")
+@says("the program looks for {path}, but that file is mounted under {other[mountPath]}")
+@says("{path} is not in volume {mount[name]}, which has only {files}; the mount hides what the image has at that place")
+@advises("{first_line:if}Name an interpreter that the image has, such as #!/bin/sh.")
+@advises("{other:if}Make mountPath and the program's path agree.")
+@advises("Put the file into the volume or correct its name; or mount elsewhere, or only single files with subPath.")
+def mounted_file(it: Container) -> Seen:
+    """A missing file is not among the keys of the ConfigMap or Secret there, or is mounted elsewhere."""
+    line = it.line(_NOT_FOUND)
+    if not (path := logs.last_path(line)):
+        return
+    mount = it.mount_of(path)
+    others = [each for each in it.mounts if each is not mount and posixpath.basename(path) in it.files(each)]
+    if it.content(path).startswith("#!"):
+        yield seen(path=path, first_line=it.content(path).splitlines()[0][:80], log=[line])
+    elif others or it.files(mount):
+        yield seen(
+            field=it.field("volumeMounts"),
+            path=path,
+            mount=mount,
+            files=list(it.files(mount)),
+            other=others and others[0],
+            log=[line],
+        )
+
+
+@refinement()
+@says("the image has no such program, or lacks its interpreter or libraries")
+@advises("Correct the command, or use an image that has the program.")
+def no_program(it: Container) -> Seen:
+    """The image lacks the program."""
+    line = it.line(_NOT_FOUND)
+    is_run = _EXEC.search(line) or re.search("(:|command) not found", line)
+    if is_run and not it.mount_of(logs.last_path(line)):
+        yield seen(field=it.field("command"), log=[line])
+
+
+@refinement(proximate=True)
+@says("{is_probed:if}the probe checks for {path}, which does not exist")
+@says("{path} is missing, and volume {unused[0]} is not mounted in this container")
+@says("{path} is not in volume {mount[name]}, which hides what the image has at {mount[mountPath]}")
+@says("{path} is missing: no volume is mounted there, and the image does not have it")
+@shows("this container mounts {own}", "{elsewhere:each}")
+@advises(
+    "{is_probed:if}Make the probe check what the program really writes, or see why the program has not written it."
+)
+@advises("{unused:if}If the file is in that volume, mount it in this container where the program looks.")
+@advises("Make whatever provides the file and this container agree on the volume and the path.")
+def missing_file(it: Container) -> Seen:
+    """A file is missing. The volumes that the pod's containers mount are set side by side."""
+    line = it.line(_NOT_FOUND)
+    if path := logs.last_path(line):
+        mounts = [
+            (spec["name"], m)
+            for spec in podspec.specs(it.obj)
+            for m in spec.get("volumeMounts") or ()
+            if m["mountPath"] != TOKEN_DIRECTORY
+        ]
+        own = [f"{m['name']} at {m['mountPath']}" for name, m in mounts if name == it.name]
+        elsewhere = [
+            f"container {name} mounts {m['name']} at {m['mountPath']}" for name, m in mounts if name != it.name
+        ]
+        mounted = [each["name"] for each in it.mounts]
+        unused = [v["name"] for v in it.obj["spec"].get("volumes") or () if v["name"] not in mounted]
+        yield seen(
+            field=it.field("volumeMounts"),
+            path=path,
+            mount=it.mount_of(path),
+            own=own,
+            elsewhere=elsewhere,
+            unused=unused,
+            is_probed=bool(it.probe and line == it.probe.failure),
+            log=[line],
+        )
+
+
+@refinement()
+@says("{is_shared:if}/dev/shm holds only 64 MiB by default", "volume {mount[name]} is full")
+@says("the file system that it writes to is full")
+@advises("{is_shared:if}Mount an emptyDir with medium: Memory at /dev/shm.")
+@advises("Raise the volume's size or sizeLimit, or make the program write less.")
+def no_space(it: Container) -> Seen:
+    """A volume or /dev/shm is full."""
+    if line := it.line("no space left on device|ENOSPC|bus error|disk quota exceeded"):
+        mount = it.mount_of(logs.last_path(line))
+        yield seen(is_shared=not mount and bool(re.search("(?i)/dev/shm|bus error", line)), mount=mount, log=[line])
