@@ -8,8 +8,8 @@ def repeated(values: Iterable[Hashable]) -> list[bool]:
     length.
     """
     seen: set[Hashable] = set()
-    found = []
+    is_duplicate = []
     for value in values:
-        found.append(value in seen)
+        is_duplicate.append(value in seen)
         seen.add(value)
-    return found
+    return is_duplicate

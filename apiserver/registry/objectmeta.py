@@ -1,4 +1,4 @@
-"""Validation of ``metadata``, common to all kinds. Upstream: ``k8s.io/apimachinery/pkg/api/validation/objectmeta.go``."""
+"""Validation of ``metadata``, common to all kinds. Upstream: ``apimachinery/pkg/api/validation/objectmeta.go``."""
 
 from collections.abc import Callable
 from typing import Any
@@ -15,8 +15,8 @@ _STANDARD_FINALIZERS = ("kubernetes", "orphan", "foregroundDeletion")
 #: The groups whose kinds reject non-standard finalizers without a domain prefix.
 FINALIZERS_HAVE_DOMAINS = frozenset({
     "", "apps", "autoscaling", "batch", "certificates.k8s.io", "discovery.k8s.io", "events.k8s.io",
-    "flowcontrol.apiserver.k8s.io", "networking.k8s.io", "rbac.authorization.k8s.io", "scheduling.k8s.io", "storage.k8s.io",
-    "resource.k8s.io",
+    "flowcontrol.apiserver.k8s.io", "networking.k8s.io", "rbac.authorization.k8s.io", "scheduling.k8s.io",
+    "storage.k8s.io", "resource.k8s.io",
 })  # fmt: skip
 
 NAME_DESCRIPTION = "The object's name, unique for its kind within a namespace."
@@ -25,31 +25,32 @@ CREATED_DESCRIPTION = "When the server created the object."
 
 def validate(metadata: Metadata, namespaced: bool, validate_name: Callable[[str, bool], list[str]]) -> list[FieldError]:
     """Validate the metadata of a new object."""
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     generate_name = metadata.get("generateName")
     if generate_name:
         problems = validate_name(generate_name, True) or _path_segment_prefix(generate_name)
-        found += [invalid_value("metadata.generateName", generate_name, p) for p in problems]
+        errors += [invalid_value("metadata.generateName", generate_name, problem) for problem in problems]
     name = metadata.get("name")
     if not name:
-        found.append(required("metadata.name", "name or generateName is required"))
+        errors.append(required("metadata.name", "name or generateName is required"))
     else:
         problems = validate_name(name, False) or names.path_segment_name(name)
-        found += [invalid_value("metadata.name", name, p) for p in problems]
+        errors += [invalid_value("metadata.name", name, problem) for problem in problems]
     namespace = metadata.get("namespace")
     if not namespaced:
         if namespace:
-            found.append(forbidden_field("metadata.namespace", "not allowed on this type"))
+            errors.append(forbidden_field("metadata.namespace", "not allowed on this type"))
     elif not namespace:
-        found.append(required("metadata.namespace"))
+        errors.append(required("metadata.namespace"))
     else:
-        found += [invalid_value("metadata.namespace", namespace, p) for p in names.dns1123_label(namespace)]
+        for problem in names.dns1123_label(namespace):
+            errors.append(invalid_value("metadata.namespace", namespace, problem))
     if metadata.get("generation", 0) < 0:
-        found.append(invalid_value("metadata.generation", metadata["generation"], NON_NEGATIVE))
-    found += _shared(metadata)
+        errors.append(invalid_value("metadata.generation", metadata["generation"], NON_NEGATIVE))
+    errors += _validate_common_fields(metadata)
     if finalizers := metadata.get("finalizers"):
-        found += _finalizers(finalizers)
-    return found
+        errors += _validate_finalizers(finalizers)
+    return errors
 
 
 def _path_segment_prefix(prefix: str) -> list[str]:
@@ -70,28 +71,28 @@ def validate_finalizer_domains(metadata: Metadata) -> list[FieldError]:
 
 def validate_update(new: Metadata, old: Metadata) -> list[FieldError]:
     """Validate the metadata of an object that replaces ``old``."""
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if old.get("deletionTimestamp"):
         added = sorted(set(new.get("finalizers") or ()) - set(old.get("finalizers") or ()))
         if added:
-            shown = "[]string{" + ", ".join(map(quote, added)) + "}"
-            detail = f"no new finalizers can be added if the object is being deleted, found new finalizers {shown}"
-            found.append(forbidden_field("metadata.finalizers", detail))
+            added_text = "[]string{" + ", ".join(map(quote, added)) + "}"
+            detail = f"no new finalizers can be added if the object is being deleted, found new finalizers {added_text}"
+            errors.append(forbidden_field("metadata.finalizers", detail))
     if not new.get("resourceVersion"):
-        found.append(invalid_value("metadata.resourceVersion", "", "must be specified for an update"))
+        errors.append(invalid_value("metadata.resourceVersion", "", "must be specified for an update"))
     if new.get("generation", 0) < old.get("generation", 0):
-        found.append(invalid_value("metadata.generation", new.get("generation", 0), "must not be decremented"))
+        errors.append(invalid_value("metadata.generation", new.get("generation", 0), "must not be decremented"))
     for field in ("name", "namespace", "uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds"):
         if new.get(field) != old.get(field):
-            found.append(invalid_value(f"metadata.{field}", new.get(field, ""), IMMUTABLE))
+            errors.append(invalid_value(f"metadata.{field}", new.get(field, ""), IMMUTABLE))
     prefix = new.get("generateName")
     if prefix and prefix != old.get("generateName"):
-        found += [invalid_value("metadata.generateName", prefix, p) for p in _path_segment_prefix(prefix)]
+        errors += [invalid_value("metadata.generateName", prefix, p) for p in _path_segment_prefix(prefix)]
     finalizers = new.get("finalizers")
     # Only if one is added: earlier releases stored invalid ones, which must stay removable one by one.
     if finalizers and not set(finalizers) <= set(old.get("finalizers") or ()):
-        found += _finalizers(finalizers)
-    return found + _shared(new)
+        errors += _validate_finalizers(finalizers)
+    return errors + _validate_common_fields(new)
 
 
 def carry_over(new: Metadata, old: Metadata) -> None:
@@ -112,53 +113,53 @@ def keep_for_status(new: Metadata, old: Metadata, *, reset_uid: bool = False) ->
     values, for status updates. Validation then refuses a patch that names another UID. ``reset_uid`` also resets the
     last two.
     """
-    written: dict[str, Any] = {key: new[key] for key in ("managedFields", "resourceVersion", "uid") if key in new}
+    from_client: dict[str, Any] = {key: new[key] for key in ("managedFields", "resourceVersion", "uid") if key in new}
     stored = {field: value for field, value in old.items() if field != "managedFields"}
     if reset_uid:
-        written.pop("uid", None)
+        from_client.pop("uid", None)
     elif "generateName" in new:
-        written["generateName"] = new["generateName"]
+        from_client["generateName"] = new["generateName"]
     else:
         stored.pop("generateName", None)
     new.clear()
-    new.update(stored | written)
+    new.update(stored | from_client)
 
 
-def _shared(metadata: Metadata) -> list[FieldError]:
+def _validate_common_fields(metadata: Metadata) -> list[FieldError]:
     """Apply the metadata checks common to creates and updates."""
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if labels := metadata.get("labels"):
-        found += validate_labels(labels, "metadata.labels")
+        errors += validate_labels(labels, "metadata.labels")
     if annotations := metadata.get("annotations"):
-        found += validate_annotations(annotations, "metadata.annotations")
+        errors += validate_annotations(annotations, "metadata.annotations")
     if owners := metadata.get("ownerReferences"):
-        found += _owners(owners)
-    return found
+        errors += _validate_owner_references(owners)
+    return errors
 
 
 def validate_labels(labels: dict[str, str], path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for key, value in labels.items():
         for problem in names.qualified_name(key):
-            found.append(invalid_value(path, key, problem))
+            errors.append(invalid_value(path, key, problem))
         for problem in names.label_value(value):
-            found.append(invalid_value(path, value, problem))
-    return found
+            errors.append(invalid_value(path, value, problem))
+    return errors
 
 
 def validate_annotations(annotations: dict[str, str], path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     total = 0
     for key, value in annotations.items():
-        found += [invalid_value(path, key, p) for p in names.qualified_name(key.lower())]
+        errors += [invalid_value(path, key, problem) for problem in names.qualified_name(key.lower())]
         total += len(key) + (len(value) if value.isascii() else len(value.encode()))
     if total > _ANNOTATIONS_LIMIT:
-        found.append(too_long(path, _ANNOTATIONS_LIMIT))
-    return found
+        errors.append(too_long(path, _ANNOTATIONS_LIMIT))
+    return errors
 
 
-def _owners(owners: list[dict[str, Any]]) -> list[FieldError]:
-    found: list[FieldError] = []
+def _validate_owner_references(owners: list[dict[str, Any]]) -> list[FieldError]:
+    errors: list[FieldError] = []
     path = "metadata.ownerReferences"
     controller = ""
     for i, owner in enumerate(owners):
@@ -166,14 +167,14 @@ def _owners(owners: list[dict[str, Any]]) -> list[FieldError]:
         kind = owner.get("kind", "")
         name = owner.get("name", "")
         if api_version.count("/") > 1 or api_version.endswith("/"):
-            found.append(
+            errors.append(
                 invalid_value(f"{path}[{i}].apiVersion", api_version, "must be <group>/<version> or <version>")
             )
         for field in ("apiVersion", "kind", "name", "uid"):
             if not owner.get(field):
-                found.append(required(f"{path}[{i}].{field}", "must not be empty"))
+                errors.append(required(f"{path}[{i}].{field}", "must not be empty"))
         if (api_version, kind) == ("v1", "Event"):
-            found.append(invalid_value(f"{path}[{i}]", owner, "/v1, Kind=Event is disallowed from being an owner"))
+            errors.append(invalid_value(f"{path}[{i}]", owner, "/v1, Kind=Event is disallowed from being an owner"))
         if owner.get("controller"):
             current = f"{kind}/{name}"
             if controller:
@@ -181,16 +182,18 @@ def _owners(owners: list[dict[str, Any]]) -> list[FieldError]:
                     "Only one reference can have Controller set to true. "
                     f'Found "true" in references for {controller} and {current}'
                 )
-                found.append(invalid_value(path, owners, detail))
+                errors.append(invalid_value(path, owners, detail))
             else:
                 controller = current
-    return found
+    return errors
 
 
-def _finalizers(finalizers: list[str]) -> list[FieldError]:
+def _validate_finalizers(finalizers: list[str]) -> list[FieldError]:
     path = "metadata.finalizers"
-    found = [invalid_value(path, f, p) for f in finalizers for p in names.qualified_name(f)]
+    errors: list[FieldError] = []
+    for finalizer in finalizers:
+        errors += [invalid_value(path, finalizer, problem) for problem in names.qualified_name(finalizer)]
     if "orphan" in finalizers and "foregroundDeletion" in finalizers:
         detail = "finalizer orphan and foregroundDeletion cannot be both set"
-        found.append(invalid_value(path, finalizers, detail))
-    return found
+        errors.append(invalid_value(path, finalizers, detail))
+    return errors

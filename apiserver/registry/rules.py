@@ -73,23 +73,23 @@ class Items(NamedTuple):
         items = holder.get(name)
         if not items:
             return [_missing(path, name, need)] if need else []
-        found: list[FieldError] = []
+        errors: list[FieldError] = []
         seen: set[Any] = set()
-        path = _at(path, name)
+        path = _child_path(path, name)
         for i, item in enumerate(items):
-            where = f"{path}[{i}]"
+            item_path = f"{path}[{i}]"
             if choices and item not in choices:
-                found.append(not_supported(where, item, choices))
+                errors.append(not_supported(item_path, item, choices))
             if form is not None:
-                found += [invalid_value(where, item, problem) for problem in form(item)]
+                errors += [invalid_value(item_path, item, problem) for problem in form(item)]
             if rule is not None:
-                found += rule(item, where)
+                errors += rule(item, item_path)
             if unique:
-                key, where = (item, where) if unique is True else (item.get(unique, ""), f"{where}.{unique}")
+                key = item if unique is True else item.get(unique, "")
                 if key in seen:
-                    found.append(duplicate(where, key))
+                    errors.append(duplicate(item_path if unique is True else f"{item_path}.{unique}", key))
                 seen.add(key)
-        return found
+        return errors
 
 
 class Table:
@@ -99,43 +99,51 @@ class Table:
 
     def __init__(self, *entries: Field | Items | Rule) -> None:
         self.entries = entries
-        # Most fields are absent, and cost only one lookup.
-        self._steps: tuple[tuple[Any, bool, str, Any, bool], ...] = tuple(
-            (e, isinstance(e, Field), e.name, getattr(e, "unset", None), bool(e.need))
-            if isinstance(e, Field | Items)
-            else (e, False, "", None, True)
-            for e in entries
-        )
+        # Unpacked in advance: most fields are absent, and then cost only one lookup.
+        self._steps = tuple(map(_step, entries))
 
     def __call__(self, holder: Object, path: str = "") -> list[FieldError]:
-        found: list[FieldError] = []
+        errors: list[FieldError] = []
         for entry, is_field, name, unset, needed in self._steps:
             value = holder.get(name, unset)
             if value is None and not needed:
                 continue
             if not is_field:
-                found += entry(holder, path)
+                errors += entry(holder, path)
                 continue
             _, _, choices, form, within, why, rule, _ = entry
             if needed and not value and value != {}:
-                found.append(_missing(path, name, entry.need))
+                errors.append(_missing(path, name, entry.need))
             elif choices:
                 if value not in choices:
-                    found.append(not_supported(_at(path, name), value, choices))
+                    errors.append(not_supported(_child_path(path, name), value, choices))
             elif form is not None:
                 if problems := form(value):
-                    found += [invalid_value(_at(path, name), value, problem) for problem in problems]
+                    errors += [invalid_value(_child_path(path, name), value, problem) for problem in problems]
             elif within is not None:
                 if not within[0] <= value <= within[1]:
-                    found.append(invalid_value(_at(path, name), value, why))
+                    errors.append(invalid_value(_child_path(path, name), value, why))
             elif rule is not None:
-                found += rule(value, f"{path}.{name}" if path else name)
-        return found
+                errors += rule(value, f"{path}.{name}" if path else name)
+        return errors
+
+
+def _step(entry: Field | Items | Rule) -> tuple[Any, bool, str, Any, bool]:
+    """Return the entry, whether it is a ``Field``, its field name, its default, and whether it runs without a value."""
+    if isinstance(entry, Field):
+        return entry, True, entry.name, entry.unset, bool(entry.need)
+    if isinstance(entry, Items):
+        return entry, False, entry.name, None, bool(entry.need)
+    return entry, False, "", None, True
 
 
 def unchanged(new: Object, old: Object, path: str, *fields: str) -> list[FieldError]:
     """Return a "field is immutable" error for each of ``fields`` that differs between ``new`` and ``old``."""
-    return [invalid_value(_at(path, f), new.get(f), IMMUTABLE) for f in fields if new.get(f) != old.get(f)]
+    return [
+        invalid_value(_child_path(path, field), new.get(field), IMMUTABLE)
+        for field in fields
+        if new.get(field) != old.get(field)
+    ]
 
 
 def struct(holder: Object, **fields: Any) -> Literal:
@@ -146,9 +154,9 @@ def struct(holder: Object, **fields: Any) -> Literal:
     return Literal(render_value(shown, sort=False))
 
 
-def _at(path: str, name: str) -> str:
+def _child_path(path: str, name: str) -> str:
     return f"{path}.{name}" if path else name
 
 
 def _missing(path: str, name: str, need: bool | str) -> FieldError:
-    return required(_at(path, name), need if isinstance(need, str) else "")
+    return required(_child_path(path, name), need if isinstance(need, str) else "")

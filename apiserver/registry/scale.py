@@ -16,14 +16,11 @@ def scale_of(obj: Object) -> Object:
     """Build the Scale object of a workload."""
     spec = obj.get("spec") or {}
     status = obj.get("status") or {}
-    selector = spec.get("selector")
-    # ReplicationControllers still have the old form of selectors, a plain map.
-    plain = selector is not None and not {"matchLabels", "matchExpressions"} & selector.keys() and bool(selector)
-    text = "" if selector is None else str(from_set(selector) if plain else from_label_selector(selector))
+
     replicas = spec.get("replicas", 0)
     scale_status: Object = {"replicas": status.get("replicas", 0)}
-    if text:
-        scale_status["selector"] = text
+    if selector := _format_selector(spec.get("selector")):
+        scale_status["selector"] = selector
     return {
         "kind": "Scale",
         "apiVersion": "autoscaling/v1",
@@ -31,6 +28,14 @@ def scale_of(obj: Object) -> Object:
         "spec": {"replicas": replicas} if replicas else {},
         "status": scale_status,
     }
+
+
+def _format_selector(selector: Object | None) -> str:
+    if selector is None:
+        return ""
+    # ReplicationControllers still have the old form of selectors, a plain map.
+    is_plain_map = bool(selector) and "matchLabels" not in selector and "matchExpressions" not in selector
+    return str(from_set(selector) if is_plain_map else from_label_selector(selector))
 
 
 def apply_scale(obj: Object, scale: Object) -> None:

@@ -1,8 +1,8 @@
 """Warns about API fields that minik8s stores but does not implement, or implements only in part. A write that sets one
 gets a ``Warning`` header.
 
-``TABLE`` is the only list of them. A test compares it with the served schema and ``docs/reference/kinds.md``, so a field that
-is neither implemented nor listed fails the build. ``unattended.py`` does the same for whole kinds.
+``TABLE`` is the only list of them. A test compares it with the served schema and ``docs/reference/kinds.md``, so a
+field that is neither implemented nor listed fails the build. ``unattended.py`` does the same for whole kinds.
 """
 
 from collections.abc import Callable
@@ -15,7 +15,7 @@ from minik8s.apimachinery.schema import Schema, schema_for
 
 
 def _is_set(value: Any, parent: Object) -> bool:
-    """Return whether a field counts as set; Helm charts write ``{}`` and ``false`` for features that they do not want."""
+    """Return whether a field counts as set. Helm charts write ``{}`` and ``false`` for features that are off."""
     return bool(value)
 
 
@@ -134,30 +134,37 @@ def warnings(resource: Resource, obj: Object, old: Object | None = None, *, stat
     paths = _paths(schema_for(resource))
     if not status and "status" in paths:
         paths = {name: entry for name, entry in paths.items() if name != "status"}
-    found = _find(obj, paths)
-    if found and old is not None:
-        before = {path: value for path, value, _ in _find(old, paths)}
-        found = [(path, value, row) for path, value, row in found if before.get(path) != value]
-    return [f"{path}: not supported in this cluster: {row.effect}" for path, _, row in found]
+    uses = _find_uses(obj, paths)
+    if uses and old is not None:
+        old_values = {path: value for path, value, _ in _find_uses(old, paths)}
+        uses = [(path, value, row) for path, value, row in uses if old_values.get(path) != value]
+    return [f"{path}: not supported in this cluster: {row.effect}" for path, _, row in uses]
 
 
 _GROUPS = frozenset({"", "apps", "autoscaling", "batch", "discovery.k8s.io", "storage.k8s.io"})
 
 
-def _find(obj: Object, paths: _Paths) -> list[tuple[str, Any, Row]]:
-    found: list[tuple[str, Any, Row]] = []
+def _find_uses(obj: Object, paths: _Paths) -> list[tuple[str, Any, Row]]:
+    """Return the path, value and table row of each unsupported field that an object sets."""
+    uses: list[tuple[str, Any, Row]] = []
     for name, value in obj.items():
         if name not in paths or not value:
             continue
-        row, below = paths[name]
+        row, children = paths[name]
         if row is not None and row.when(value, obj):
-            found.append((name, value, row))
-        elif below and isinstance(value, list):
+            uses.append((name, value, row))
+        elif children and isinstance(value, list):
             for i, item in enumerate(value):
-                found += [(f"{name}[{i}].{path}", inner, hit) for path, inner, hit in _find(item, below)]
-        elif below:
-            found += [(f"{name}.{path}", inner, hit) for path, inner, hit in _find(value, below)]
-    return found
+                uses += [
+                    (f"{name}[{i}].{path}", child_value, child_row)
+                    for path, child_value, child_row in _find_uses(item, children)
+                ]
+        elif children:
+            uses += [
+                (f"{name}.{path}", child_value, child_row)
+                for path, child_value, child_row in _find_uses(value, children)
+            ]
+    return uses
 
 
 @cache
@@ -168,12 +175,13 @@ def rows_by_field() -> dict[tuple[str, str], Row]:
 
 @cache
 def _paths(schema: Schema) -> _Paths:
+    """Return the tree of a type's fields that lead to a row of ``TABLE``."""
     type_ = schema.name.rpartition(".")[2]
     rows = rows_by_field()
     paths: _Paths = {}
     for name, field in schema.fields.items():
         inner = field.schema.element if field.schema.kind == "list" else field.schema
-        below = _paths(inner) if inner is not None and inner.fields else {}
-        if below or (type_, name) in rows:
-            paths[name] = rows.get((type_, name)), below
+        children = _paths(inner) if inner is not None and inner.fields else {}
+        if children or (type_, name) in rows:
+            paths[name] = rows.get((type_, name)), children
     return paths

@@ -1,4 +1,4 @@
-"""The form that v2's metrics and behavior have in the annotations of an autoscaling/v1 HorizontalPodAutoscaler.
+"""Encodes v2's metrics and behavior for the annotations of an autoscaling/v1 HorizontalPodAutoscaler.
 
 Metrics have v1's flat field names. The behavior has the capitalized names of upstream's internal type.
 """
@@ -37,57 +37,65 @@ _BY_LOWER_CASE = {name.lower(): name for name in (*_BEHAVIOR, *_RULES, *_POLICY)
 
 
 def to_annotation(field: str, value: Any) -> Any:
-    """Return what the annotation for a v2 field holds."""
+    """Convert a v2 field to the JSON value of its v1 annotation."""
     if field == "behavior":
         return _capitalized(value, _BEHAVIOR)
     if field == "conditions":
         return value
-    return [_flat_metric(metric, _amounts(field)) for metric in value]
+    return [_flat_metric(metric, _value_field(field)) for metric in value]
 
 
 def from_annotation(field: str, value: Any) -> Any:
-    """Undo ``to_annotation`` for any JSON value. What already has v2's form, or neither, is left for the schema."""
+    """Undo ``to_annotation``. A value in any other form is returned unchanged, for the schema to judge."""
     if field == "behavior":
         return _uncapitalized(value, depth=4)
     if field == "conditions" or not isinstance(value, list):
         return value
-    return [_nested_metric(each, _amounts(field)) if isinstance(each, dict) else each for each in value]
+    return [_nested_metric(item, _value_field(field)) if isinstance(item, dict) else item for item in value]
 
 
-def _amounts(field: str) -> str:
+def _value_field(field: str) -> str:
+    """Return the field that holds a metric's values: ``target`` in a spec, ``current`` in a status."""
     return "target" if field == "metrics" else "current"
 
 
-def _flat_metric(metric: Object, amounts: str) -> Object:
+def _flat_metric(metric: Object, value_field: str) -> Object:
+    """Convert a v2 metric to v1's flat form."""
     flat: Object = {"type": metric.get("type", "")}
-    for source in filter(metric.__contains__, _FIELDS):
+    for source, fields in _FIELDS.items():
+        if source not in metric:
+            continue
         flat[source] = {}
-        for name, path in _FIELDS[source].items():
-            parent, _, last = path.format(amounts).rpartition(".")
+        for name_template, path in fields.items():
+            name = name_template.format(value_field)
+            parent, _, leaf = path.format(value_field).rpartition(".")
             holder = metric[source].get(parent, {}) if parent else metric[source]
-            if last in holder or name.format(amounts) in _REQUIRED[source]:
-                flat[source][name.format(amounts)] = holder.get(last, "0")
+            if leaf in holder or name in _REQUIRED[source]:
+                flat[source][name] = holder.get(leaf, "0")
     return flat
 
 
-def _nested_metric(metric: Object, amounts: str) -> Object:
+def _nested_metric(metric: Object, value_field: str) -> Object:
+    """Convert a flat v1 metric to v2's nested form."""
     nested = dict(metric)
     for source, fields in _FIELDS.items():
         flat = metric.get(source)
-        if not isinstance(flat, dict) or ("metric" if source == "object" else amounts) in flat:
+        v2_only_field = "metric" if source == "object" else value_field
+        if not isinstance(flat, dict) or v2_only_field in flat:
             continue
-        nested[source] = {amounts: {}}
+        nested[source] = {value_field: {}}
         for name, path in fields.items():
-            parent, _, last = path.format(amounts).rpartition(".")
-            if name.format(amounts) in flat:
+            parent, _, leaf = path.format(value_field).rpartition(".")
+            if name.format(value_field) in flat:
                 holder = nested[source].setdefault(parent, {}) if parent else nested[source]
-                holder[last] = flat[name.format(amounts)]
-        if amounts == "target":
+                holder[leaf] = flat[name.format(value_field)]
+        if value_field == "target":
             _set_target_type(source, nested[source]["target"])
     return nested
 
 
 def _set_target_type(source: str, target: Object) -> None:
+    """Infer a target's ``type``, which v1 lacks, from the values that it has."""
     if source == "object" and "averageValue" in target:
         target["type"] = "AverageValue"
         if target.get("value") == "0":  # v1 cannot omit it, and validation would refuse it
@@ -99,20 +107,21 @@ def _set_target_type(source: str, target: Object) -> None:
 
 
 def _capitalized(obj: Object, names: tuple[str, ...]) -> Object:
-    shown = {}
+    capitalized = {}
     for name in names:
         value = obj.get(name)
         if isinstance(value, dict):
             value = _capitalized(value, _RULES)
         elif isinstance(value, list):
             value = [_capitalized(policy, _POLICY) for policy in value]
-        shown[name[0].upper() + name[1:]] = value
-    return shown
+        capitalized[name[0].upper() + name[1:]] = value
+    return capitalized
 
 
 def _uncapitalized(value: Any, depth: int) -> Any:
+    """Restore v2's spelling of the keys, down to ``depth`` levels."""
     if depth and isinstance(value, list):
-        return [_uncapitalized(each, depth - 1) for each in value]
+        return [_uncapitalized(item, depth - 1) for item in value]
     if depth and isinstance(value, dict):
-        return {_BY_LOWER_CASE.get(key.lower(), key): _uncapitalized(each, depth - 1) for key, each in value.items()}
+        return {_BY_LOWER_CASE.get(key.lower(), key): _uncapitalized(item, depth - 1) for key, item in value.items()}
     return value

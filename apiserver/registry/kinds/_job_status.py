@@ -10,7 +10,7 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.errors import OMITTED, FieldError, duplicate, invalid_value, required
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.registry.kinds.job_rules import count_indexes
-from minik8s.apiserver.registry.kinds.templated import non_negative
+from minik8s.apiserver.registry.kinds.templated import validate_non_negative
 
 _COMPLETE = "Complete"
 _FAILED = "Failed"
@@ -22,7 +22,7 @@ _FINISHED = frozenset((_COMPLETE, _FAILED))
 def validate_job_status(new: Object, old: Object) -> list[FieldError]:
     update = _StatusUpdate(new, old)
     return [
-        *non_negative(update.status, "status", "active", "succeeded", "failed", "ready", "terminating"),
+        *validate_non_negative(update.status, "status", "active", "succeeded", "failed", "ready", "terminating"),
         *update.uncounted_pods(),
         *update.conditions(),
         *update.completion_time(),
@@ -33,8 +33,10 @@ def validate_job_status(new: Object, old: Object) -> list[FieldError]:
     ]
 
 
-def _conditions(status: Object, state: str = "True") -> set[str]:
-    return {each.get("type", "") for each in status.get("conditions") or () if each.get("status") == state}
+def _condition_types(status: Object, state: str = "True") -> set[str]:
+    return {
+        condition.get("type", "") for condition in status.get("conditions") or () if condition.get("status") == state
+    }
 
 
 def _invalid_conditions(detail: str) -> FieldError:
@@ -43,7 +45,7 @@ def _invalid_conditions(detail: str) -> FieldError:
 
 def _intervals(text: str, completions: int) -> list[range]:
     """Return the well-formed intervals of a list such as ``1,3-5``."""
-    found = []
+    intervals = []
     for interval in text.split(","):
         try:
             count = count_indexes(interval, completions)
@@ -51,11 +53,12 @@ def _intervals(text: str, completions: int) -> list[range]:
             continue
         if count:
             start = int(interval.partition("-")[0])
-            found.append(range(start, start + count))
-    return found
+            intervals.append(range(start, start + count))
+    return intervals
 
 
 def _first_overlap(completed: list[range], failed: list[range]) -> int | None:
+    """Return the first index that is in both sorted lists of intervals, or None."""
     i = 0
     j = 0
     while i < len(completed) and j < len(failed):
@@ -70,25 +73,28 @@ def _first_overlap(completed: list[range], failed: list[range]) -> int | None:
 
 
 class _StatusUpdate:
+    """A Job's new and old status. Each public method yields the errors of one group of fields."""
+
     def __init__(self, new: Object, old: Object) -> None:
         self.spec: Object = new.get("spec") or {}
         self.status: Object = new.get("status") or {}
-        self.before: Object = old.get("status") or {}
-        self.true = _conditions(self.status)
-        self.were_true = _conditions(self.before)
+        self.old_status: Object = old.get("status") or {}
+        self.true_conditions = _condition_types(self.status)
+        self.old_true_conditions = _condition_types(self.old_status)
 
     def _changed(self, *names: str) -> bool:
         """Return whether one of these fields, or the truth of one of these conditions, has changed."""
-        flipped = self.true ^ self.were_true
-        return any(name in flipped or self.status.get(name) != self.before.get(name) for name in names)
+        flipped = self.true_conditions ^ self.old_true_conditions
+        return any(name in flipped or self.status.get(name) != self.old_status.get(name) for name in names)
 
     def _invalid(self, field: str, detail: str) -> FieldError:
         return invalid_value(f"status.{field}", self.status.get(field), detail)
 
     def uncounted_pods(self) -> Iterator[FieldError]:
+        uncounted = self.status.get("uncountedTerminatedPods") or {}
         seen = set()
         for outcome in ("succeeded", "failed"):
-            for i, uid in enumerate((self.status.get("uncountedTerminatedPods") or {}).get(outcome) or ()):
+            for i, uid in enumerate(uncounted.get(outcome) or ()):
                 path = f"status.uncountedTerminatedPods.{outcome}[{i}]"
                 if not uid:
                     yield invalid_value(path, uid, "must not be empty")
@@ -97,15 +103,19 @@ class _StatusUpdate:
                 seen.add(uid)
 
     def conditions(self) -> Iterator[FieldError]:
-        true = self.true
+        true_conditions = self.true_conditions
         for other in (_FAILED, _FAILURE_TARGET):
-            if {_COMPLETE, other} <= true and self._changed(_COMPLETE, other):
+            if {_COMPLETE, other} <= true_conditions and self._changed(_COMPLETE, other):
                 yield _invalid_conditions(f"cannot set Complete=True and {other}=true conditions")
-            if {_CRITERIA_MET, other} <= true:
+            if {_CRITERIA_MET, other} <= true_conditions:
                 yield _invalid_conditions(f"cannot set SuccessCriteriaMet=True and {other}=true conditions")
-        if _FAILED in true and _FAILURE_TARGET not in true and self._changed(_FAILED, "failedIndexes"):
+        if (
+            _FAILED in true_conditions
+            and _FAILURE_TARGET not in true_conditions
+            and self._changed(_FAILED, "failedIndexes")
+        ):
             yield _invalid_conditions("cannot set Failed=True condition without the FailureTarget=true condition")
-        if _COMPLETE not in true or _CRITERIA_MET in true:
+        if _COMPLETE not in true_conditions or _CRITERIA_MET in true_conditions:
             return
         if self._changed(_COMPLETE, _CRITERIA_MET):
             detail = "cannot set Complete=True condition without the SuccessCriteriaMet=true condition"
@@ -118,27 +128,27 @@ class _StatusUpdate:
         start = self.status.get("startTime")
         end = self.status.get("completionTime")
         if self._changed(_COMPLETE, "completionTime"):
-            if end and _COMPLETE not in self.true:
+            if end and _COMPLETE not in self.true_conditions:
                 detail = "cannot set completionTime when there is no Complete=True condition"
                 yield self._invalid("completionTime", detail)
-            elif not end and _COMPLETE in self.true:
+            elif not end and _COMPLETE in self.true_conditions:
                 yield required("status.completionTime", "completionTime is required for Complete jobs")
         is_backwards = start and end and meta.parse_time(end) < meta.parse_time(start)
         if is_backwards and self._changed("startTime", "completionTime"):
             yield self._invalid("completionTime", "must be equal to or after `startTime`")
 
     def finished_job(self) -> Iterator[FieldError]:
-        if not self.true & _FINISHED:
+        if not self.true_conditions & _FINISHED:
             return
-        is_new = not self.were_true & _FINISHED
+        just_finished = not self.old_true_conditions & _FINISHED
         for field in ("active", "terminating"):
-            if self.status.get(field, 0) > 0 and (is_new or self._changed(field)):
+            if self.status.get(field, 0) > 0 and (just_finished or self._changed(field)):
                 yield self._invalid(field, f"{field}>0 is invalid for finished job")
         never_starts = self.spec.get("suspend") and self.spec.get("completions") == 0
-        if not self.status.get("startTime") and not never_starts and (is_new or self._changed("startTime")):
+        if not self.status.get("startTime") and not never_starts and (just_finished or self._changed("startTime")):
             yield required("status.startTime", "startTime is required for finished job")
         uncounted = "uncountedTerminatedPods"
-        if any((self.status.get(uncounted) or {}).values()) and (is_new or self._changed(uncounted)):
+        if any((self.status.get(uncounted) or {}).values()) and (just_finished or self._changed(uncounted)):
             yield self._invalid(uncounted, "must be empty for finished job")
 
     def indexes(self) -> Iterator[FieldError]:
@@ -174,22 +184,28 @@ class _StatusUpdate:
             yield self._invalid("ready", "cannot set more ready pods than active")
 
     def transitions(self) -> Iterator[FieldError]:
-        disabled = self.were_true - self.true
+        """Yield errors for changes that a Job cannot make, such as leaving a terminal condition."""
+        disabled = self.old_true_conditions - self.true_conditions
         for condition in (_FAILED, _COMPLETE, _FAILURE_TARGET):
             if condition in disabled:
                 yield _invalid_conditions(f"cannot disable the terminal {condition}=True condition")
         if _CRITERIA_MET in disabled:
             yield _invalid_conditions("cannot disable the SuccessCriteriaMet=True condition")
-        if _COMPLETE in self.were_true and _CRITERIA_MET in self.true - self.were_true:
+        if _COMPLETE in self.old_true_conditions and _CRITERIA_MET in self.true_conditions - self.old_true_conditions:
             yield _invalid_conditions("cannot set SuccessCriteriaMet=True for Job already has Complete=true conditions")
         spec = self.spec
-        # Scaling such a Job down forgets the indexes that it no longer has.
+        # Scaling an elastic Job down drops the removed indexes from the succeeded count.
         is_elastic = spec.get("completionMode") == "Indexed" and spec.get("completions") == spec.get("parallelism")
         for counter in ("failed",) if is_elastic else ("failed", "succeeded"):
-            if (count := self.status.get(counter, 0)) < self.before.get(counter, 0):
+            if (count := self.status.get(counter, 0)) < self.old_status.get(counter, 0):
                 yield invalid_value(f"status.{counter}", count, f"cannot decrease the {counter} counter")
-        if self.before.get("completionTime") and self.status.get("completionTime") and self._changed("completionTime"):
+        if (
+            self.old_status.get("completionTime")
+            and self.status.get("completionTime")
+            and self._changed("completionTime")
+        ):
             yield self._invalid("completionTime", "field is immutable")
-        resumes = "Suspended" in self.were_true and "Suspended" in _conditions(self.status, "False")
-        if self.before.get("startTime") and self._changed("startTime") and not (spec.get("suspend") or resumes):
+        resumes = "Suspended" in self.old_true_conditions and "Suspended" in _condition_types(self.status, "False")
+        may_reset_start = spec.get("suspend") or resumes
+        if self.old_status.get("startTime") and self._changed("startTime") and not may_reset_start:
             yield self._invalid("startTime", "field is immutable for unsuspended job once set")

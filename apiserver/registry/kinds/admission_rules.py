@@ -4,7 +4,6 @@ CEL expressions are only checked for presence here; ``admission.compilation`` co
 """
 
 import re
-from collections import Counter
 from urllib.parse import urlsplit
 
 from minik8s.apimachinery import names
@@ -25,6 +24,7 @@ from minik8s.apiserver.registry.rules import Field, Items, Rule, Table
 _NO_SIDE_EFFECTS = ("None", "NoneOnDryRun")
 _SIDE_EFFECTS = ("None", "NoneOnDryRun", "Some", "Unknown")
 _VERSIONS = ("v1", "v1beta1")
+_MAX_CONDITIONS = 64
 _URL_FORM = "; desired format: https://host[/path]"
 _FAILURE_POLICY = Field("failurePolicy", choices=("Fail", "Ignore"))
 
@@ -32,7 +32,7 @@ _FAILURE_POLICY = Field("failurePolicy", choices=("Fail", "Ignore"))
 # --- match rules -----------------------------------------------------------------------------------------------------
 
 
-def _wildcard_list_rule(field: str, what: str) -> Rule:
+def _wildcard_list_rule(field: str, noun: str) -> Rule:
     """Return a rule that requires a non-empty list in which ``*``, if present, is the only entry."""
 
     def rule(holder: Object, path: str) -> list[FieldError]:
@@ -40,57 +40,58 @@ def _wildcard_list_rule(field: str, what: str) -> Rule:
         if not values:
             return [required(f"{path}.{field}")]
         if len(values) > 1 and "*" in values:
-            return [invalid_value(f"{path}.{field}", values, f"if '*' is present, must not specify other {what}")]
+            return [invalid_value(f"{path}.{field}", values, f"if '*' is present, must not specify other {noun}")]
         return []
 
     return rule
 
 
-def _resources(resources: list[str], path: str) -> list[FieldError]:
-    found = [] if resources else [required(path)]
-    every_part: set[str] = set()
-    every_owner: set[str] = set()
-    plain = False
+def _validate_resources(resources: list[str], path: str) -> list[FieldError]:
+    """Validate a rule's ``resources``, in which no entry may overlap with a wildcard."""
+    errors = [] if resources else [required(path)]
+    with_all_subresources: set[str] = set()
+    of_all_resources: set[str] = set()
+    has_plain_resource = False
     for i, resource in enumerate(resources):
-        where = f"{path}[{i}]"
+        item_path = f"{path}[{i}]"
         if not resource:
-            found.append(required(where))
+            errors.append(required(item_path))
             continue
-        owner, slash, part = resource.partition("/")
+        parent, slash, subresource = resource.partition("/")
         if not slash:
-            plain = resource != "*"
+            has_plain_resource = resource != "*"
             continue
-        if owner in every_part:
-            detail = f"if '{owner}/*' is present, must not specify {resource}"
-            found.append(invalid_value(where, resource, detail))
-        if part in every_owner:
-            detail = f"if '*/{part}' is present, must not specify {resource}"
-            found.append(invalid_value(where, resource, detail))
-        if part == "*":
-            every_part.add(owner)
-        if owner == "*":
-            every_owner.add(part)
+        if parent in with_all_subresources:
+            detail = f"if '{parent}/*' is present, must not specify {resource}"
+            errors.append(invalid_value(item_path, resource, detail))
+        if subresource in of_all_resources:
+            detail = f"if '*/{subresource}' is present, must not specify {resource}"
+            errors.append(invalid_value(item_path, resource, detail))
+        if subresource == "*":
+            with_all_subresources.add(parent)
+        if parent == "*":
+            of_all_resources.add(subresource)
     if len(resources) > 1 and "*/*" in resources:
-        found.append(invalid_value(path, resources, "if '*/*' is present, must not specify other resources"))
-    if "*" in resources and plain:
+        errors.append(invalid_value(path, resources, "if '*/*' is present, must not specify other resources"))
+    if "*" in resources and has_plain_resource:
         detail = "if '*' is present, must not specify other resources without subresources"
-        found.append(invalid_value(path, resources, detail))
-    return found
+        errors.append(invalid_value(path, resources, detail))
+    return errors
 
 
-def _match_conditions(conditions: list[Object], path: str) -> list[FieldError]:
-    found = [too_many(path, len(conditions), 64)] if len(conditions) > 64 else []
+def _validate_match_conditions(conditions: list[Object], path: str) -> list[FieldError]:
+    errors = [too_many(path, len(conditions), _MAX_CONDITIONS)] if len(conditions) > _MAX_CONDITIONS else []
     seen: set[str] = set()
     for i, condition in enumerate(conditions):
-        where = f"{path}[{i}]"
+        item_path = f"{path}[{i}]"
         name = condition.get("name", "")
         if not condition.get("expression", "").strip():
-            found.append(required(f"{where}.expression"))
-        found += _CONDITION(condition, where)
+            errors.append(required(f"{item_path}.expression"))
+        errors += _CONDITION(condition, item_path)
         if name and name in seen:
-            found.append(duplicate(f"{where}.name", name))
+            errors.append(duplicate(f"{item_path}.name", name))
         seen.add(name)
-    return found
+    return errors
 
 
 _CONDITION = Table(Field("name", need=True, form=names.qualified_name))
@@ -100,7 +101,7 @@ _RULE = Table(
     _wildcard_list_rule("apiGroups", "API groups"),
     _wildcard_list_rule("apiVersions", "API versions"),
     Items("apiVersions", rule=lambda version, path: [] if version else [required(path)]),
-    Field("resources", rule=_resources, unset=()),
+    Field("resources", rule=_validate_resources, unset=()),
     Field("scope", choices=("*", "Cluster", "Namespaced")),
 )
 _RESOURCE_RULE = Table(Items("resourceNames", form=names.path_segment_name, unique=True), _RULE)
@@ -114,7 +115,7 @@ MATCH_RESOURCES = Table(
     Items("resourceRules", rule=_RESOURCE_RULE),
     Items("excludeResourceRules", rule=_RESOURCE_RULE),
 )
-_MATCH_CONDITIONS = Field("matchConditions", rule=_match_conditions)
+_MATCH_CONDITIONS = Field("matchConditions", rule=_validate_match_conditions)
 
 
 # --- webhooks --------------------------------------------------------------------------------------------------------
@@ -123,23 +124,28 @@ _MATCH_CONDITIONS = Field("matchConditions", rule=_match_conditions)
 def validate_webhooks(webhooks: list[Object], old: list[Object] | None = None) -> list[FieldError]:
     """Validate a configuration's webhooks. An update may keep the violations that the ``old`` webhooks already had."""
     stored = old or []
-    side_effects = _NO_SIDE_EFFECTS if all(w.get("sideEffects") in _NO_SIDE_EFFECTS for w in stored) else _SIDE_EFFECTS
-    recognized = all(set(_VERSIONS) & set(w.get("admissionReviewVersions") or _VERSIONS) for w in stored)
-    unique = all(n == 1 for n in Counter(w.get("name", "") for w in stored).values())
-    found: list[FieldError] = []
+    had_side_effects = any(hook.get("sideEffects") not in _NO_SIDE_EFFECTS for hook in stored)
+    side_effects = _SIDE_EFFECTS if had_side_effects else _NO_SIDE_EFFECTS
+    require_known_version = all(
+        set(_VERSIONS) & set(hook.get("admissionReviewVersions") or _VERSIONS) for hook in stored
+    )
+    require_unique_names = not any(repeated(hook.get("name", "") for hook in stored))
+    errors: list[FieldError] = []
     seen: set[str] = set()
     for i, webhook in enumerate(webhooks):
-        where = f"webhooks[{i}]"
+        item_path = f"webhooks[{i}]"
         name = webhook.get("name", "")
-        found += _WEBHOOK[side_effects](webhook, where)
-        found += _review_versions(webhook.get("admissionReviewVersions") or [], where, recognized)
-        if unique and name and name in seen:
-            found.append(duplicate(f"{where}.name", name))
+        errors += _WEBHOOK[side_effects](webhook, item_path)
+        errors += _validate_review_versions(
+            webhook.get("admissionReviewVersions") or [], item_path, require_known_version
+        )
+        if require_unique_names and name and name in seen:
+            errors.append(duplicate(f"{item_path}.name", name))
         seen.add(name)
-    return found
+    return errors
 
 
-def _full_name(name: str, path: str) -> list[FieldError]:
+def _validate_qualified_webhook_name(name: str, path: str) -> list[FieldError]:
     if problems := names.dns1123_subdomain(name):
         return [invalid_value(path, name, ",".join(problems))]
     if name.count(".") < 2:
@@ -147,66 +153,78 @@ def _full_name(name: str, path: str) -> list[FieldError]:
     return []
 
 
-def _url(url: str, path: str) -> list[FieldError]:
+def _validate_url(url: str, path: str) -> list[FieldError]:
     try:
         parts = urlsplit(url)
-    except ValueError as e:
-        return [required(path, f"url must be a valid URL: {e}{_URL_FORM}")]
+    except ValueError as error:
+        return [required(path, f"url must be a valid URL: {error}{_URL_FORM}")]
     user, _, host = parts.netloc.rpartition("@")
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if parts.scheme != "https":
         detail = f"'https' is the only allowed URL scheme{_URL_FORM}"
-        found.append(invalid_value(path, parts.scheme, detail))
+        errors.append(invalid_value(path, parts.scheme, detail))
     if not host:
-        found.append(invalid_value(path, host, f"host must be specified{_URL_FORM}"))
+        errors.append(invalid_value(path, host, f"host must be specified{_URL_FORM}"))
     if user:
-        found.append(invalid_value(path, user, "user information is not permitted in the URL"))
+        errors.append(invalid_value(path, user, "user information is not permitted in the URL"))
     if parts.fragment:
-        found.append(invalid_value(path, parts.fragment, "fragments are not permitted in the URL"))
+        errors.append(invalid_value(path, parts.fragment, "fragments are not permitted in the URL"))
     if parts.query:
-        found.append(invalid_value(path, parts.query, "query parameters are not permitted in the URL"))
-    return found
+        errors.append(invalid_value(path, parts.query, "query parameters are not permitted in the URL"))
+    return errors
 
 
-def _service(service: Object, path: str) -> list[FieldError]:
-    found = [required(f"{path}.{f}", f"service {f} is required") for f in ("name", "namespace") if not service.get(f)]
+def _validate_service(service: Object, path: str) -> list[FieldError]:
+    errors = [
+        required(f"{path}.{field}", f"service {field} is required")
+        for field in ("name", "namespace")
+        if not service.get(field)
+    ]
     port = service.get("port", 443)
     url_path = service.get("path", "")
     if problems := names.port_number(port):
-        found.append(invalid_value(f"{path}.port", port, f"port is not valid: {', '.join(problems)}"))
+        errors.append(invalid_value(f"{path}.port", port, f"port is not valid: {', '.join(problems)}"))
     if url_path in ("", "/"):
-        return found
-    where = f"{path}.path"
+        return errors
+    path_path = f"{path}.path"
     if not url_path.startswith("/"):
-        found.append(invalid_value(where, url_path, "must start with a '/'"))
-    steps = [""] if url_path == "//" else url_path[1:].removesuffix("/").split("/")
-    for i, step in enumerate(steps):
-        problems = [f"segment[{i}]: {p}" for p in names.dns1123_subdomain(step)]
-        problems = problems if step else [f"segment[{i}] may not be empty"]
-        found += [invalid_value(where, url_path, p) for p in problems]
-    return found
+        errors.append(invalid_value(path_path, url_path, "must start with a '/'"))
+    segments = [""] if url_path == "//" else url_path[1:].removesuffix("/").split("/")
+    for i, segment in enumerate(segments):
+        if not segment:
+            errors.append(invalid_value(path_path, url_path, f"segment[{i}] may not be empty"))
+        else:
+            for problem in names.dns1123_subdomain(segment):
+                errors.append(invalid_value(path_path, url_path, f"segment[{i}]: {problem}"))
+    return errors
 
 
-def _review_versions(versions: list[str], path: str, recognized: bool) -> list[FieldError]:
-    where = f"{path}.admissionReviewVersions"
+def _validate_review_versions(versions: list[str], path: str, require_known_version: bool) -> list[FieldError]:
+    field_path = f"{path}.admissionReviewVersions"
     known = ", ".join(_VERSIONS)
     if not versions:
-        return [required(where, f"must specify one of {known}")]
-    found: list[FieldError] = []
-    for i, (version, again) in enumerate(zip(versions, repeated(versions), strict=True)):
-        if again:
-            found.append(invalid_value(f"{where}[{i}]", version, "duplicate version"))
+        return [required(field_path, f"must specify one of {known}")]
+    errors: list[FieldError] = []
+    for i, (version, is_duplicate) in enumerate(zip(versions, repeated(versions), strict=True)):
+        if is_duplicate:
+            errors.append(invalid_value(f"{field_path}[{i}]", version, "duplicate version"))
         else:
-            found += [invalid_value(f"{where}[{i}]", version, p) for p in names.dns1035_label(version)]
-    if recognized and not set(versions) & set(_VERSIONS):
-        found.append(invalid_value(where, versions, f"must include at least one of {known}"))
-    return found
+            for problem in names.dns1035_label(version):
+                errors.append(invalid_value(f"{field_path}[{i}]", version, problem))
+    if require_known_version and not set(versions) & set(_VERSIONS):
+        errors.append(invalid_value(field_path, versions, f"must include at least one of {known}"))
+    return errors
 
 
 def validate_client(client: Object, path: str) -> list[FieldError]:
+    """Validate a webhook's ``clientConfig``, which has either a URL or a Service reference."""
     if ("url" in client) == ("service" in client):
         return [required(path, "exactly one of url or service is required")]
-    return _url(client["url"], f"{path}.url") if "url" in client else _service(client["service"], f"{path}.service")
+    return (
+        _validate_url(client["url"], f"{path}.url")
+        if "url" in client
+        else _validate_service(client["service"], f"{path}.service")
+    )
 
 
 def _side_effects_rule(choices: tuple[str, ...]) -> Rule:
@@ -220,7 +238,7 @@ def _side_effects_rule(choices: tuple[str, ...]) -> Rule:
 #: The webhook rules, by the allowed values of ``sideEffects``.
 _WEBHOOK = {
     side_effects: Table(
-        Field("name", need=True, rule=_full_name),
+        Field("name", need=True, rule=_validate_qualified_webhook_name),
         Items("rules", rule=_RULE),
         _FAILURE_POLICY,
         _MATCHING[0],
@@ -247,117 +265,124 @@ _CEL_RESERVED = frozenset(
         "let", "loop", "package", "namespace", "return", "var", "void", "while",
     )
 )  # fmt: skip
-_ONE_OF_BOTH = "validations or auditAnnotations must contain at least one item"
+_NOTHING_TO_EVALUATE = "validations or auditAnnotations must contain at least one item"
 
 
 def validate_policy(spec: Object, name: str, path: str) -> list[FieldError]:
-    found = POLICY(spec, path)
+    errors = POLICY(spec, path)
     annotations = spec.get("auditAnnotations") or []
     if not spec.get("validations") and not annotations:
-        return [*found, *(required(f"{path}.{f}", _ONE_OF_BOTH) for f in ("validations", "auditAnnotations"))]
-    found += _VALIDATIONS(spec, path)
+        return [
+            *errors,
+            *(required(f"{path}.{field}", _NOTHING_TO_EVALUATE) for field in ("validations", "auditAnnotations")),
+        ]
+    errors += _VALIDATIONS(spec, path)
     if len(annotations) > _MAX_AUDIT_ANNOTATIONS:
         detail = f"must not have more than {_MAX_AUDIT_ANNOTATIONS} auditAnnotations"
-        found.append(invalid_value(f"{path}.auditAnnotations", annotations, detail))
-    each = Items("auditAnnotations", rule=lambda a, where: _audit_annotation(a, name, where), unique="key")
-    return found + each(spec, path)
+        errors.append(invalid_value(f"{path}.auditAnnotations", annotations, detail))
+    validate_annotations = Items(
+        "auditAnnotations",
+        rule=lambda annotation, field_path: _validate_audit_annotation(annotation, name, field_path),
+        unique="key",
+    )
+    return errors + validate_annotations(spec, path)
 
 
-def _constraints(match: Object, path: str) -> list[FieldError]:
-    found = MATCH_RESOURCES(match, path)
-    return found if match.get("resourceRules") else [*found, required(f"{path}.resourceRules")]
+def _validate_constraints(match: Object, path: str) -> list[FieldError]:
+    errors = MATCH_RESOURCES(match, path)
+    return errors if match.get("resourceRules") else [*errors, required(f"{path}.resourceRules")]
 
 
-def _param_kind(kind: Object, path: str) -> list[FieldError]:
-    where = f"{path}.apiVersion"
+def _validate_param_kind(kind: Object, path: str) -> list[FieldError]:
+    api_version_path = f"{path}.apiVersion"
     api_version = kind.get("apiVersion", "")
     name = kind.get("kind", "")
     group, _, version = api_version.rpartition("/")
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if not api_version:
-        found.append(required(where))
+        errors.append(required(api_version_path))
     elif api_version.count("/") > 1:
-        found.append(invalid_value(where, api_version, f"unexpected GroupVersion string: {api_version}"))
+        errors.append(invalid_value(api_version_path, api_version, f"unexpected GroupVersion string: {api_version}"))
     else:
         if problems := names.dns1123_subdomain(group) if group else []:
-            found.append(invalid_value(where, group, ",".join(problems)))
+            errors.append(invalid_value(api_version_path, group, ",".join(problems)))
         if not version:
-            found.append(invalid_value(where, api_version, "version must be specified"))
+            errors.append(invalid_value(api_version_path, api_version, "version must be specified"))
         elif problems := names.dns1035_label(version):
-            found.append(invalid_value(where, version, ",".join(problems)))
+            errors.append(invalid_value(api_version_path, version, ",".join(problems)))
     if not name:
-        found.append(required(f"{path}.kind"))
+        errors.append(required(f"{path}.kind"))
     elif problems := names.dns1035_label(name.lower()):
         detail = "may have mixed case, but should otherwise match: " + ",".join(problems)
-        found.append(invalid_value(f"{path}.kind", name, detail))
-    return found
+        errors.append(invalid_value(f"{path}.kind", name, detail))
+    return errors
 
 
-def _expression(holder: Object, path: str) -> list[FieldError]:
-    given = holder.get("expression", "").strip()
-    return [] if given else [required(f"{path}.expression", "expression is not specified")]
+def _validate_expression(holder: Object, path: str) -> list[FieldError]:
+    expression = holder.get("expression", "").strip()
+    return [] if expression else [required(f"{path}.expression", "expression is not specified")]
 
 
-def _variable(variable: Object, path: str) -> list[FieldError]:
+def _validate_variable(variable: Object, path: str) -> list[FieldError]:
     name = variable.get("name", "")
-    found = list[FieldError]()
+    errors: list[FieldError] = []
     if not name.strip():
-        found.append(required(f"{path}.name", "name is not specified"))
+        errors.append(required(f"{path}.name", "name is not specified"))
     elif not _CEL_IDENTIFIER.fullmatch(name) or name in _CEL_RESERVED:
-        found.append(invalid_value(f"{path}.name", name, "must be a valid CEL identifier"))
-    return found + _expression(variable, path)
+        errors.append(invalid_value(f"{path}.name", name, "must be a valid CEL identifier"))
+    return errors + _validate_expression(variable, path)
 
 
-def _messages(validation: Object, path: str) -> list[FieldError]:
+def _validate_message_fields(validation: Object, path: str) -> list[FieldError]:
     message = validation.get("message", "")
-    computed = validation.get("messageExpression", "")
-    found: list[FieldError] = []
-    if computed and not computed.strip():
-        found.append(invalid_value(f"{path}.messageExpression", computed, "must be non-empty if specified"))
+    expression = validation.get("messageExpression", "")
+    errors: list[FieldError] = []
+    if expression and not expression.strip():
+        errors.append(invalid_value(f"{path}.messageExpression", expression, "must be non-empty if specified"))
     if message and not message.strip():
-        found.append(invalid_value(f"{path}.message", message, "must be non-empty if specified"))
+        errors.append(invalid_value(f"{path}.message", message, "must be non-empty if specified"))
     elif "\n" in message.strip() or "\r" in message.strip():
-        found.append(invalid_value(f"{path}.message", message, "must not contain line breaks"))
-    return found
+        errors.append(invalid_value(f"{path}.message", message, "must not contain line breaks"))
+    return errors
 
 
-def _audit_annotation(annotation: Object, policy: str, path: str) -> list[FieldError]:
+def _validate_audit_annotation(annotation: Object, policy: str, path: str) -> list[FieldError]:
     key = annotation.get("key", "")
     expression = annotation.get("valueExpression", "")
-    where = f"{path}.key"
+    key_path = f"{path}.key"
     # The audit event's key is prefixed with the policy's name.
-    shown = f"{policy}/{key}" if policy else key
-    found = [invalid_value(where, shown, p) for p in names.qualified_name(shown)]
+    prefixed_key = f"{policy}/{key}" if policy else key
+    errors = [invalid_value(key_path, prefixed_key, problem) for problem in names.qualified_name(prefixed_key)]
     if not expression.strip():
-        found.append(required(f"{path}.valueExpression", "valueExpression is not specified"))
+        errors.append(required(f"{path}.valueExpression", "valueExpression is not specified"))
     elif len(expression.strip()) > _MAX_VALUE_EXPRESSION:
         detail = f"must not exceed {_MAX_VALUE_EXPRESSION} bytes in length"
-        found.append(required(f"{path}.valueExpression", detail))
-    return found
+        errors.append(required(f"{path}.valueExpression", detail))
+    return errors
 
 
-def param_reference(reference: Object, path: str) -> list[FieldError]:
+def validate_param_ref(reference: Object, path: str) -> list[FieldError]:
     name = reference.get("name", "")
     selector = reference.get("selector")
     detail = "name and selector are mutually exclusive"
-    found = [invalid_value(f"{path}.name", name, p) for p in names.path_segment_name(name) if name]
+    errors = [invalid_value(f"{path}.name", name, problem) for problem in names.path_segment_name(name) if name]
     if name and selector is not None:
-        found.append(forbidden_field(f"{path}.name", detail))
-    found += validate_label_selector(selector, f"{path}.selector")
+        errors.append(forbidden_field(f"{path}.name", detail))
+    errors += validate_label_selector(selector, f"{path}.selector")
     if name and selector is not None:
-        found.append(forbidden_field(f"{path}.selector", detail))
+        errors.append(forbidden_field(f"{path}.selector", detail))
     if not name and selector is None:
-        found.append(required(path, "one of name or selector must be specified"))
-    where = f"{path}.parameterNotFoundAction"
+        errors.append(required(path, "one of name or selector must be specified"))
+    field_path = f"{path}.parameterNotFoundAction"
     action = reference.get("parameterNotFoundAction", "")
     if not action:
-        found.append(required(where))
+        errors.append(required(field_path))
     elif action not in ("Allow", "Deny"):
-        found.append(not_supported(where, action, ("Deny", "Allow")))
-    return found
+        errors.append(not_supported(field_path, action, ("Deny", "Allow")))
+    return errors
 
 
-def _deny_or_warn(actions: list[str], path: str) -> list[FieldError]:
+def _validate_actions(actions: list[str], path: str) -> list[FieldError]:
     if not actions:
         return [required(path, "at least one validation action is required")]
     if "Deny" in actions and "Warn" in actions:
@@ -371,18 +396,18 @@ def _deny_or_warn(actions: list[str], path: str) -> list[FieldError]:
 
 POLICY = Table(
     _FAILURE_POLICY,
-    Field("paramKind", rule=_param_kind),
-    Field("matchConstraints", need=True, rule=_constraints),
+    Field("paramKind", rule=_validate_param_kind),
+    Field("matchConstraints", need=True, rule=_validate_constraints),
     _MATCH_CONDITIONS,
-    Items("variables", rule=_variable),
+    Items("variables", rule=_validate_variable),
 )
 _REASON = Field("reason", choices=("Forbidden", "Invalid", "RequestEntityTooLarge"))
-_VALIDATIONS = Items("validations", rule=Table(_expression, _messages, _REASON))
+_VALIDATIONS = Items("validations", rule=Table(_validate_expression, _validate_message_fields, _REASON))
 validate_policy_binding = Table(
     Field("policyName", need=True, form=names.dns1123_subdomain),
-    Field("paramRef", rule=param_reference),
+    Field("paramRef", rule=validate_param_ref),
     # The misspelt path is upstream's.
     lambda spec, path: MATCH_RESOURCES(spec.get("matchResources") or {}, f"{path}.matchResouces"),
     Items("validationActions", choices=("Audit", "Deny", "Warn"), unique=True),
-    Field("validationActions", rule=_deny_or_warn, unset=()),
+    Field("validationActions", rule=_validate_actions, unset=()),
 )

@@ -1,4 +1,4 @@
-"""The strategies of admission webhook configurations and admission policies. Upstream: ``pkg/registry/admissionregistration``."""
+"""The strategies of webhook configurations and admission policies. Upstream: ``pkg/registry/admissionregistration``."""
 
 import re
 from collections.abc import Sequence
@@ -22,7 +22,7 @@ class WebhooksStrategy(Strategy):
         NAME,
         Column("Webhooks", at("webhooks", (), len), "integer", description="The number of webhooks."),
         AGE,
-    )  # fmt: skip
+    )
 
     def default(self, obj: Object) -> None:
         for webhook in obj.get("webhooks") or ():
@@ -51,23 +51,23 @@ class WebhooksStrategy(Strategy):
         return validate_webhooks(webhooks) or _match_condition_errors(webhooks, [])
 
     def validate_update(self, new: Object, old: Object) -> list[FieldError]:
-        found = validate_metadata_update(new["metadata"], old["metadata"])
+        errors = validate_metadata_update(new["metadata"], old["metadata"])
         webhooks = new.get("webhooks") or []
         stored = old.get("webhooks") or []
-        return found + (validate_webhooks(webhooks, stored) or _match_condition_errors(webhooks, stored))
+        return errors + (validate_webhooks(webhooks, stored) or _match_condition_errors(webhooks, stored))
 
 
 def _match_condition_errors(webhooks: Sequence[Object], stored: Sequence[Object]) -> list[FieldError]:
     """Return errors for webhook match conditions that do not compile, except those already stored."""
-    kept = [webhook.get("matchConditions") or [] for webhook in stored]
-    found: list[FieldError] = []
+    stored_conditions = [webhook.get("matchConditions") or [] for webhook in stored]
+    errors: list[FieldError] = []
     for i, webhook in enumerate(webhooks):
         conditions = webhook.get("matchConditions") or []
-        if conditions and conditions not in kept:
+        if conditions and conditions not in stored_conditions:
             from minik8s.apiserver.admission.compilation import compile_errors_of_conditions  # loads the type checker
 
-            found += compile_errors_of_conditions(conditions, f"webhooks[{i}].matchConditions")
-    return found
+            errors += compile_errors_of_conditions(conditions, f"webhooks[{i}].matchConditions")
+    return errors
 
 
 # --- admission policies -----------------------------------------------------------------------------------------
@@ -84,17 +84,19 @@ def _default_match(constraints: Object | None) -> None:
             rule.setdefault("scope", "*")
 
 
-def _param_kind(kind: Object) -> str:
+def _param_kind_cell(kind: Object) -> str:
     return f"{kind.get('apiVersion', '')}/{kind.get('kind', '')}" if kind else "<unset>"
 
 
-def _param_reference(reference: Object) -> str:
+def _param_ref_cell(reference: Object) -> str:
     if not reference:
         return "<unset>"
     return "/".join(p for p in (reference.get("namespace"), reference.get("name")) if p) or "*"
 
 
-_PARAM_KIND = Column("ParamKind", at("spec.paramKind", {}, _param_kind), description="The kind of the policy's parameters.")  # fmt: skip
+_PARAM_KIND = Column(
+    "ParamKind", at("spec.paramKind", {}, _param_kind_cell), description="The kind of the policy's parameters."
+)
 
 
 class _PolicyStrategy(Strategy):
@@ -113,12 +115,12 @@ class MutatingPolicyStrategy(_PolicyStrategy):
         Column("Mutations", at("spec.mutations", (), len), "integer", description="The number of mutations."),
         _PARAM_KIND,
         AGE,
-    )  # fmt: skip
+    )
 
     def rules(self, obj: Object) -> list[FieldError]:
-        found = validate_mutating_policy(obj["spec"], "spec")
-        if found:
-            return found
+        errors = validate_mutating_policy(obj["spec"], "spec")
+        if errors:
+            return errors
         from minik8s.apiserver.admission.compilation import compile_errors_of_mutating_policy  # loads the type checker
 
         return compile_errors_of_mutating_policy(obj["spec"], "spec")
@@ -131,29 +133,29 @@ class AdmissionPolicyStrategy(_PolicyStrategy):
         Column("Validations", at("spec.validations", (), len), "integer", description="The number of validations."),
         _PARAM_KIND,
         AGE,
-    )  # fmt: skip
+    )
 
     def prepare_for_status_update(self, new: Object, old: Object) -> None:
         super().prepare_for_status_update(new, old)
         keep_for_status(new["metadata"], old["metadata"])
 
     def rules(self, obj: Object) -> list[FieldError]:
-        found = validate_policy(obj["spec"], obj["metadata"].get("name", ""), "spec")
-        if found:
-            return found
+        errors = validate_policy(obj["spec"], obj["metadata"].get("name", ""), "spec")
+        if errors:
+            return errors
         from minik8s.apiserver.admission.compilation import compile_errors_of_policy  # loads the type checker
 
         return compile_errors_of_policy(obj["spec"], "spec")
 
     def status_rules(self, new: Object, old: Object) -> list[FieldError]:
         status = new.get("status") or {}
-        found = []
+        errors = []
         for i, warning in enumerate((status.get("typeChecking") or {}).get("expressionWarnings") or ()):
             path = f"status.typeChecking.expressionWarnings[{i}]"
             if not warning.get("warning"):
-                found.append(required(f"{path}.warning"))
-            found += _validate_field_ref(warning.get("fieldRef", "").strip(), f"{path}.fieldRef")
-        return found + validate_conditions(status.get("conditions") or [], "status.conditions")
+                errors.append(required(f"{path}.warning"))
+            errors += _validate_field_ref(warning.get("fieldRef", "").strip(), f"{path}.fieldRef")
+        return errors + validate_conditions(status.get("conditions") or [], "status.conditions")
 
     def before_create(self, obj: Object, now: str | None = None) -> None:
         super().before_create(obj, now)
@@ -183,9 +185,11 @@ class AdmissionPolicyBindingStrategy(Strategy):
     columns = (
         NAME,
         Column("PolicyName", at("spec.policyName"), description="The bound policy."),
-        Column("ParamRef", at("spec.paramRef", {}, _param_reference), description="The parameters passed to the policy."),
+        Column(
+            "ParamRef", at("spec.paramRef", {}, _param_ref_cell), description="The parameters passed to the policy."
+        ),
         AGE,
-    )  # fmt: skip
+    )
 
     def default(self, obj: Object) -> None:
         _default_match(obj.setdefault("spec", {}).get("matchResources"))

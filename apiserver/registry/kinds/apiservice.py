@@ -20,18 +20,18 @@ LOCAL = {
     "message": "Local APIServices are always available",
 }
 _STATUSES = ("True", "False", "Unknown")
-_GROUP_MOST = 20_000
-_VERSION_MOST = 1000
+_MAX_GROUP_PRIORITY = 20_000
+_MAX_VERSION_PRIORITY = 1000
 
 
-def _service(service: Object | None) -> str:
+def _service_cell(service: Object | None) -> str:
     return "Local" if service is None else f"{service.get('namespace', '')}/{service.get('name', '')}"
 
 
-def _available(obj: Object, now: float) -> str:
-    found = meta.get_condition(obj, AVAILABLE) or {"status": "Unknown"}
-    status = str(found["status"])
-    reason = found.get("reason")
+def _available_cell(obj: Object, now: float) -> str:
+    condition = meta.get_condition(obj, AVAILABLE) or {"status": "Unknown"}
+    status = str(condition["status"])
+    reason = condition.get("reason")
     return f"{status} ({reason})" if reason and status != "True" else status
 
 
@@ -40,10 +40,12 @@ class APIServiceStrategy(Strategy):
     allow_unconditional_update = False
     columns = (
         NAME,
-        Column("Service", at("spec.service", None, _service), description="The Service behind this API, or Local."),
-        Column("Available", _available, description="Whether the API can be reached."),
+        Column(
+            "Service", at("spec.service", None, _service_cell), description="The Service behind this API, or Local."
+        ),
+        Column("Available", _available_cell, description="Whether the API can be reached."),
         AGE,
-    )  # fmt: skip
+    )
 
     def default(self, obj: Object) -> None:
         service = obj["spec"].get("service")
@@ -61,15 +63,14 @@ class APIServiceStrategy(Strategy):
 
     def validate(self, obj: Object) -> list[FieldError]:
         spec = obj["spec"]
-        wanted = f"{spec.get('version', '')}.{spec.get('group', '')}"
+        expected = f"{spec.get('version', '')}.{spec.get('group', '')}"
 
-        def right_name(name: str, prefix: bool) -> list[str]:
-            wrong = names.path_segment_name(name)
-            return wrong or (
-                [] if name == wanted else [f'must be `spec.version+"."+spec.group`: {errors.quote(wanted)}']
-            )
+        def validate_name(name: str, prefix: bool) -> list[str]:
+            if problems := names.path_segment_name(name):
+                return problems
+            return [] if name == expected else [f'must be `spec.version+"."+spec.group`: {errors.quote(expected)}']
 
-        return objectmeta.validate(obj["metadata"], False, right_name) + self.rules(obj)
+        return objectmeta.validate(obj["metadata"], False, validate_name) + self.rules(obj)
 
     def validate_update(self, new: Object, old: Object) -> list[FieldError]:
         return objectmeta.validate_update(new["metadata"], old["metadata"]) + self.validate(new)
@@ -78,18 +79,22 @@ class APIServiceStrategy(Strategy):
         spec = obj["spec"]
         group = spec.get("group", "")
         version = spec.get("version", "")
-        found: list[FieldError] = []
+        field_errors: list[FieldError] = []
         if not group and version != "v1":
             text = "only v1 may have an empty group and it better be legacy kube"
-            found.append(errors.required("spec.group", text))
+            field_errors.append(errors.required("spec.group", text))
         if group:
-            found += [errors.invalid_value("spec.group", group, why) for why in names.dns1123_subdomain(group)]
-        found += [errors.invalid_value("spec.version", version, why) for why in names.dns1035_label(version)]
-        for field, most in (("groupPriorityMinimum", _GROUP_MOST), ("versionPriority", _VERSION_MOST)):
-            if not 0 < spec.get(field, 0) <= most:
-                why = f"must be positive and less than {most}"
-                found.append(errors.invalid_value(f"spec.{field}", spec.get(field, 0), why))
-        return found + _validate_service(spec)
+            field_errors += [
+                errors.invalid_value("spec.group", group, detail) for detail in names.dns1123_subdomain(group)
+            ]
+        field_errors += [
+            errors.invalid_value("spec.version", version, detail) for detail in names.dns1035_label(version)
+        ]
+        for field, limit in (("groupPriorityMinimum", _MAX_GROUP_PRIORITY), ("versionPriority", _MAX_VERSION_PRIORITY)):
+            if not 0 < spec.get(field, 0) <= limit:
+                detail = f"must be positive and less than {limit}"
+                field_errors.append(errors.invalid_value(f"spec.{field}", spec.get(field, 0), detail))
+        return field_errors + _validate_service(spec)
 
     def status_rules(self, new: Object, old: Object) -> list[FieldError]:
         conditions = (new.get("status") or {}).get("conditions") or []
@@ -103,21 +108,24 @@ class APIServiceStrategy(Strategy):
 def _validate_service(spec: Object) -> list[FieldError]:
     service = spec.get("service")
     bundle = spec.get("caBundle")
-    skips = spec.get("insecureSkipTLSVerify")
-    found: list[FieldError] = []
+    skip_tls_verify = spec.get("insecureSkipTLSVerify")
+    field_errors: list[FieldError] = []
     if service is None:
         if bundle:
             size = Literal(errors.quote(f"{len(base64.b64decode(bundle))} bytes"))
-            found.append(errors.invalid_value("spec.caBundle", size, "local APIServices may not have a caBundle"))
-        if skips:
-            why = "local APIServices may not have insecureSkipTLSVerify"
-            found.append(errors.invalid_value("spec.insecureSkipTLSVerify", True, why))
-        return found
-    found += [errors.required(f"spec.service.{field}") for field in ("namespace", "name") if not service.get(field)]
-    if wrong := names.port_number(service["port"]):
-        why = "port is not valid: " + ", ".join(wrong)
-        found.append(errors.invalid_value("spec.service.port", service["port"], why))
-    if skips and bundle:
-        why = "may not be true if caBundle is present"
-        found.append(errors.invalid_value("spec.insecureSkipTLSVerify", True, why))
-    return found
+            detail = "local APIServices may not have a caBundle"
+            field_errors.append(errors.invalid_value("spec.caBundle", size, detail))
+        if skip_tls_verify:
+            detail = "local APIServices may not have insecureSkipTLSVerify"
+            field_errors.append(errors.invalid_value("spec.insecureSkipTLSVerify", True, detail))
+        return field_errors
+    for field in ("namespace", "name"):
+        if not service.get(field):
+            field_errors.append(errors.required(f"spec.service.{field}"))
+    if problems := names.port_number(service["port"]):
+        detail = "port is not valid: " + ", ".join(problems)
+        field_errors.append(errors.invalid_value("spec.service.port", service["port"], detail))
+    if skip_tls_verify and bundle:
+        detail = "may not be true if caBundle is present"
+        field_errors.append(errors.invalid_value("spec.insecureSkipTLSVerify", True, detail))
+    return field_errors

@@ -10,7 +10,7 @@ from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_val
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import DecodeError, decode, schema_of_kind
 from minik8s.apimachinery.table import Column
-from minik8s.apiserver.registry.kinds.templated import non_negative
+from minik8s.apiserver.registry.kinds.templated import validate_non_negative
 from minik8s.apiserver.registry.objectmeta import NON_NEGATIVE
 from minik8s.apiserver.registry.rules import Field, Items, Table
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy, age
@@ -31,8 +31,8 @@ _SOURCES = {
     "ContainerResource": "containerResource",
 }
 _DEFAULT_UTILIZATION = 80
-_LONGEST_WINDOW = 3600
-_LONGEST_PERIOD = 1800
+_MAX_WINDOW_SECONDS = 3600
+_MAX_PERIOD_SECONDS = 1800
 
 
 class AutoscalerStrategy(Strategy):
@@ -45,7 +45,7 @@ class AutoscalerStrategy(Strategy):
         Column("MaxPods", description="The most replicas to scale up to."),
         Column("Replicas", description="The number of replicas now."),
         AGE,
-    )  # fmt: skip
+    )
 
     def default(self, obj: Object) -> None:
         spec = obj.setdefault("spec", {})
@@ -66,36 +66,37 @@ class AutoscalerStrategy(Strategy):
         minimum = spec.get("minReplicas", 1)
         maximum = spec.get("maxReplicas", 0)
         metrics = spec.get("metrics") or []
-        found: list[FieldError] = []
+        errors: list[FieldError] = []
         if minimum < 0:
-            found.append(invalid_value("spec.minReplicas", minimum, "must be greater than or equal to 0"))
+            errors.append(invalid_value("spec.minReplicas", minimum, "must be greater than or equal to 0"))
         if not maximum:
-            found.append(required("spec.maxReplicas", "must be set and greater than 0"))
+            errors.append(required("spec.maxReplicas", "must be set and greater than 0"))
         elif maximum < 0:
-            found.append(invalid_value("spec.maxReplicas", maximum, "must be greater than or equal to 1"))
+            errors.append(invalid_value("spec.maxReplicas", maximum, "must be greater than or equal to 1"))
         if maximum < minimum:
-            found.append(invalid_value("spec.maxReplicas", maximum, "must be greater than or equal to `minReplicas`"))
-        found += REFERENCE(spec.get("scaleTargetRef") or {}, "spec.scaleTargetRef")
+            errors.append(invalid_value("spec.maxReplicas", maximum, "must be greater than or equal to `minReplicas`"))
+        errors += REFERENCE(spec.get("scaleTargetRef") or {}, "spec.scaleTargetRef")
         for i, metric in enumerate(metrics):
-            found += _metric(metric, f"spec.metrics[{i}]")
+            errors += _validate_metric(metric, f"spec.metrics[{i}]")
         if not minimum and not any(metric.get("type") in ("Object", "External") for metric in metrics):
             detail = "must specify at least one Object or External metric to support scaling to zero replicas"
-            found.append(forbidden_field("spec.metrics", detail))
+            errors.append(forbidden_field("spec.metrics", detail))
         for direction in ("scaleUp", "scaleDown"):
             if rules := (spec.get("behavior") or {}).get(direction):
-                found += _SCALING_RULES(rules, f"spec.behavior.{direction}")
-        return found
+                errors += _SCALING_RULES(rules, f"spec.behavior.{direction}")
+        return errors
 
     def validate(self, obj: Object) -> list[FieldError]:
-        return super().validate(obj) + _target_group(obj["spec"].get("scaleTargetRef") or {})
+        return super().validate(obj) + _validate_target_group(obj["spec"].get("scaleTargetRef") or {})
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
-        target, before = (obj["spec"].get("scaleTargetRef") or {} for obj in (new, old))
-        is_same = all(target.get(field) == before.get(field) for field in ("apiVersion", "kind"))
-        return [] if is_same else _target_group(target)
+        target = new["spec"].get("scaleTargetRef") or {}
+        old_target = old["spec"].get("scaleTargetRef") or {}
+        is_same = all(target.get(field) == old_target.get(field) for field in ("apiVersion", "kind"))
+        return [] if is_same else _validate_target_group(target)
 
     def status_rules(self, new: Object, old: Object) -> list[FieldError]:
-        return non_negative(new.get("status") or {}, "status", "currentReplicas", "desiredReplicas")
+        return validate_non_negative(new.get("status") or {}, "status", "currentReplicas", "desiredReplicas")
 
     def cells(self, obj: Object, now: float) -> list[Any]:
         hpa = to_v2(obj)
@@ -105,7 +106,7 @@ class AutoscalerStrategy(Strategy):
         return [
             obj["metadata"]["name"],
             f"{target.get('kind', '')}/{target.get('name', '')}",
-            _targets(spec.get("metrics") or [], status.get("currentMetrics") or []),
+            _targets_cell(spec.get("metrics") or [], status.get("currentMetrics") or []),
             str(spec["minReplicas"]) if "minReplicas" in spec else "<unset>",
             spec.get("maxReplicas", 0),
             status.get("currentReplicas", 0),
@@ -113,7 +114,7 @@ class AutoscalerStrategy(Strategy):
         ]
 
 
-def _target_group(target: Object) -> list[FieldError]:
+def _validate_target_group(target: Object) -> list[FieldError]:
     """Validate the API version of a scale target; in the core group only ReplicationController is scalable."""
     version = target.get("apiVersion", "")
     if version.count("/") > 1:
@@ -151,14 +152,16 @@ _POLICY = Table(
     Field("type", choices=("Percent", "Pods"), unset=""),
     Field("value", within=(1, inf), why="must be greater than zero", unset=0),
     Field("periodSeconds", within=(1, inf), why="must be greater than zero", unset=0),
-    Field("periodSeconds", within=(-inf, _LONGEST_PERIOD), why=f"must be less than or equal to {_LONGEST_PERIOD}"),
+    Field(
+        "periodSeconds", within=(-inf, _MAX_PERIOD_SECONDS), why=f"must be less than or equal to {_MAX_PERIOD_SECONDS}"
+    ),
 )
 _SCALING_RULES = Table(
     Field("stabilizationWindowSeconds", within=(0, inf), why="must be greater than or equal to zero"),
     Field(
         "stabilizationWindowSeconds",
-        within=(-inf, _LONGEST_WINDOW),
-        why=f"must be less than or equal to {_LONGEST_WINDOW}",
+        within=(-inf, _MAX_WINDOW_SECONDS),
+        why=f"must be less than or equal to {_MAX_WINDOW_SECONDS}",
     ),
     Field("selectPolicy", choices=("Disabled", "Max", "Min")),
     Items("policies", need="must specify at least one Policy", rule=_POLICY),
@@ -166,104 +169,114 @@ _SCALING_RULES = Table(
 )
 
 
-def _metric(metric: Object, path: str) -> list[FieldError]:
+def _validate_metric(metric: Object, path: str) -> list[FieldError]:
     kind = metric.get("type", "")
-    found = list[FieldError]()
+    errors: list[FieldError] = []
     if not kind:
-        found.append(required(f"{path}.type", "must specify a metric source type"))
+        errors.append(required(f"{path}.type", "must specify a metric source type"))
     if kind not in _SOURCES:
-        found.append(not_supported(f"{path}.type", kind, sorted(_SOURCES)))
-    given = [f for f in ("object", "external", "pods", "resource", "containerResource") if f in metric]
-    if given:
-        found += _source(given[0], metric[given[0]], f"{path}.{given[0]}")
+        errors.append(not_supported(f"{path}.type", kind, sorted(_SOURCES)))
+    sources = [field for field in ("object", "external", "pods", "resource", "containerResource") if field in metric]
+    if sources:
+        errors += _validate_source(sources[0], metric[sources[0]], f"{path}.{sources[0]}")
     expected = _SOURCES.get(kind)
-    if expected and expected not in given:
-        found.append(required(f"{path}.{expected}", "must populate information for the given metric source"))
+    if expected and expected not in sources:
+        errors.append(required(f"{path}.{expected}", "must populate information for the given metric source"))
     if expected is None:
-        found.append(not_supported(f"{path}.type", kind, sorted(_SOURCES)))
-    if len(given) != 1:
+        errors.append(not_supported(f"{path}.type", kind, sorted(_SOURCES)))
+    if len(sources) != 1:
         detail = "must populate the given metric source only"
-        found += [forbidden_field(f"{path}.{f}", detail) for f in given if f != expected]
-    return found
+        errors += [forbidden_field(f"{path}.{field}", detail) for field in sources if field != expected]
+    return errors
 
 
-def _source(kind: str, source: Object, path: str) -> list[FieldError]:
-    found: list[FieldError] = []
-    target = source.get("target") or {}
-    where = f"{path}.target"
+def _validate_source(kind: str, source: Object, path: str) -> list[FieldError]:
+    """Validate a metric source. ``kind`` is its field name in the metric, such as ``containerResource``."""
+    errors: list[FieldError] = []
     if kind == "object":
-        found += REFERENCE(source.get("describedObject") or {}, f"{path}.describedObject")
+        errors += REFERENCE(source.get("describedObject") or {}, f"{path}.describedObject")
     if kind in ("resource", "containerResource"):
         if not source.get("name"):
-            found.append(required(f"{path}.name", "must specify a resource name"))
+            errors.append(required(f"{path}.name", "must specify a resource name"))
         if kind == "containerResource" and not source.get("container"):
-            found.append(required(f"{path}.container", "must specify a container"))
+            errors.append(required(f"{path}.container", "must specify a container"))
     else:
         name = (source.get("metric") or {}).get("name", "")
         if not name:
-            found.append(required(f"{path}.metric.name", "must specify a metric name"))
-        found += [invalid_value(f"{path}.metric.name", name, p) for p in names.path_segment_name(name)]
-    found += _target_amounts(target, where)
-    single, average, share = (f in target for f in ("value", "averageValue", "averageUtilization"))
-    if kind == "object" and not single and not average:
-        found.append(required(f"{where}.averageValue", "must set either a target value or averageValue"))
-    elif kind == "external":
-        detail = "a target value for metric {} a per-pod target"
-        if not single and not average:
-            found.append(required(f"{where}.averageValue", "must set either " + detail.format("or")))
-        if single and average:
-            found.append(forbidden_field(f"{where}.value", "may not set both " + detail.format("and")))
-    elif kind == "pods" and (not average or quantity.parse(target["averageValue"]).sign <= 0):
-        found.append(required(f"{where}.averageValue", "must specify a positive target averageValue"))
-    elif kind in ("resource", "containerResource"):
-        if not share and not average:
+            errors.append(required(f"{path}.metric.name", "must specify a metric name"))
+        errors += [invalid_value(f"{path}.metric.name", name, problem) for problem in names.path_segment_name(name)]
+
+    target = source.get("target") or {}
+    return (
+        errors
+        + _validate_target_values(target, f"{path}.target")
+        + _validate_target_fields(kind, target, f"{path}.target")
+    )
+
+
+def _validate_target_fields(kind: str, target: Object, path: str) -> list[FieldError]:
+    """Validate that a target sets the fields that its kind of source needs."""
+    has_value = "value" in target
+    has_average = "averageValue" in target
+    has_utilization = "averageUtilization" in target
+    match kind:
+        case "object" if not has_value and not has_average:
+            return [required(f"{path}.averageValue", "must set either a target value or averageValue")]
+        case "external" if not has_value and not has_average:
+            return [required(f"{path}.averageValue", "must set either a target value for metric or a per-pod target")]
+        case "external" if has_value and has_average:
+            return [forbidden_field(f"{path}.value", "may not set both a target value for metric and a per-pod target")]
+        case "pods" if not has_average or quantity.parse(target["averageValue"]).sign <= 0:
+            return [required(f"{path}.averageValue", "must specify a positive target averageValue")]
+        case "resource" | "containerResource" if not has_utilization and not has_average:
             detail = "must set either a target raw value or a target utilization"
-            found.append(required(f"{where}.averageUtilization", detail))
-        if share and average:
+            return [required(f"{path}.averageUtilization", detail)]
+        case "resource" | "containerResource" if has_utilization and has_average:
             detail = "may not set both a target raw value and a target utilization"
-            found.append(forbidden_field(f"{where}.averageValue", detail))
-    return found
+            return [forbidden_field(f"{path}.averageValue", detail)]
+    return []
 
 
-def _target_amounts(target: Object, path: str) -> list[FieldError]:
+def _validate_target_values(target: Object, path: str) -> list[FieldError]:
     kind = target.get("type", "")
-    found = list[FieldError]()
+    errors: list[FieldError] = []
     if not kind:
-        found.append(required(f"{path}.type", "must specify a metric target type"))
+        errors.append(required(f"{path}.type", "must specify a metric target type"))
     if kind not in ("Utilization", "Value", "AverageValue"):
-        found.append(invalid_value(f"{path}.type", kind, "must be either Utilization, Value, or AverageValue"))
+        errors.append(invalid_value(f"{path}.type", kind, "must be either Utilization, Value, or AverageValue"))
     for field in ("value", "averageValue"):
         if field in target and quantity.parse(target[field]).sign <= 0:
-            found.append(invalid_value(f"{path}.{field}", target[field], "must be positive"))
+            errors.append(invalid_value(f"{path}.{field}", target[field], "must be positive"))
     if target.get("averageUtilization", 1) < 1:
         detail = "must be greater than 0"
-        found.append(invalid_value(f"{path}.averageUtilization", target["averageUtilization"], detail))
-    return found
+        errors.append(invalid_value(f"{path}.averageUtilization", target["averageUtilization"], detail))
+    return errors
 
 
-def _targets(metrics: list[Object], current: list[Object]) -> str:
+def _targets_cell(metrics: list[Object], current: list[Object]) -> str:
     if not metrics:
         return "<none>"
-    shown = [_target(m, current[i] if i < len(current) else {}) for i, m in enumerate(metrics)]
+    shown = [_format_metric(m, current[i] if i < len(current) else {}) for i, m in enumerate(metrics)]
     text = ", ".join(shown[:2])
     return f"{text} + {len(shown) - 2} more..." if len(shown) > 2 else text
 
 
-def _target(metric: Object, current: Object) -> str:
+def _format_metric(metric: Object, current: Object) -> str:
+    """Format a metric as ``current/target`` for the Targets column."""
     field = _SOURCES.get(metric.get("type", ""))
     if field is None:
         return "<unknown type>"
     source = metric.get(field) or {}
     target = source.get("target") or {}
-    now = (current.get(field) or {}).get("current") or {}
-    named = f"{source.get('name', '')}: " if metric["type"] in ("Resource", "ContainerResource") else ""
+    observed = (current.get(field) or {}).get("current") or {}
+    prefix = f"{source.get('name', '')}: " if metric["type"] in ("Resource", "ContainerResource") else ""
     if "averageUtilization" in target:
-        used = f"{now['averageUtilization']}%" if "averageUtilization" in now else "<unknown>"
-        return f"{named}{used}/{target['averageUtilization']}%"
+        used = f"{observed['averageUtilization']}%" if "averageUtilization" in observed else "<unknown>"
+        return f"{prefix}{used}/{target['averageUtilization']}%"
     if "averageValue" in target:
-        average = " (avg)" if metric["type"] in ("Object", "External") else ""
-        return f"{named}{now.get('averageValue', '<unknown>')}/{target['averageValue']}{average}"
-    return f"{named}{now.get('value', '<unknown>')}/{target.get('value', '<auto>')}"
+        suffix = " (avg)" if metric["type"] in ("Object", "External") else ""
+        return f"{prefix}{observed.get('averageValue', '<unknown>')}/{target['averageValue']}{suffix}"
+    return f"{prefix}{observed.get('value', '<unknown>')}/{target.get('value', '<auto>')}"
 
 
 # --- conversion between v1 and v2 -------------------------------------------------------------------------------
@@ -291,65 +304,78 @@ def to_v1(hpa: Object) -> Object:
     others = [m for m in metrics if m is not cpu]
     if cpu is not None:
         spec["targetCPUUtilizationPercentage"] = cpu["resource"]["target"]["averageUtilization"]
-    kept = {"metrics": others, "behavior": spec.pop("behavior", None)}
+    annotated = {"metrics": others, "behavior": spec.pop("behavior", None)}
     status.setdefault("currentReplicas", 0)  # only v2 omits a zero
-    kept["conditions"] = status.pop("conditions", None)
-    kept["currentMetrics"] = status.pop("currentMetrics", None)
-    for metric in kept["currentMetrics"] or ():
+    annotated["conditions"] = status.pop("conditions", None)
+    annotated["currentMetrics"] = status.pop("currentMetrics", None)
+    for metric in annotated["currentMetrics"] or ():
         utilization = ((metric.get("resource") or {}).get("current") or {}).get("averageUtilization")
         if utilization is not None and metric["resource"].get("name") == "cpu":
             status["currentCPUUtilizationPercentage"] = utilization
-    for field, value in kept.items():
+    for field, value in annotated.items():
         if value:
             annotations[_ANNOTATIONS[field]] = orjson.dumps(to_annotation(field, value)).decode()
-    return {**hpa, "apiVersion": _V1, "metadata": _annotated(hpa, annotations), "spec": spec, "status": status}
+    return {
+        **hpa,
+        "apiVersion": _V1,
+        "metadata": _metadata_with_annotations(hpa, annotations),
+        "spec": spec,
+        "status": status,
+    }
 
 
 def to_v2(hpa: Object) -> Object:
+    """Convert an HPA to autoscaling/v2, restoring the fields that ``to_v1`` moved into annotations."""
     if hpa.get("apiVersion") != _V1:
         return hpa
     spec = dict(hpa.get("spec") or {})
     status = dict(hpa.get("status") or {})
     annotations = dict(hpa["metadata"].get("annotations") or {})
-    kept = {field: _restore(field, annotations.pop(key, None)) for field, key in _ANNOTATIONS.items()}
+    annotated = {field: _decode_annotation(field, annotations.pop(key, None)) for field, key in _ANNOTATIONS.items()}
     percent = spec.pop("targetCPUUtilizationPercentage", None)
     used = status.pop("currentCPUUtilizationPercentage", None)
     if used is not None:
         current = {"averageUtilization": used}
         status["currentMetrics"] = [{"type": "Resource", "resource": {"name": "cpu", "current": current}}]
-    metrics = kept["metrics"] if isinstance(kept["metrics"], list) else []
+    metrics = annotated["metrics"] if isinstance(annotated["metrics"], list) else []
     if percent is not None:
         target = {"type": "Utilization", "averageUtilization": percent}
         metrics = [*metrics, {"type": "Resource", "resource": {"name": "cpu", "target": target}}]
     if metrics:
         spec["metrics"] = metrics
-    if isinstance(kept["behavior"], dict):
-        spec["behavior"] = kept["behavior"]
+    if isinstance(annotated["behavior"], dict):
+        spec["behavior"] = annotated["behavior"]
     for field in ("conditions", "currentMetrics"):
-        if isinstance(kept[field], list):
-            status[field] = kept[field]
+        if isinstance(annotated[field], list):
+            status[field] = annotated[field]
     status.setdefault("currentMetrics", [])
     if not status.get("currentReplicas"):
         status.pop("currentReplicas", None)
-    return {**hpa, "apiVersion": _V2, "metadata": _annotated(hpa, annotations), "spec": spec, "status": status}
+    return {
+        **hpa,
+        "apiVersion": _V2,
+        "metadata": _metadata_with_annotations(hpa, annotations),
+        "spec": spec,
+        "status": status,
+    }
 
 
-def _restore(field: str, text: str | None) -> Any:
+def _decode_annotation(field: str, text: str | None) -> Any:
     """Decode a v2 field from its round-trip annotation; a value that does not fit the field, such as a hand-edited one,
     is ignored.
     """
-    whole = schema_of_kind("autoscaling", "v2", "HorizontalPodAutoscaler")
-    if text is None or whole is None:
+    schema = schema_of_kind("autoscaling", "v2", "HorizontalPodAutoscaler")
+    if text is None or schema is None:
         return None
     from minik8s.apiserver.registry.kinds._hpa_annotations import from_annotation
 
-    part = whole.fields["spec" if field in ("metrics", "behavior") else "status"].schema
+    parent = schema.fields["spec" if field in ("metrics", "behavior") else "status"].schema
     try:
-        return decode(part.fields[field].schema, from_annotation(field, orjson.loads(text)))[0]
+        return decode(parent.fields[field].schema, from_annotation(field, orjson.loads(text)))[0]
     except (orjson.JSONDecodeError, DecodeError):
         return None
 
 
-def _annotated(hpa: Object, annotations: dict[str, str]) -> Object:
+def _metadata_with_annotations(hpa: Object, annotations: dict[str, str]) -> Object:
     metadata = {k: v for k, v in hpa["metadata"].items() if k != "annotations"}
     return {**metadata, "annotations": annotations} if annotations else metadata

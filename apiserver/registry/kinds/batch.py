@@ -16,10 +16,10 @@ from minik8s.apiserver.registry.kinds.templated import (
     IMAGES,
     SELECTOR,
     each_container,
-    mismatch,
-    non_negative,
     selector_cell,
+    selector_mismatch_error,
     selects,
+    validate_non_negative,
 )
 from minik8s.apiserver.registry.kinds.workloads import Workload
 from minik8s.apiserver.registry.objectmeta import IMMUTABLE
@@ -30,6 +30,9 @@ _UID_LABEL = "batch.kubernetes.io/controller-uid"
 _NAME_LABEL = "batch.kubernetes.io/job-name"
 _LEGACY_UID_LABEL = "controller-uid"
 _LEGACY_NAME_LABEL = "job-name"
+_MAX_INT32 = 2**31 - 1
+_DEFAULT_BACKOFF_LIMIT = 6
+_MAX_CRONJOB_NAME = 52
 _CONCURRENCY = Table(Field("concurrencyPolicy", choices=("Allow", "Forbid", "Replace")))
 
 
@@ -49,13 +52,16 @@ class JobStrategy(Workload):
         NAME,
         Column("Status", lambda obj, now: _job_status(obj), description="The state of the Job."),
         Column("Completions", _completions_cell, description="Succeeded and required pods."),
-        Column("Duration", lambda obj, now: _job_duration(obj.get("status") or {}, now),
-               description="How long the Job has run."),
+        Column(
+            "Duration",
+            lambda obj, now: _job_duration(obj.get("status") or {}, now),
+            description="How long the Job has run.",
+        ),
         AGE,
         CONTAINERS,
         IMAGES,
         SELECTOR,
-    )  # fmt: skip
+    )
 
     def default(self, obj: Object) -> None:
         spec = obj.setdefault("spec", {})
@@ -63,7 +69,7 @@ class JobStrategy(Workload):
             spec["completions"] = 1
         spec.setdefault("parallelism", 1)
         spec.setdefault("manualSelector", False)
-        spec.setdefault("backoffLimit", 2147483647 if "backoffLimitPerIndex" in spec else 6)
+        spec.setdefault("backoffLimit", _MAX_INT32 if "backoffLimitPerIndex" in spec else _DEFAULT_BACKOFF_LIMIT)
         default_job_spec(spec)
         labels = (spec["template"].get("metadata") or {}).get("labels")
         if labels and not obj["metadata"].get("labels"):
@@ -78,36 +84,46 @@ class JobStrategy(Workload):
         spec = obj["spec"]
         selector = spec.get("selector")
         labels = (spec["template"].get("metadata") or {}).get("labels") or {}
-        found = [] if selector is None or spec.get("manualSelector") else _generated(obj, selector, labels)
-        found += validate_job_spec(spec, "spec")
-        found += [required("spec.selector")] if selector is None else validate_label_selector(selector, "spec.selector")
-        return found if selects(selector, labels) else [*found, mismatch(labels, "spec.template.metadata.labels")]
+        errors = (
+            []
+            if selector is None or spec.get("manualSelector")
+            else _validate_generated_selector(obj, selector, labels)
+        )
+        errors += validate_job_spec(spec, "spec")
+        errors += (
+            [required("spec.selector")] if selector is None else validate_label_selector(selector, "spec.selector")
+        )
+        return (
+            errors
+            if selects(selector, labels)
+            else [*errors, selector_mismatch_error(labels, "spec.template.metadata.labels")]
+        )
 
     def validate(self, obj: Object) -> list[FieldError]:
         """Validate a new Job. An indexed Job's name must leave room for the index in its pods' host names."""
-        found = super().validate(obj)
+        errors = super().validate(obj)
         spec = obj["spec"]
         name = obj["metadata"].get("name", "")
         if spec.get("completionMode") == "Indexed" and (spec.get("completions") or 0) > 0:
             longest = f"{name}-{spec['completions'] - 1}"
             if names.dns1123_label(longest):
                 detail = f"will not able to create pod with invalid DNS label: {longest}"
-                found.append(invalid_value("metadata.name", name, detail))
-        return found
+                errors.append(invalid_value("metadata.name", name, detail))
+        return errors
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
         spec = new["spec"]
-        before = old["spec"]
-        found = _completions(spec, before)
-        if spec.get("selector") != before.get("selector"):
-            found.append(invalid_value("spec.selector", spec.get("selector"), IMMUTABLE))
-        template = before["template"]
-        if before.get("suspend") and not (old.get("status") or {}).get("startTime"):
+        old_spec = old["spec"]
+        errors = _validate_completions_update(spec, old_spec)
+        if spec.get("selector") != old_spec.get("selector"):
+            errors.append(invalid_value("spec.selector", spec.get("selector"), IMMUTABLE))
+        template = old_spec["template"]
+        if old_spec.get("suspend") and not (old.get("status") or {}).get("startTime"):
             template = _with_scheduling_directives(template, spec["template"])
         if spec["template"] != template:
-            found.append(invalid_value("spec.template", spec["template"], IMMUTABLE))
+            errors.append(invalid_value("spec.template", spec["template"], IMMUTABLE))
         fields = ("completionMode", "podFailurePolicy", "backoffLimitPerIndex", "managedBy", "successPolicy")
-        return found + unchanged(spec, before, "spec", *fields)
+        return errors + unchanged(spec, old_spec, "spec", *fields)
 
     def status_rules(self, new: Object, old: Object) -> list[FieldError]:
         return validate_job_status(new, old)
@@ -117,19 +133,19 @@ class JobStrategy(Workload):
         return {**super().selectable_fields(obj), "status.successful": str(succeeded)}
 
 
-def _completions(spec: Object, before: Object) -> list[FieldError]:
-    """Validate a change of ``completions``, which only an indexed Job allows, and only together with ``parallelism``."""
-    wanted = spec.get("completions")
-    if wanted == before.get("completions"):
+def _validate_completions_update(spec: Object, old_spec: Object) -> list[FieldError]:
+    """Validate a change of ``completions``. Only an indexed Job allows one, together with ``parallelism``."""
+    completions = spec.get("completions")
+    if completions == old_spec.get("completions"):
         return []
     if spec.get("completionMode") != "Indexed":
-        return [invalid_value("spec.completions", wanted, IMMUTABLE)]
-    if wanted is None or wanted == spec.get("parallelism"):
+        return [invalid_value("spec.completions", completions, IMMUTABLE)]
+    if completions is None or completions == spec.get("parallelism"):
         return []
-    return [invalid_value("spec.completions", wanted, "can only be modified in tandem with spec.parallelism")]
+    return [invalid_value("spec.completions", completions, "can only be modified in tandem with spec.parallelism")]
 
 
-_STEERING = ("nodeSelector", "tolerations", "schedulingGates")
+_SCHEDULING_FIELDS = ("nodeSelector", "tolerations", "schedulingGates")
 
 
 def _with_scheduling_directives(template: Object, new: Object) -> Object:
@@ -139,18 +155,24 @@ def _with_scheduling_directives(template: Object, new: Object) -> Object:
     They are the node selector, node affinity, tolerations, scheduling gates, labels and annotations.
     """
     spec = {**template["spec"]}
-    wanted = new.get("spec") or {}
-    for field in _STEERING:
+    new_spec = new.get("spec") or {}
+    for field in _SCHEDULING_FIELDS:
         spec.pop(field, None)
-        spec |= {field: wanted[field]} if field in wanted else {}
+        if field in new_spec:
+            spec[field] = new_spec[field]
     affinity = {k: v for k, v in (spec.pop("affinity", None) or {}).items() if k != "nodeAffinity"}
-    if "nodeAffinity" in (wanted.get("affinity") or {}):
-        affinity["nodeAffinity"] = wanted["affinity"]["nodeAffinity"]
-    if affinity or wanted.get("affinity") == {}:
+    if "nodeAffinity" in (new_spec.get("affinity") or {}):
+        affinity["nodeAffinity"] = new_spec["affinity"]["nodeAffinity"]
+    if affinity or new_spec.get("affinity") == {}:
         spec["affinity"] = affinity
+
+    result = dict(template)
     metadata = {k: v for k, v in (template.get("metadata") or {}).items() if k not in ("labels", "annotations")}
     metadata |= {k: new["metadata"][k] for k in ("labels", "annotations") if k in (new.get("metadata") or {})}
-    return {**template, **({"metadata": metadata} if metadata or "metadata" in new else {}), "spec": spec}
+    if metadata or "metadata" in new:
+        result["metadata"] = metadata
+    result["spec"] = spec
+    return result
 
 
 def default_job_spec(spec: Object) -> None:
@@ -169,26 +191,26 @@ def _default_nested(spec: Object) -> None:
     default_template(spec.setdefault("template", {}))
 
 
-def _own_labels(job: Object) -> dict[str, str]:
+def _generated_labels(job: Object) -> dict[str, str]:
     uid = job["metadata"].get("uid", "")
     name = job["metadata"].get("name", "")
     return {_LEGACY_UID_LABEL: uid, _LEGACY_NAME_LABEL: name, _UID_LABEL: uid, _NAME_LABEL: name}
 
 
-def _generated(job: Object, selector: Object, labels: dict[str, str]) -> list[FieldError]:
+def _validate_generated_selector(job: Object, selector: Object, labels: dict[str, str]) -> list[FieldError]:
     """Validate that a Job without ``manualSelector`` has the pod template labels generated from its name and UID, and a
     selector that matches them.
     """
-    found = []
+    errors = []
     path = "spec.template.metadata.labels"
-    for key, value in _own_labels(job).items():
+    for key, value in _generated_labels(job).items():
         if key not in labels:
-            found.append(required(f"{path}[{key}]", f"must be '{value}'"))
+            errors.append(required(f"{path}[{key}]", f"must be '{value}'"))
         elif labels[key] != value:
-            found.append(invalid_value(f"{path}[{key}]", labels, f"must be '{value}'"))
-    if not selects(selector, _own_labels(job)):
-        found.append(invalid_value("spec.selector", selector, "`selector` not auto-generated"))
-    return found
+            errors.append(invalid_value(f"{path}[{key}]", labels, f"must be '{value}'"))
+    if not selects(selector, _generated_labels(job)):
+        errors.append(invalid_value("spec.selector", selector, "`selector` not auto-generated"))
+    return errors
 
 
 def _generate_selector(job: Object) -> None:
@@ -196,7 +218,7 @@ def _generate_selector(job: Object) -> None:
     client set are not overwritten, so that validation can reject them.
     """
     labels = job["spec"]["template"].setdefault("metadata", {}).setdefault("labels", {})
-    for key, value in _own_labels(job).items():
+    for key, value in _generated_labels(job).items():
         labels.setdefault(key, value)
     job["spec"].setdefault("selector", {}).setdefault("matchLabels", {}).setdefault(_UID_LABEL, job["metadata"]["uid"])
     if not job["metadata"].get("labels"):
@@ -244,17 +266,24 @@ class CronJobStrategy(Workload):
         CONTAINERS._replace(cell=each_container("name", "spec.jobTemplate.spec.template")),
         IMAGES._replace(cell=each_container("image", "spec.jobTemplate.spec.template")),
         SELECTOR._replace(cell=at("spec.jobTemplate.spec.selector", None, selector_cell)),
-    )  # fmt: skip
+    )
 
     def validate(self, obj: Object) -> list[FieldError]:
         """Validate a new CronJob, whose name must leave room for the eleven characters appended to name each Job."""
         name = obj["metadata"].get("name", "")
-        found = super().validate(obj) + _time_zone(obj["spec"], None)
-        return found + ([invalid_value("metadata.name", name, names.max_length(52))] if len(name) > 52 else [])
+        errors = super().validate(obj) + _validate_time_zone(obj["spec"], None)
+        if len(name) > _MAX_CRONJOB_NAME:
+            errors.append(invalid_value("metadata.name", name, names.max_length(_MAX_CRONJOB_NAME)))
+        return errors
 
     def validate_update(self, new: Object, old: Object) -> list[FieldError]:
-        found = objectmeta.validate_update(new["metadata"], old["metadata"])
-        return found + _schedule(new["spec"], old["spec"]) + _time_zone(new["spec"], old["spec"]) + self._others(new)
+        errors = objectmeta.validate_update(new["metadata"], old["metadata"])
+        return (
+            errors
+            + _validate_schedule(new["spec"], old["spec"])
+            + _validate_time_zone(new["spec"], old["spec"])
+            + self._validate_spec(new)
+        )
 
     def default(self, obj: Object) -> None:
         spec = obj.setdefault("spec", {})
@@ -266,44 +295,44 @@ class CronJobStrategy(Workload):
         _default_nested(spec.setdefault("jobTemplate", {}).setdefault("spec", {}))
 
     def rules(self, obj: Object) -> list[FieldError]:
-        return _schedule(obj["spec"], None) + self._others(obj)
+        return _validate_schedule(obj["spec"], None) + self._validate_spec(obj)
 
-    def _others(self, obj: Object) -> list[FieldError]:
+    def _validate_spec(self, obj: Object) -> list[FieldError]:
         spec = obj["spec"]
         path = "spec.jobTemplate.spec"
-        found = non_negative(spec, "spec", "startingDeadlineSeconds")
-        found += _CONCURRENCY(spec, "spec")
+        errors = validate_non_negative(spec, "spec", "startingDeadlineSeconds")
+        errors += _CONCURRENCY(spec, "spec")
         template = spec["jobTemplate"].get("spec") or {}
-        found += validate_job_spec(template, path)
+        errors += validate_job_spec(template, path)
         if "selector" in template:
-            shown = template["selector"]
-            found.append(invalid_value(f"{path}.selector", shown, "`selector` will be auto-generated"))
+            errors.append(invalid_value(f"{path}.selector", template["selector"], "`selector` will be auto-generated"))
         if template.get("manualSelector"):
-            found.append(not_supported(f"{path}.manualSelector", True, ("nil", "false")))
-        return found + non_negative(spec, "spec", "successfulJobsHistoryLimit", "failedJobsHistoryLimit")
+            errors.append(not_supported(f"{path}.manualSelector", True, ("nil", "false")))
+        return errors + validate_non_negative(spec, "spec", "successfulJobsHistoryLimit", "failedJobsHistoryLimit")
 
 
-def _schedule(spec: Object, before: Object | None) -> list[FieldError]:
+def _validate_schedule(spec: Object, old_spec: Object | None) -> list[FieldError]:
     schedule = spec.get("schedule", "")
     if not schedule:
         return [required("spec.schedule")]
-    found: list[FieldError] = []
-    if wrong := cron.problem(schedule):
-        found.append(invalid_value("spec.schedule", schedule, wrong))
-    allowed = before is not None and "TZ" in before.get("schedule", "")  # allowed in CronJobs that predate ``timeZone``
-    if "TZ" in schedule and not allowed:
+    errors: list[FieldError] = []
+    if problem := cron.problem(schedule):
+        errors.append(invalid_value("spec.schedule", schedule, problem))
+    # CronJobs that predate ``timeZone`` may keep a zone in their schedule.
+    had_zone = old_spec is not None and "TZ" in old_spec.get("schedule", "")
+    if "TZ" in schedule and not had_zone:
         detail = "cannot use TZ or CRON_TZ in schedule, use timeZone field instead"
-        found.append(invalid_value("spec.schedule", schedule, detail))
+        errors.append(invalid_value("spec.schedule", schedule, detail))
     elif "TZ" in schedule and "timeZone" in spec:
         detail = "cannot use both timeZone field and TZ or CRON_TZ in schedule"
-        found.append(invalid_value("spec.schedule", schedule, detail))
-    return found
+        errors.append(invalid_value("spec.schedule", schedule, detail))
+    return errors
 
 
-def _time_zone(spec: Object, before: Object | None) -> list[FieldError]:
+def _validate_time_zone(spec: Object, old_spec: Object | None) -> list[FieldError]:
     zone = spec.get("timeZone")
     path = "spec.timeZone"
-    if zone is None or (before is not None and before.get("timeZone") == zone):
+    if zone is None or (old_spec is not None and old_spec.get("timeZone") == zone):
         return []
     if not zone:
         return [invalid_value(path, zone, "timeZone must be nil or non-empty string")]

@@ -5,8 +5,8 @@
 import base64
 import binascii
 import re
-from collections.abc import Iterator
-from typing import Any, NamedTuple
+from collections.abc import Callable, Iterator
+from typing import NamedTuple
 
 from minik8s.apimachinery import meta, names
 from minik8s.apimachinery.errors import (
@@ -32,47 +32,56 @@ _USAGES = (
 _LEGACY_SIGNER = "kubernetes.io/legacy-unknown"
 _DECISIONS = ("Approved", "Denied")
 _FINAL = (*_DECISIONS, "Failed")
-_SUBDOMAIN_LENGTH = 253
-_SIGNER_LENGTH = 571
-_SHORTEST = 600
+_MAX_DOMAIN = 253
+_MAX_SIGNER_NAME = 571
+_MIN_EXPIRATION_SECONDS = 600
 _DAY = 24 * 3600
-_FORGED = {
+_BAD_SIGNATURE = {
     "RSAPublicKey": "crypto/rsa: verification error",
     "ECPublicKey": "x509: ECDSA verification failure",
     "Ed25519PublicKey": "x509: Ed25519 verification failure",
 }
 #: Matches the first or last line of a PEM block and captures its type.
-_PEM_END = re.compile(rb"-----BEGIN ([A-Z0-9 ]*)-----[ \t\r]*\n|-----END ([A-Z0-9 ]*)-----")
+_PEM_BOUNDARY = re.compile(rb"-----BEGIN ([A-Z0-9 ]*)-----[ \t\r]*\n|-----END ([A-Z0-9 ]*)-----")
 
 
 def validate_request(csr: Object, old: Object | None = None) -> list[FieldError]:
     """Validate a CertificateSigningRequest, tolerating violations that ``old`` already had."""
     spec = csr.get("spec") or {}
-    before = (old or {}).get("spec") or {}
-    found = _request(spec.get("request", ""))
-    usages = spec.get("usages") or []
-    if not usages:
-        found.append(required("spec.usages"))
-    if all(u in _USAGES for u in before.get("usages") or ()):
-        unknown = [(i, u) for i, u in enumerate(usages) if u not in _USAGES]
-        found += [not_supported(f"spec.usages[{i}]", u, _USAGES) for i, u in unknown]
-    if len(set(before.get("usages") or ())) == len(before.get("usages") or ()):
-        found += [duplicate(f"spec.usages[{i}]", usages[i]) for i, again in enumerate(repeated(usages)) if again]
+    old_spec = (old or {}).get("spec") or {}
+    errors = _validate_pem_request(spec.get("request", ""))
+    errors += _validate_usages(spec.get("usages") or [], old_spec.get("usages") or [])
+
     signer = spec.get("signerName", "")
-    if signer == _LEGACY_SIGNER and before.get("signerName") != _LEGACY_SIGNER:
+    if signer == _LEGACY_SIGNER and old_spec.get("signerName") != _LEGACY_SIGNER:
         detail = "the legacy signerName is not allowed via this API version"
-        found.append(invalid_value("spec.signerName", signer, detail))
+        errors.append(invalid_value("spec.signerName", signer, detail))
     else:
-        found += validate_signer_name(signer, "spec.signerName")
-    seconds = spec.get("expirationSeconds", _SHORTEST)
-    if seconds < _SHORTEST:
+        errors += validate_signer_name(signer, "spec.signerName")
+
+    seconds = spec.get("expirationSeconds", _MIN_EXPIRATION_SECONDS)
+    if seconds < _MIN_EXPIRATION_SECONDS:
         detail = "may not specify a duration less than 600 seconds (10 minutes)"
-        found.append(invalid_value("spec.expirationSeconds", seconds, detail))
-    found += _conditions(csr, old)
-    certificate = (csr.get("status") or {}).get("certificate", "")
-    if old is None or certificate != (old.get("status") or {}).get("certificate", ""):
-        found += _certificate(certificate)
-    return found
+        errors.append(invalid_value("spec.expirationSeconds", seconds, detail))
+
+    errors += _validate_conditions(csr, old)
+    certificate = _issued_certificate(csr)
+    if old is None or certificate != _issued_certificate(old):
+        errors += _validate_certificate(certificate)
+    return errors
+
+
+def _validate_usages(usages: list[str], old_usages: list[str]) -> list[FieldError]:
+    allow_unknown = any(usage not in _USAGES for usage in old_usages)
+    allow_duplicates = any(repeated(old_usages))
+    errors = [] if usages else [required("spec.usages")]
+    for i, usage in enumerate(usages):
+        if usage not in _USAGES and not allow_unknown:
+            errors.append(not_supported(f"spec.usages[{i}]", usage, _USAGES))
+    for i, is_duplicate in enumerate(repeated(usages)):
+        if is_duplicate and not allow_duplicates:
+            errors.append(duplicate(f"spec.usages[{i}]", usages[i]))
+    return errors
 
 
 def validate_signer_name(name: str, path: str) -> list[FieldError]:
@@ -83,23 +92,23 @@ def validate_signer_name(name: str, path: str) -> list[FieldError]:
     if len(segments) != 2:
         detail = "must be a fully qualified domain and path of the form 'example.com/signer-name'"
         return [invalid_value(path, name, detail)]
-    found: list[FieldError] = []
-    if len(segments[0]) > _SUBDOMAIN_LENGTH:
-        found.append(too_long(path, _SUBDOMAIN_LENGTH))
-    found += _labels(segments[0], names.dns1123_label, path)
-    if len(name) > _SIGNER_LENGTH:
-        found.append(too_long(path, _SIGNER_LENGTH))
-    return found + _labels(segments[1], names.dns1123_subdomain, path)
+    errors: list[FieldError] = []
+    if len(segments[0]) > _MAX_DOMAIN:
+        errors.append(too_long(path, _MAX_DOMAIN))
+    errors += _validate_dns_labels(segments[0], names.dns1123_label, path)
+    if len(name) > _MAX_SIGNER_NAME:
+        errors.append(too_long(path, _MAX_SIGNER_NAME))
+    return errors + _validate_dns_labels(segments[1], names.dns1123_subdomain, path)
 
 
-def bundle_name(name: str, signer: str) -> list[str]:
+def bundle_name_problems(name: str, signer: str) -> list[str]:
     """Return the problems with a ClusterTrustBundle's name, given its signer, which may be empty."""
-    start = signer.replace("/", ":") + ":" if signer else ""
-    if not name.startswith(start):
-        return [f"ClusterTrustBundle for signerName {signer} must be named with prefix {start}"]
+    prefix = signer.replace("/", ":") + ":" if signer else ""
+    if not name.startswith(prefix):
+        return [f"ClusterTrustBundle for signerName {signer} must be named with prefix {prefix}"]
     if not signer and ":" in name:
         return ['ClusterTrustBundle without signer name must not have ":" in its name']
-    return names.dns1123_subdomain(name.removeprefix(start))
+    return names.dns1123_subdomain(name.removeprefix(prefix))
 
 
 def max_lifetime(signer: str) -> int:
@@ -112,21 +121,21 @@ def max_lifetime(signer: str) -> int:
 
 def validate_user_annotations(annotations: dict[str, str], path: str) -> list[FieldError]:
     """Validate the user annotations that a pod passes to its signer; each key needs a domain prefix."""
-    found = validate_annotations(annotations, path)
-    if found:
-        return found
-    bare = [key.lower() for key in annotations if "/" not in key]
-    return [invalid_value(path, key, 'must be a domain-prefixed key (such as "acme.io/foo")') for key in bare]
+    errors = validate_annotations(annotations, path)
+    if errors:
+        return errors
+    unprefixed = [key.lower() for key in annotations if "/" not in key]
+    return [invalid_value(path, key, 'must be a domain-prefixed key (such as "acme.io/foo")') for key in unprefixed]
 
 
-def _labels(segment: str, rule: Any, path: str) -> list[FieldError]:
+def _validate_dns_labels(segment: str, rule: Callable[[str], list[str]], path: str) -> list[FieldError]:
     for label in segment.split("."):
         if problems := rule(label):
-            return [invalid_value(path, segment, f"validating label {quote(label)}: {p}") for p in problems]
+            return [invalid_value(path, segment, f"validating label {quote(label)}: {problem}") for problem in problems]
     return []
 
 
-def _request(encoded: str) -> list[FieldError]:
+def _validate_pem_request(encoded: str) -> list[FieldError]:
     """Validate ``spec.request``: a PEM certificate request with a valid self-signature."""
     data = base64.b64decode(encoded)
     problem = _request_problem(data)
@@ -136,6 +145,8 @@ def _request(encoded: str) -> list[FieldError]:
 
 
 class Block(NamedTuple):
+    """A PEM block: its type, the text between its boundary lines, and the text including them."""
+
     kind: str
     body: bytes
     whole: bytes
@@ -144,7 +155,7 @@ class Block(NamedTuple):
 def pem_blocks(data: bytes) -> Iterator[Block]:
     """Yield the PEM blocks of a text in one pass. A block is a BEGIN line whose next END line has the same type."""
     begin: re.Match[bytes] | None = None
-    for mark in _PEM_END.finditer(data):
+    for mark in _PEM_BOUNDARY.finditer(data):
         if begin is not None and mark[2] == begin[1]:
             yield Block(begin[1].decode(), data[begin.end() : mark.start()], data[begin.start() : mark.end()])
         begin = mark if mark[1] is not None else None
@@ -161,16 +172,17 @@ def _request_problem(data: bytes) -> str | None:
     try:
         request = x509.load_pem_x509_csr(block.whole)
         valid = request.is_signature_valid
-    except (ValueError, TypeError) as e:
-        return f"asn1: structure error: {e}"
+    except (ValueError, TypeError) as error:
+        return f"asn1: structure error: {error}"
     except (InvalidSignature, UnsupportedAlgorithm):
         return "x509: cannot verify signature: algorithm unimplemented"
-    return (
-        None if valid else _FORGED.get(type(request.public_key()).__name__.removeprefix("_"), _FORGED["RSAPublicKey"])
-    )
+    if valid:
+        return None
+    key_type = type(request.public_key()).__name__.removeprefix("_")
+    return _BAD_SIGNATURE.get(key_type, _BAD_SIGNATURE["RSAPublicKey"])
 
 
-def _certificate(encoded: str) -> list[FieldError]:
+def _validate_certificate(encoded: str) -> list[FieldError]:
     problem = _certificate_problem(base64.b64decode(encoded)) if encoded else None
     return [] if problem is None else [invalid_value("status.certificate", "<certificate data>", problem)]
 
@@ -186,42 +198,49 @@ def _certificate_problem(data: bytes) -> str | None:
             return "no PEM block headers are permitted"
         try:
             x509.load_der_x509_certificate(base64.b64decode(block.body))
-        except (ValueError, binascii.Error) as e:
-            return f"x509: malformed certificate: {e}"
+        except (ValueError, binascii.Error) as error:
+            return f"x509: malformed certificate: {error}"
     return None if blocks else "must contain at least one CERTIFICATE PEM block"
 
 
-def _of_type(csr: Object, kind: str) -> list[Object]:
-    return [c for c in (csr.get("status") or {}).get("conditions") or () if c.get("type") == kind]
+def _issued_certificate(csr: Object) -> str:
+    return str((csr.get("status") or {}).get("certificate", ""))
 
 
-def _conditions(csr: Object, old: Object | None) -> list[FieldError]:
-    found: list[FieldError] = []
-    undecided = old is None or not all(_of_type(old, kind) for kind in _DECISIONS)
-    kinds = [c.get("type", "") for c in (csr.get("status") or {}).get("conditions") or ()]
-    before = [c.get("type", "") for c in ((old or {}).get("status") or {}).get("conditions") or ()]
-    again = repeated(kinds)
-    distinct = len(set(before)) == len(before)
-    decided: set[str] = set()
-    for i, condition in enumerate((csr.get("status") or {}).get("conditions") or ()):
-        where = f"status.conditions[{i}]"
-        kind = kinds[i]
+def _conditions_of(csr: Object) -> list[Object]:
+    return (csr.get("status") or {}).get("conditions") or []
+
+
+def _conditions_of_type(csr: Object, kind: str) -> list[Object]:
+    return [condition for condition in _conditions_of(csr) if condition.get("type") == kind]
+
+
+def _validate_conditions(csr: Object, old: Object | None) -> list[FieldError]:
+    old_types = [condition.get("type", "") for condition in _conditions_of(old or {})]
+    allow_both_decisions = all(decision in old_types for decision in _DECISIONS)
+    allow_duplicates = any(repeated(old_types))
+
+    errors: list[FieldError] = []
+    seen: set[str] = set()
+    for i, condition in enumerate(_conditions_of(csr)):
+        item_path = f"status.conditions[{i}]"
+        kind = condition.get("type", "")
         status = condition.get("status", "")
-        if not kind and "" not in before:
-            found.append(required(f"{where}.type"))
+        if not kind and "" not in old_types:
+            errors.append(required(f"{item_path}.type"))
         allowed = ("True",) if kind in _FINAL else ("False", "True", "Unknown")
         if not status:
-            found.append(required(f"{where}.status"))
+            errors.append(required(f"{item_path}.status"))
         elif status not in allowed:
-            found.append(not_supported(f"{where}.status", status, allowed))
-        if undecided and kind in _DECISIONS and decided - {kind}:
+            errors.append(not_supported(f"{item_path}.status", status, allowed))
+        contradicts = kind in _DECISIONS and seen.intersection(_DECISIONS) - {kind}
+        if contradicts and not allow_both_decisions:
             detail = "Approved and Denied conditions are mutually exclusive"
-            found.append(invalid_value("status.conditions", kind, detail))
-        if again[i] and distinct:
-            found.append(duplicate(f"{where}.type", kind))
-        if kind in _DECISIONS:
-            decided.add(kind)
-    return found
+            errors.append(invalid_value("status.conditions", kind, detail))
+        if kind in seen and not allow_duplicates:
+            errors.append(duplicate(f"{item_path}.type", kind))
+        seen.add(kind)
+    return errors
 
 
 def validate_request_update(new: Object, old: Object, *, decides: bool, signs: bool) -> list[FieldError]:
@@ -230,37 +249,37 @@ def validate_request_update(new: Object, old: Object, *, decides: bool, signs: b
     ``decides`` is true for an update through ``/approval``, the only one that may add Approved or Denied conditions.
     ``signs`` is true for an update through ``/status``.
     """
-    where = "status.conditions"
-    found = validate_request(new, old)
+    conditions_path = "status.conditions"
+    errors = validate_request(new, old)
     for kind in _FINAL:
-        if len(_of_type(new, kind)) < len(_of_type(old, kind)):
-            found.append(forbidden_field(where, f"updates may not remove a condition of type {quote(kind)}"))
+        if len(_conditions_of_type(new, kind)) < len(_conditions_of_type(old, kind)):
+            errors.append(forbidden_field(conditions_path, f"updates may not remove a condition of type {quote(kind)}"))
     for kind in () if decides else _DECISIONS:
-        now = _of_type(new, kind)
-        before = _of_type(old, kind)
-        if len(now) > len(before):
-            found.append(forbidden_field(where, f"updates may not add a condition of type {quote(kind)}"))
-        elif len(now) == len(before) and now != before:
+        new_conditions = _conditions_of_type(new, kind)
+        old_conditions = _conditions_of_type(old, kind)
+        if len(new_conditions) > len(old_conditions):
+            errors.append(forbidden_field(conditions_path, f"updates may not add a condition of type {quote(kind)}"))
+        elif len(new_conditions) == len(old_conditions) and new_conditions != old_conditions:
             detail = f"updates may not modify a condition of type {quote(kind)}\n"
-            found.append(forbidden_field(where, detail))
-    issued, had = ((o.get("status") or {}).get("certificate", "") for o in (new, old))
-    if issued != had:
+            errors.append(forbidden_field(conditions_path, detail))
+    old_certificate = _issued_certificate(old)
+    if _issued_certificate(new) != old_certificate:
         if not signs:
-            found.append(forbidden_field("status.certificate", "updates may not set certificate content"))
-        elif had:
+            errors.append(forbidden_field("status.certificate", "updates may not set certificate content"))
+        elif old_certificate:
             detail = "updates may not modify existing certificate content"
-            found.append(forbidden_field("status.certificate", detail))
-    return found
+            errors.append(forbidden_field("status.certificate", detail))
+    return errors
 
 
 def keep_decisions(new: Object, old: Object) -> None:
-    """Keep the stored Approved and Denied conditions in a status update, so that a signer need not repeat them exactly."""
+    """Keep the stored Approved and Denied conditions, so that a signer need not repeat them exactly."""
     for kind in _DECISIONS:
-        before = _of_type(old, kind)
-        if len(before) == len(_of_type(new, kind)):
-            kept = iter(before)
+        old_conditions = _conditions_of_type(old, kind)
+        if len(old_conditions) == len(_conditions_of_type(new, kind)):
+            stored = iter(old_conditions)
             conditions = (new.get("status") or {}).get("conditions") or []
-            conditions[:] = [next(kept) if c.get("type") == kind else c for c in conditions]
+            conditions[:] = [next(stored) if c.get("type") == kind else c for c in conditions]
 
 
 def stamp_conditions(new: Object, old: Object) -> None:
@@ -275,10 +294,10 @@ def stamp_conditions(new: Object, old: Object) -> None:
 def stamp_transition_times(new: Object, old: Object) -> None:
     """Set each condition's ``lastTransitionTime`` unless the client did."""
     now = meta.now_rfc3339()
-    before = {
+    old_times = {
         (c.get("type"), c.get("status")): c.get("lastTransitionTime")
         for c in (old.get("status") or {}).get("conditions") or ()
     }
     for condition in (new.get("status") or {}).get("conditions") or ():
         if not condition.get("lastTransitionTime"):
-            condition["lastTransitionTime"] = before.get((condition.get("type"), condition.get("status"))) or now
+            condition["lastTransitionTime"] = old_times.get((condition.get("type"), condition.get("status"))) or now

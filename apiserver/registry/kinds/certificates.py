@@ -15,11 +15,20 @@ from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
 
 def _condition(obj: Object, now: float) -> str:
+    """Format the Condition column, such as ``Approved,Issued``."""
     status = obj.get("status") or {}
-    conditions = {c.get("type") for c in status.get("conditions") or ()}
-    shown = ["Denied" if "Denied" in conditions else "Approved" if "Approved" in conditions else "Pending"]
-    shown += ["Failed"] if "Failed" in conditions else []
-    return ",".join([*shown, "Issued"] if status.get("certificate") else shown)
+    conditions = {condition.get("type") for condition in status.get("conditions") or ()}
+    if "Denied" in conditions:
+        states = ["Denied"]
+    elif "Approved" in conditions:
+        states = ["Approved"]
+    else:
+        states = ["Pending"]
+    if "Failed" in conditions:
+        states.append("Failed")
+    if status.get("certificate"):
+        states.append("Issued")
+    return ",".join(states)
 
 
 def _requested_duration(obj: Object, now: float) -> str:
@@ -37,7 +46,7 @@ class CertificateRequestStrategy(Strategy):
         Column("Requestor", at("spec.username"), description="The user who made the request."),
         Column("RequestedDuration", _requested_duration, description="The requested lifetime of the certificate."),
         Column("Condition", _condition, description="Whether the request is approved, denied or issued."),
-    )  # fmt: skip
+    )
 
     def validate_name(self, name: str, prefix: bool) -> list[str]:
         """Accept any name."""
@@ -62,7 +71,8 @@ class CertificateRequestStrategy(Strategy):
         conditions.
         """
         conditions = (new.get("status") or {}).get("conditions")
-        new["spec"], new["status"] = old.get("spec") or {}, dict(old.get("status") or {})
+        new["spec"] = old.get("spec") or {}
+        new["status"] = dict(old.get("status") or {})
         if conditions:
             new["status"]["conditions"] = conditions
         else:
@@ -81,8 +91,8 @@ class CertificateRequestStrategy(Strategy):
     def _update_problems(
         self, new: Object, old: Object, *, decides: bool = False, signs: bool = False
     ) -> list[FieldError]:
-        found = validate_request_update(new, old, decides=decides, signs=signs)
-        return found + validate_metadata_update(new["metadata"], old["metadata"])
+        errors = validate_request_update(new, old, decides=decides, signs=signs)
+        return errors + validate_metadata_update(new["metadata"], old["metadata"])
 
     def selectable_fields(self, obj: Object) -> dict[str, str]:
         signer = (obj.get("spec") or {}).get("signerName", "")

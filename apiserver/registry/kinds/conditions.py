@@ -20,9 +20,9 @@ _MAX_REASON = 1024
 _MAX_MESSAGE = 32 * 1024
 
 
-def _reason(reason: str, path: str) -> list[FieldError]:
-    found = [] if _REASON.fullmatch(reason) else [invalid_value(path, reason, _BAD_REASON)]
-    return [*found, too_long(path, _MAX_REASON)] if len(reason) > _MAX_REASON else found
+def _validate_reason(reason: str, path: str) -> list[FieldError]:
+    errors = [] if _REASON.fullmatch(reason) else [invalid_value(path, reason, _BAD_REASON)]
+    return [*errors, too_long(path, _MAX_REASON)] if len(reason) > _MAX_REASON else errors
 
 
 _CONDITION = Table(
@@ -30,15 +30,15 @@ _CONDITION = Table(
     Field("status", choices=("False", "True", "Unknown"), unset=""),
     Field("observedGeneration", within=(0, inf), why="must be greater than or equal to zero"),
     Field("lastTransitionTime", need=True),
-    Field("reason", need=True, rule=_reason),
+    Field("reason", need=True, rule=_validate_reason),
     Field("message", rule=lambda text, path: [too_long(path, _MAX_MESSAGE)] if len(text) > _MAX_MESSAGE else []),
 )
 
 
 def validate_conditions(conditions: list[Object], path: str) -> list[FieldError]:
-    found: list[FieldError] = []
-    for i, again in enumerate(repeated(c.get("type", "") for c in conditions)):
-        if again:
-            found.append(duplicate(f"{path}[{i}].type", conditions[i].get("type", "")))
-        found += _CONDITION(conditions[i], f"{path}[{i}]")
-    return found
+    errors: list[FieldError] = []
+    for i, is_duplicate in enumerate(repeated(c.get("type", "") for c in conditions)):
+        if is_duplicate:
+            errors.append(duplicate(f"{path}[{i}].type", conditions[i].get("type", "")))
+        errors += _CONDITION(conditions[i], f"{path}[{i}]")
+    return errors

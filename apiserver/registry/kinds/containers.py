@@ -29,8 +29,8 @@ _RESIZE_RESOURCES = ("cpu", "memory")
 _RESIZE_POLICIES = ("NotRequired", "RestartContainer")
 _INIT_FORBIDDEN = "may not be set for init containers without restartPolicy=Always"
 _EPHEMERAL = "cannot be set for an Ephemeral Container"
-_MAX_RULES = 20
-_MAX_CODES = 255
+_MAX_RESTART_RULES = 20
+_MAX_EXIT_CODES = 255
 _NOT_EPHEMERAL = ("ports", "resources", "resizePolicy", "restartPolicy", "restartPolicyRules", *PROBES, "lifecycle")
 
 
@@ -44,33 +44,33 @@ _PORT = Table(
 )
 
 
-def _ports(ports: list[Object], path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+def _validate_ports(ports: list[Object], path: str) -> list[FieldError]:
+    errors: list[FieldError] = []
     seen: set[str] = set()
     for i, port in enumerate(ports):
-        where = f"{path}[{i}]"
+        item_path = f"{path}[{i}]"
         if name := port.get("name"):
             problems = names.port_name(name)
-            found += [invalid_value(f"{where}.name", name, p) for p in problems]
+            errors += [invalid_value(f"{item_path}.name", name, problem) for problem in problems]
             if not problems and name in seen:
-                found.append(duplicate(f"{where}.name", name))
+                errors.append(duplicate(f"{item_path}.name", name))
             seen.add(name)
-        found += _PORT(port, where)
-    return found
+        errors += _PORT(port, item_path)
+    return errors
 
 
-def _host_ports(containers: list[Object], path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+def _validate_host_ports(containers: list[Object], path: str) -> list[FieldError]:
+    errors: list[FieldError] = []
     seen: set[str] = set()
     for i, container in enumerate(containers):
         for j, port in enumerate(container.get("ports") or ()):
             if not port.get("hostPort"):
                 continue
-            taken = f"{port.get('protocol')}/{port.get('hostIP', '')}/{port['hostPort']}"
-            if taken in seen:
-                found.append(duplicate(f"{path}[{i}].ports[{j}].hostPort", taken))
-            seen.add(taken)
-    return found
+            host_port = f"{port.get('protocol')}/{port.get('hostIP', '')}/{port['hostPort']}"
+            if host_port in seen:
+                errors.append(duplicate(f"{path}[{i}].ports[{j}].hostPort", host_port))
+            seen.add(host_port)
+    return errors
 
 
 # --- containers ------------------------------------------------------------------------------------------------
@@ -92,36 +92,36 @@ class PodContext:
 def validate_containers(spec: Object, volumes: Volumes, path: str) -> list[FieldError]:
     """Validate all containers and init containers of a pod spec."""
     containers = spec.get("containers") or []
-    around = PodContext(spec, volumes)
-    found = [] if containers else [required(f"{path}.containers")]
+    pod = PodContext(spec, volumes)
+    errors = [] if containers else [required(f"{path}.containers")]
     seen: set[str] = set()
     for i, container in enumerate(containers):
-        where = f"{path}.containers[{i}]"
-        found += _regular(container, around, seen, where)
-    found += _host_ports(containers, f"{path}.containers")
+        item_path = f"{path}.containers[{i}]"
+        errors += _validate_regular_container(container, pod, seen, item_path)
+    errors += _validate_host_ports(containers, f"{path}.containers")
     for i, container in enumerate(spec.get("initContainers") or ()):
-        where = f"{path}.initContainers[{i}]"
-        found += _container(container, around, where)
-        found += _restart(container, where)
-        found += _name_is_new(container, seen, where)
+        item_path = f"{path}.initContainers[{i}]"
+        errors += _validate_container(container, pod, item_path)
+        errors += _validate_restart_policy(container, item_path)
+        errors += _validate_unique_name(container, seen, item_path)
         # init containers run in sequence, so their ports cannot conflict
-        found += _host_ports([container], f"{path}.initContainers")
-        found += _init(container, around, where)
-    return found
+        errors += _validate_host_ports([container], f"{path}.initContainers")
+        errors += _validate_init_container(container, pod, item_path)
+    return errors
 
 
-def _regular(container: Object, around: PodContext, seen: set[str], path: str) -> list[FieldError]:
+def _validate_regular_container(container: Object, pod: PodContext, seen: set[str], path: str) -> list[FieldError]:
     """Validate a container that is neither an init container nor ephemeral."""
-    found = _container(container, around, path)
-    found += _name_is_new(container, seen, path)
+    errors = _validate_container(container, pod, path)
+    errors += _validate_unique_name(container, seen, path)
     if "lifecycle" in container:
-        found += validate_lifecycle(container, around.grace_period, path)
-    found += validate_probes(container, path)
-    found += _restart(container, path)
-    return found
+        errors += validate_lifecycle(container, pod.grace_period, path)
+    errors += validate_probes(container, path)
+    errors += _validate_restart_policy(container, path)
+    return errors
 
 
-def _name_is_new(container: Object, seen: set[str], path: str) -> list[FieldError]:
+def _validate_unique_name(container: Object, seen: set[str], path: str) -> list[FieldError]:
     name = container.get("name", "")
     if name and name in seen:
         return [duplicate(f"{path}.name", name)]
@@ -129,7 +129,7 @@ def _name_is_new(container: Object, seen: set[str], path: str) -> list[FieldErro
     return []
 
 
-def _restart(container: Object, path: str) -> list[FieldError]:
+def _validate_restart_policy(container: Object, path: str) -> list[FieldError]:
     """Validate a container's own ``restartPolicy`` and its ``restartPolicyRules``."""
     if container.get("restartPolicyRules") and "restartPolicy" not in container:
         detail = "must specify restartPolicy when restart rules are used"
@@ -137,9 +137,9 @@ def _restart(container: Object, path: str) -> list[FieldError]:
     return _RESTART(container, path)
 
 
-def _restart_rules(rules: list[Object], path: str) -> list[FieldError]:
-    found = [too_many(path, len(rules), _MAX_RULES)] if len(rules) > _MAX_RULES else []
-    return found + [error for i, rule in enumerate(rules) for error in _RESTART_RULE(rule, f"{path}[{i}]")]
+def _validate_restart_rules(rules: list[Object], path: str) -> list[FieldError]:
+    errors = [too_many(path, len(rules), _MAX_RESTART_RULES)] if len(rules) > _MAX_RESTART_RULES else []
+    return errors + [error for i, rule in enumerate(rules) for error in _RESTART_RULE(rule, f"{path}[{i}]")]
 
 
 _RESTART_RULE = Table(
@@ -151,21 +151,27 @@ _RESTART_RULE = Table(
             Field("operator", choices=("In", "NotIn"), unset=""),
             Field(
                 "values",
-                rule=lambda codes, path: [too_many(path, len(codes), _MAX_CODES)] if len(codes) > _MAX_CODES else [],
+                rule=lambda codes, path: (
+                    [too_many(path, len(codes), _MAX_EXIT_CODES)] if len(codes) > _MAX_EXIT_CODES else []
+                ),
             ),
         ),
     ),
 )
 _RESTART = Table(
-    Field("restartPolicy", choices=("Always", "Never", "OnFailure")), Field("restartPolicyRules", rule=_restart_rules)
+    Field("restartPolicy", choices=("Always", "Never", "OnFailure")),
+    Field("restartPolicyRules", rule=_validate_restart_rules),
 )
 
 
-def _init(container: Object, around: PodContext, path: str) -> list[FieldError]:
+def _validate_init_container(container: Object, pod: PodContext, path: str) -> list[FieldError]:
+    """Validate an init container's probes and lifecycle hooks, which only a sidecar may have."""
     if container.get("restartPolicy") == "Always":
-        found = validate_lifecycle(container, around.grace_period, path)
-        return found + validate_probes(container, path)
-    return [forbidden_field(f"{path}.{f}", _INIT_FORBIDDEN) for f in ("lifecycle", *PROBES) if f in container]
+        errors = validate_lifecycle(container, pod.grace_period, path)
+        return errors + validate_probes(container, path)
+    return [
+        forbidden_field(f"{path}.{field}", _INIT_FORBIDDEN) for field in ("lifecycle", *PROBES) if field in container
+    ]
 
 
 def validate_ephemeral_containers(spec: Object, volumes: Volumes, path: str) -> list[FieldError]:
@@ -174,26 +180,28 @@ def validate_ephemeral_containers(spec: Object, volumes: Volumes, path: str) -> 
     """
     if not spec.get("ephemeralContainers"):
         return []
-    around = PodContext(spec, volumes)
+    pod = PodContext(spec, volumes)
     targets = {c.get("name", "") for f in ("containers", "initContainers") for c in spec.get(f) or ()}
     seen = set(targets)
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for i, container in enumerate(spec["ephemeralContainers"]):
-        where = f"{path}.ephemeralContainers[{i}]"
-        found += _container(container, around, where)
-        found += image_is_trimmed(container, where)
-        found += _name_is_new(container, seen, where)
+        item_path = f"{path}.ephemeralContainers[{i}]"
+        errors += _validate_container(container, pod, item_path)
+        errors += validate_image_whitespace(container, item_path)
+        errors += _validate_unique_name(container, seen, item_path)
         target = container.get("targetContainerName")
         if target and target not in targets:
-            found.append(not_found_value(f"{where}.targetContainerName", target))
-        found += [forbidden_field(f"{where}.{f}", _EPHEMERAL) for f in _NOT_EPHEMERAL if container.get(f)]
+            errors.append(not_found_value(f"{item_path}.targetContainerName", target))
+        for field in _NOT_EPHEMERAL:
+            if container.get(field):
+                errors.append(forbidden_field(f"{item_path}.{field}", _EPHEMERAL))
         for j, mount in enumerate(container.get("volumeMounts") or ()):
-            given = [f for f in ("subPath", "subPathExpr") if mount.get(f)]
-            found += [forbidden_field(f"{where}.volumeMounts[{j}].{f}", _EPHEMERAL) for f in given]
-    return found
+            subpaths = [field for field in ("subPath", "subPathExpr") if mount.get(field)]
+            errors += [forbidden_field(f"{item_path}.volumeMounts[{j}].{field}", _EPHEMERAL) for field in subpaths]
+    return errors
 
 
-def image_is_trimmed(container: Object, path: str) -> list[FieldError]:
+def validate_image_whitespace(container: Object, path: str) -> list[FieldError]:
     """Reject whitespace around an image name. Checked only for pods, because stored templates may have it."""
     image = container.get("image", "")
     if image.strip() == image:
@@ -205,67 +213,67 @@ _CONTAINER = Table(
     Field("name", need=True, form=names.dns1123_label),
     Field("image", need=True),
     Field("terminationMessagePolicy", need=True, choices=("File", "FallbackToLogsOnError")),
-    Field("ports", rule=_ports),
+    Field("ports", rule=_validate_ports),
     Items("env", rule=ENV_VARIABLE),
     Field("envFrom", rule=validate_env_from),
 )
 _PULL_POLICY = Table(Field("imagePullPolicy", need=True, choices=PULL_POLICIES))
 
 
-def _container(container: Object, around: PodContext, path: str) -> list[FieldError]:
+def _validate_container(container: Object, pod: PodContext, path: str) -> list[FieldError]:
     """Validate the fields common to regular, init and ephemeral containers."""
-    found = _CONTAINER(container, path) + _volume_use(container, around, path)
-    found += _PULL_POLICY(container, path)
+    errors = _CONTAINER(container, path) + _validate_volume_use(container, pod, path)
+    errors += _PULL_POLICY(container, path)
     if resources := container.get("resources"):
-        found += validate_resources(resources, f"{path}.resources", around.claims)
+        errors += validate_resources(resources, f"{path}.resources", pod.claims)
     if resizes := container.get("resizePolicy"):
-        found += _resize(resizes, around.restart_policy, f"{path}.resizePolicy")
+        errors += _validate_resize_policy(resizes, pod.restart_policy, f"{path}.resizePolicy")
     if context := container.get("securityContext"):
-        found += validate_container_security(context, f"{path}.securityContext", host_users=around.host_users)
-    return found
+        errors += validate_container_security(context, f"{path}.securityContext", host_users=pod.host_users)
+    return errors
 
 
-def _volume_use(container: Object, around: PodContext, path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+def _validate_volume_use(container: Object, pod: PodContext, path: str) -> list[FieldError]:
+    errors: list[FieldError] = []
     if "env" in container:
-        found += _env_files(container["env"], around.volumes, f"{path}.env")
+        errors += _validate_env_files(container["env"], pod.volumes, f"{path}.env")
     if "volumeMounts" in container:
-        found += validate_mounts(container, around.volumes, f"{path}.volumeMounts")
+        errors += validate_mounts(container, pod.volumes, f"{path}.volumeMounts")
     if "volumeDevices" in container:
-        found += validate_devices(container, around.volumes, f"{path}.volumeDevices")
-    return found
+        errors += validate_devices(container, pod.volumes, f"{path}.volumeDevices")
+    return errors
 
 
-def _env_files(variables: list[Object], volumes: Volumes, path: str) -> list[FieldError]:
+def _validate_env_files(variables: list[Object], volumes: Volumes, path: str) -> list[FieldError]:
     """Validate that each ``fileKeyRef`` names an emptyDir volume, where an earlier container can write the file."""
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for i, variable in enumerate(variables):
         reference = (variable.get("valueFrom") or {}).get("fileKeyRef")
         if reference is None:
             continue
         name = reference.get("volumeName", "")
-        where = f"{path}[{i}].valueFrom.fileKeyRef.volumeName"
+        volume_name_path = f"{path}[{i}].valueFrom.fileKeyRef.volumeName"
         if name not in volumes:
-            found.append(not_found_value(where, name))
+            errors.append(not_found_value(volume_name_path, name))
         elif "emptyDir" not in volumes[name]:
-            found.append(invalid_value(where, name, "referenced volume must be of type emptyDir"))
-    return found
+            errors.append(invalid_value(volume_name_path, name, "referenced volume must be of type emptyDir"))
+    return errors
 
 
-def _resize(policies: list[Object], restart_policy: str, path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+def _validate_resize_policy(policies: list[Object], restart_policy: str, path: str) -> list[FieldError]:
+    errors: list[FieldError] = []
     seen: set[str] = set()
     for i, entry in enumerate(policies):
         name = entry.get("resourceName", "")
         policy = entry.get("restartPolicy", "")
         if name in seen:
-            found.append(duplicate(f"{path}[{i}]", name))
+            errors.append(duplicate(f"{path}[{i}]", name))
         seen.add(name)
         for value, supported in ((name, _RESIZE_RESOURCES), (policy, _RESIZE_POLICIES)):
             if not value:
-                found.append(required(path))
+                errors.append(required(path))
             elif value not in supported:
-                found.append(not_supported(path, value, supported))
+                errors.append(not_supported(path, value, supported))
         if restart_policy == "Never" and policy != "NotRequired":
-            found.append(invalid_value(path, policy, "must be 'NotRequired' when `restartPolicy` is 'Never'"))
-    return found
+            errors.append(invalid_value(path, policy, "must be 'NotRequired' when `restartPolicy` is 'Never'"))
+    return errors

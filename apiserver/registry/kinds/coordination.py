@@ -22,7 +22,7 @@ class LeaseStrategy(Strategy):
         NAME,
         Column("Holder", at("spec.holderIdentity"), description="The current holder of the lease."),
         AGE,
-    )  # fmt: skip
+    )
 
     def default(self, obj: Object) -> None:
         obj.setdefault("spec", {})

@@ -16,9 +16,9 @@ from minik8s.apiserver.registry.kinds.service_rules import validate_external_ip
 from minik8s.apiserver.registry.rules import Field, Items, Table, unchanged
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
-_MAX_DATA = 1024 * 1024
+_MAX_DATA_BYTES = 1024 * 1024
 #: How many list items a table cell shows.
-_SHOWN = 3
+_MAX_CELL_ITEMS = 3
 
 
 # --- Namespace --------------------------------------------------------------------------------------------------
@@ -56,17 +56,17 @@ class NamespaceStrategy(Strategy):
         new["status"] = old.get("status") or {}
 
     def rules(self, obj: Object) -> list[FieldError]:
-        found: list[FieldError] = []
+        errors: list[FieldError] = []
         # For a new namespace, upstream's error path has no index.
-        updated = "resourceVersion" in obj["metadata"]
+        is_update = "resourceVersion" in obj["metadata"]
         for i, finalizer in enumerate((obj.get("spec") or {}).get("finalizers") or ()):
-            where = f"spec.finalizers[{i}]" if updated else "spec.finalizers"
+            finalizers_path = f"spec.finalizers[{i}]" if is_update else "spec.finalizers"
             problems = names.qualified_name(finalizer)
-            found += [invalid_value(where, finalizer, p) for p in problems]
+            errors += [invalid_value(finalizers_path, finalizer, problem) for problem in problems]
             if not problems and "/" not in finalizer and finalizer not in _STANDARD_FINALIZERS:
                 detail = "name is neither a standard finalizer name nor is it fully qualified"
-                found.append(invalid_value(where, finalizer, detail))
-        return found
+                errors.append(invalid_value(finalizers_path, finalizer, detail))
+        return errors
 
     def status_rules(self, new: Object, old: Object) -> list[FieldError]:
         phase = (new.get("status") or {}).get("phase")
@@ -90,44 +90,52 @@ class NamespaceStrategy(Strategy):
 # --- ConfigMap and Secret ---------------------------------------------------------------------------------------
 
 
-def _immutable(new: Object, old: Object, *fields: str) -> list[FieldError]:
+def _decoded_size(encoded: str) -> int:
+    """Return the approximate number of bytes that base64 text stands for."""
+    return len(encoded) * 3 // 4
+
+
+def _validate_immutable(new: Object, old: Object, *fields: str) -> list[FieldError]:
     """Reject changes to ``immutable`` and to the data ``fields`` once the stored object is marked immutable."""
     if not old.get("immutable"):
         return []
     detail = "field is immutable when `immutable` is set"
     changed = [] if new.get("immutable") else ["immutable"]
-    changed += [f for f in fields if new.get(f) != old.get(f)]
-    return [forbidden_field(f, detail) for f in changed]
+    changed += [field for field in fields if new.get(field) != old.get(field)]
+    return [forbidden_field(field, detail) for field in changed]
 
 
 class ConfigMapStrategy(Strategy):
     columns = (
         NAME,
-        Column("Data", lambda obj, now: len(obj.get("data") or ()) + len(obj.get("binaryData") or ()),
-               description="The number of keys."),
+        Column(
+            "Data",
+            lambda obj, now: len(obj.get("data") or ()) + len(obj.get("binaryData") or ()),
+            description="The number of keys.",
+        ),
         AGE,
-    )  # fmt: skip
+    )
 
     def rules(self, obj: Object) -> list[FieldError]:
         data = obj.get("data") or {}
         binary = obj.get("binaryData") or {}
-        found: list[FieldError] = []
+        errors: list[FieldError] = []
         size = 0
         for key, value in data.items():
-            found += [invalid_value(f"data[{key}]", key, p) for p in names.config_map_key(key)]
+            errors += [invalid_value(f"data[{key}]", key, problem) for problem in names.config_map_key(key)]
             if key in binary:
                 detail = "duplicate of key present in binaryData"
-                found.append(invalid_value(f"data[{key}]", key, detail))
+                errors.append(invalid_value(f"data[{key}]", key, detail))
             size += len(value) if value.isascii() else len(value.encode())
         for key, value in binary.items():
-            found += [invalid_value(f"binaryData[{key}]", key, p) for p in names.config_map_key(key)]
-            size += len(value) * 3 // 4
-        if size > _MAX_DATA:
-            found.append(too_long("", _MAX_DATA))
-        return found
+            errors += [invalid_value(f"binaryData[{key}]", key, problem) for problem in names.config_map_key(key)]
+            size += _decoded_size(value)
+        if size > _MAX_DATA_BYTES:
+            errors.append(too_long("", _MAX_DATA_BYTES))
+        return errors
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
-        return _immutable(new, old, "data", "binaryData")
+        return _validate_immutable(new, old, "data", "binaryData")
 
 
 _SERVICE_ACCOUNT = "kubernetes.io/service-account-token"
@@ -148,7 +156,7 @@ class SecretStrategy(Strategy):
         Column("Type", at("type"), description="The type of the Secret."),
         Column("Data", at("data", (), len), description="The number of keys."),
         AGE,
-    )  # fmt: skip
+    )
 
     def default(self, obj: Object) -> None:
         if not obj.get("type"):
@@ -159,41 +167,41 @@ class SecretStrategy(Strategy):
 
     def rules(self, obj: Object) -> list[FieldError]:
         data = obj.get("data") or {}
-        found: list[FieldError] = []
+        errors: list[FieldError] = []
         for key in data:
-            found += [invalid_value(f"data[{key}]", key, p) for p in names.config_map_key(key)]
-        if sum(len(v) * 3 // 4 for v in data.values()) > _MAX_DATA:
-            found.append(too_long("data", _MAX_DATA))
-        return found + _secret_type(obj, data)
+            errors += [invalid_value(f"data[{key}]", key, problem) for problem in names.config_map_key(key)]
+        if sum(map(_decoded_size, data.values())) > _MAX_DATA_BYTES:
+            errors.append(too_long("data", _MAX_DATA_BYTES))
+        return errors + _validate_secret_type(obj, data)
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
-        return unchanged(new, old, "", "type") + _immutable(new, old, "data")
+        return unchanged(new, old, "", "type") + _validate_immutable(new, old, "data")
 
     def selectable_fields(self, obj: Object) -> dict[str, str]:
         return {**super().selectable_fields(obj), "type": obj.get("type", "")}
 
 
-def _secret_type(secret: Object, data: dict[str, str]) -> list[FieldError]:
+def _validate_secret_type(secret: Object, data: dict[str, str]) -> list[FieldError]:
     """Validate that a Secret of a well-known type has the keys that its type requires."""
     kind = secret.get("type")
     if kind == _SERVICE_ACCOUNT:
-        named = (secret["metadata"].get("annotations") or {}).get(_ACCOUNT_NAME)
-        return [] if named else [required(f"metadata.annotations[{_ACCOUNT_NAME}]")]
+        account_name = (secret["metadata"].get("annotations") or {}).get(_ACCOUNT_NAME)
+        return [] if account_name else [required(f"metadata.annotations[{_ACCOUNT_NAME}]")]
     if kind == "kubernetes.io/basic-auth":
         if "username" in data or "password" in data:
             return []
         return [required("data[username]"), required("data[password]")]
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for key in _REQUIRED_KEYS.get(kind or "", ()):
         if key not in data:
-            found.append(required(f"data[{key}]"))
+            errors.append(required(f"data[{key}]"))
         elif key in _JSON_KEYS:
             try:
                 parse_json(base64.b64decode(data[key]))
-            except DecodeError as e:
-                why = str(e).removeprefix("json parse error: ")
-                found.append(invalid_value(f"data[{key}]", "<secret contents redacted>", why))
-    return found
+            except DecodeError as error:
+                why = str(error).removeprefix("json parse error: ")
+                errors.append(invalid_value(f"data[{key}]", "<secret contents redacted>", why))
+    return errors
 
 
 # --- ServiceAccount ---------------------------------------------------------------------------------------------
@@ -205,7 +213,7 @@ class ServiceAccountStrategy(Strategy):
         NAME,
         Column("Secrets", at("secrets", (), len), description="The number of Secrets listed."),
         AGE,
-    )  # fmt: skip
+    )
 
 
 # --- Endpoints --------------------------------------------------------------------------------------------------
@@ -219,7 +227,7 @@ def _endpoints_cell(subsets: Sequence[Object]) -> str:
         ports = subset.get("ports") or ()
         count += len(addresses) * max(len(ports), 1)
         # Of all address and port combinations, only those that are shown are built.
-        shown += itertools.islice(_endpoints(addresses, ports), _SHOWN)
+        shown += itertools.islice(_endpoints(addresses, ports), _MAX_CELL_ITEMS)
     return summarize_list(shown, "<none>", count=count)
 
 
@@ -229,7 +237,7 @@ class EndpointsStrategy(Strategy):
         NAME,
         Column("Endpoints", at("subsets", (), _endpoints_cell), description="The ready addresses with their ports."),
         AGE,
-    )  # fmt: skip
+    )
 
     def default(self, obj: Object) -> None:
         for subset in obj.get("subsets") or ():
@@ -237,35 +245,37 @@ class EndpointsStrategy(Strategy):
                 port.setdefault("protocol", "TCP")
 
     def rules(self, obj: Object) -> list[FieldError]:
-        return Items("subsets", rule=_subset)(obj, "")
+        return Items("subsets", rule=_validate_subset)(obj, "")
 
 
 _PORT = Table(Field("port", form=names.port_number, unset=0), Field("protocol", choices=PROTOCOLS, unset=""))
 
 
-def _subset(subset: Object, path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+def _validate_subset(subset: Object, path: str) -> list[FieldError]:
+    errors: list[FieldError] = []
     if not subset.get("addresses") and not subset.get("notReadyAddresses"):
-        found.append(required(path, "must specify `addresses` or `notReadyAddresses`"))
+        errors.append(required(path, "must specify `addresses` or `notReadyAddresses`"))
     for field in ("addresses", "notReadyAddresses"):
-        found += Items(field, rule=_ADDRESS)(subset, path)
+        errors += Items(field, rule=_ADDRESS)(subset, path)
     ports = subset.get("ports") or []
     for i, port in enumerate(ports):
-        where = f"{path}.ports[{i}]"
+        item_path = f"{path}.ports[{i}]"
         name = port.get("name", "")
         if not name and len(ports) > 1:
-            found.append(required(f"{where}.name"))
-        found += [invalid_value(f"{where}.name", name, p) for p in names.dns1123_label(name) if name]
-        found += _PORT(port, where)
-    return found
+            errors.append(required(f"{item_path}.name"))
+        errors += [invalid_value(f"{item_path}.name", name, problem) for problem in names.dns1123_label(name) if name]
+        errors += _PORT(port, item_path)
+    return errors
 
 
 def validate_endpoint_ip(address: str, path: str) -> list[FieldError]:
     """Validate an endpoint's IP. Unlike upstream, loopback addresses are allowed, because rootless pods and API servers
     use them.
     """
-    found = validate_ip(address, path)
-    return found or ([] if ipaddress.ip_address(address).is_loopback else validate_external_ip(address, path))
+    errors = validate_ip(address, path)
+    if errors or ipaddress.ip_address(address).is_loopback:
+        return errors
+    return validate_external_ip(address, path)
 
 
 _ADDRESS = Table(
@@ -289,6 +299,6 @@ def summarize_list(items: list[str], none: str, count: int | None = None) -> str
     """Join and shorten a list for a table cell, as in ``a,b,c + 2 more...``; an empty list gives ``none``. ``count`` is
     the full length if ``items`` holds only the first few.
     """
-    shown = ",".join(items[:_SHOWN]) or none
-    more = (len(items) if count is None else count) - _SHOWN
+    shown = ",".join(items[:_MAX_CELL_ITEMS]) or none
+    more = (len(items) if count is None else count) - _MAX_CELL_ITEMS
     return f"{shown} + {more} more..." if more > 0 else shown

@@ -17,7 +17,7 @@ from minik8s.apimachinery.errors import (
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import validate_label_selector
 from minik8s.apiserver.registry.duplicates import repeated
-from minik8s.apiserver.registry.kinds.volumes import csi_driver_name
+from minik8s.apiserver.registry.kinds.volumes import validate_csi_driver_name
 from minik8s.apiserver.registry.objectmeta import IMMUTABLE, NON_NEGATIVE
 from minik8s.apiserver.registry.rules import Field, Table, unchanged
 
@@ -34,59 +34,59 @@ _ONE_SOURCE = "must specify exactly one of inlineVolumeSpec and persistentVolume
 def validate_attachment(obj: Object) -> list[FieldError]:
     spec = obj.get("spec") or {}
     status = obj.get("status") or {}
-    found = [] if spec.get("attacher") else [required("spec.attacher")]
+    errors = [] if spec.get("attacher") else [required("spec.attacher")]
     source = spec.get("source") or {}
     if ("inlineVolumeSpec" in source) == ("persistentVolumeName" in source):
-        wrong = forbidden_field if source else required
-        found.append(wrong("spec.source", _ONE_SOURCE))
+        make_error = forbidden_field if source else required
+        errors.append(make_error("spec.source", _ONE_SOURCE))
     elif source.get("persistentVolumeName") == "":
         detail = "must specify non empty persistentVolumeName"
-        found.append(required("spec.source.persistentVolumeName", detail))
+        errors.append(required("spec.source.persistentVolumeName", detail))
     node = spec.get("nodeName", "")
-    found += [invalid_value("spec.nodeName", node, p) for p in names.dns1123_subdomain(node)]
-    reported = status.get("attachmentMetadata") or {}
-    if sum(len(k) + len(v) for k, v in reported.items()) > _MAX_METADATA:
-        found.append(too_long("status.attachmentMetadata", _MAX_METADATA))
+    errors += [invalid_value("spec.nodeName", node, problem) for problem in names.dns1123_subdomain(node)]
+    metadata = status.get("attachmentMetadata") or {}
+    if sum(len(k) + len(v) for k, v in metadata.items()) > _MAX_METADATA:
+        errors.append(too_long("status.attachmentMetadata", _MAX_METADATA))
     for field in ("attachError", "detachError"):
         if len((status.get(field) or {}).get("message", "")) > _MAX_MESSAGE:
             # Upstream's message names a different limit from the one that it checks.
-            found.append(too_long(f"status.{field}.message", _MAX_METADATA))
-    return found
+            errors.append(too_long(f"status.{field}.message", _MAX_METADATA))
+    return errors
 
 
 def validate_new_attachment(obj: Object) -> list[FieldError]:
     """Apply the extra checks that storage/v1 has for new VolumeAttachments only."""
     spec = obj.get("spec") or {}
-    found = csi_driver_name(spec.get("attacher", ""), "spec.attacher")
+    errors = validate_csi_driver_name(spec.get("attacher", ""), "spec.attacher")
     volume = (spec.get("source") or {}).get("persistentVolumeName")
     if volume is not None:
-        where = "spec.source.persistentVolumeName"
-        found += [invalid_value(where, volume, p) for p in names.dns1123_subdomain(volume)]
-    return found
+        field_path = "spec.source.persistentVolumeName"
+        errors += [invalid_value(field_path, volume, problem) for problem in names.dns1123_subdomain(volume)]
+    return errors
 
 
 # --- CSIDriver --------------------------------------------------------------------------------------------------
 
 
-def _tokens(tokens: list[Object], path: str) -> list[FieldError]:
-    found: list[FieldError] = []
-    for i, again in enumerate(repeated(token.get("audience", "") for token in tokens)):
-        if again:
-            found.append(duplicate(f"{path}[{i}].audience", tokens[i].get("audience", "")))
+def _validate_tokens(tokens: list[Object], path: str) -> list[FieldError]:
+    errors: list[FieldError] = []
+    for i, is_duplicate in enumerate(repeated(token.get("audience", "") for token in tokens)):
+        if is_duplicate:
+            errors.append(duplicate(f"{path}[{i}].audience", tokens[i].get("audience", "")))
         else:
-            found += _TOKEN(tokens[i], f"{path}[{i}]")
-    return found
+            errors += _TOKEN(tokens[i], f"{path}[{i}]")
+    return errors
 
 
-def _tokens_in_secrets(spec: Object, path: str) -> list[FieldError]:
-    there = spec.get("serviceAccountTokenInSecrets")
-    if there is None or spec.get("tokenRequests"):
+def _validate_tokens_in_secrets(spec: Object, path: str) -> list[FieldError]:
+    enabled = spec.get("serviceAccountTokenInSecrets")
+    if enabled is None or spec.get("tokenRequests"):
         return []
     detail = "serviceAccountTokenInSecrets is set but no tokenRequests are specified"
-    return [invalid_value(f"{path}.serviceAccountTokenInSecrets", there, detail)]
+    return [invalid_value(f"{path}.serviceAccountTokenInSecrets", enabled, detail)]
 
 
-def _lifecycles(modes: list[str], path: str) -> list[FieldError]:
+def _validate_lifecycles(modes: list[str], path: str) -> list[FieldError]:
     """Validate ``volumeLifecycleModes``. As upstream, errors name the list rather than the entry."""
     return [not_supported(path, mode, _LIFECYCLES) for mode in modes if mode not in _LIFECYCLES]
 
@@ -97,19 +97,19 @@ _TOKEN = Table(
 )
 validate_driver = Table(
     Field("fsGroupPolicy", choices=("File", "None", "ReadWriteOnceWithFSType")),
-    Field("tokenRequests", rule=_tokens),
-    Field("volumeLifecycleModes", rule=_lifecycles),
+    Field("tokenRequests", rule=_validate_tokens),
+    Field("volumeLifecycleModes", rule=_validate_lifecycles),
     Field("nodeAllocatableUpdatePeriodSeconds", within=(10, inf), why="must be greater than or equal to 10 seconds"),
-    _tokens_in_secrets,
+    _validate_tokens_in_secrets,
 )
 
 
 def validate_driver_update(spec: Object, before: Object, path: str) -> list[FieldError]:
     # The misspelt first path is upstream's.
-    fields = (("attachRequired", "attachedRequired"), ("volumeLifecycleModes", "volumeLifecycleModes"))
+    reported_names = {"attachRequired": "attachedRequired", "volumeLifecycleModes": "volumeLifecycleModes"}
     return [
-        invalid_value(f"{path}.{shown}", spec.get(field), IMMUTABLE)
-        for field, shown in fields
+        invalid_value(f"{path}.{reported_name}", spec.get(field), IMMUTABLE)
+        for field, reported_name in reported_names.items()
         if spec.get(field) != before.get(field)
     ]
 
@@ -118,42 +118,42 @@ def validate_driver_update(spec: Object, before: Object, path: str) -> list[Fiel
 
 
 def validate_csi_node(drivers: list[Object], path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     seen: set[str] = set()
     for i, driver in enumerate(drivers):
-        where = f"{path}[{i}]"
+        item_path = f"{path}[{i}]"
         name = driver.get("name", "")
-        node = driver.get("nodeID", "")
-        found += csi_driver_name(name, f"{where}.name")
-        if not node:
-            found.append(required(f"{where}.nodeID"))
-        if len(node) > _MAX_NODE_ID:
-            found.append(invalid_value(f"{where}.nodeID", node, f"must be {_MAX_NODE_ID} characters or less"))
+        node_id = driver.get("nodeID", "")
+        errors += validate_csi_driver_name(name, f"{item_path}.name")
+        if not node_id:
+            errors.append(required(f"{item_path}.nodeID"))
+        if len(node_id) > _MAX_NODE_ID:
+            errors.append(invalid_value(f"{item_path}.nodeID", node_id, f"must be {_MAX_NODE_ID} characters or less"))
         count = (driver.get("allocatable") or {}).get("count", 0)
         if count < 0:
-            found.append(invalid_value(f"{where}.allocatable.count", count, NON_NEGATIVE))
+            errors.append(invalid_value(f"{item_path}.allocatable.count", count, NON_NEGATIVE))
         if name in seen:
-            found.append(duplicate(f"{where}.name", name))
+            errors.append(duplicate(f"{item_path}.name", name))
         seen.add(name)
-        found += _topology_keys(driver.get("topologyKeys") or [], where)
-    return found
+        errors += _validate_topology_keys(driver.get("topologyKeys") or [], item_path)
+    return errors
 
 
-def _topology_keys(keys: list[str], path: str) -> list[FieldError]:
-    found: list[FieldError] = []
-    for key, again in zip(keys, repeated(keys), strict=True):
+def _validate_topology_keys(keys: list[str], path: str) -> list[FieldError]:
+    errors: list[FieldError] = []
+    for key, is_duplicate in zip(keys, repeated(keys), strict=True):
         if not key:
-            found.append(required(path))
-        if again:
-            found.append(duplicate(path, key))
-        found += [invalid_value(path, key, p) for p in names.qualified_name(key)]
-    return found
+            errors.append(required(path))
+        if is_duplicate:
+            errors.append(duplicate(path, key))
+        errors += [invalid_value(path, key, problem) for problem in names.qualified_name(key)]
+    return errors
 
 
 def validate_csi_node_update(drivers: list[Object], before: list[Object], path: str) -> list[FieldError]:
     """Validate a CSINode update: drivers may be added and removed, but an existing entry may not change."""
-    now = {driver.get("name"): driver for driver in drivers}
-    changed = [now[old.get("name")] for old in before if now.get(old.get("name"), old) != old]
+    by_name = {driver.get("name"): driver for driver in drivers}
+    changed = [by_name[old.get("name")] for old in before if by_name.get(old.get("name"), old) != old]
     return [invalid_value(path, driver, IMMUTABLE) for driver in changed]
 
 

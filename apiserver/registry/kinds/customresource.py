@@ -15,14 +15,15 @@ from minik8s.componentbase.world import current_world
 CLEANUP_FINALIZER = "customresourcecleanup.apiextensions.k8s.io"
 
 
-def _created(obj: Object, now: float) -> str:
+def _created_cell(obj: Object, now: float) -> str:
     return str(obj["metadata"].get("creationTimestamp") or "0001-01-01T00:00:00Z")
 
 
 def _record_storage_version(obj: Object) -> None:
     """Add the CRD's storage version to ``status.storedVersions``."""
     stored = obj.setdefault("status", {}).setdefault("storedVersions", [])
-    version = next((v.get("name", "") for v in obj["spec"].get("versions") or () if v.get("storage")), "")
+    versions = obj["spec"].get("versions") or ()
+    version = next((entry.get("name", "") for entry in versions if entry.get("storage")), "")
     if version and version not in stored:
         stored.append(version)
 
@@ -31,14 +32,14 @@ class CustomResourceDefinitionStrategy(Strategy):
     has_status = True
     has_generation = True
     allow_unconditional_update = False
-    columns = (NAME, Column("Created At", _created, "date", description=objectmeta.CREATED_DESCRIPTION))
+    columns = (NAME, Column("Created At", _created_cell, "date", description=objectmeta.CREATED_DESCRIPTION))
 
     def default(self, obj: Object) -> None:
         spec = obj["spec"]
-        called = spec.setdefault("names", {})
-        if kind := called.get("kind"):
-            called["singular"] = called.get("singular") or kind.lower()
-            called["listKind"] = called.get("listKind") or f"{kind}List"
+        crd_names = spec.setdefault("names", {})
+        if kind := crd_names.get("kind"):
+            crd_names["singular"] = crd_names.get("singular") or kind.lower()
+            crd_names["listKind"] = crd_names.get("listKind") or f"{kind}List"
         conversion = spec.setdefault("conversion", {"strategy": "None"})
         service = ((conversion.get("webhook") or {}).get("clientConfig") or {}).get("service")
         if service is not None:
@@ -52,7 +53,8 @@ class CustomResourceDefinitionStrategy(Strategy):
 
     def prepare_for_update(self, new: Object, old: Object) -> None:
         super().prepare_for_update(new, old)
-        new["status"] = {**(old.get("status") or {}), "storedVersions": [*(old["status"].get("storedVersions") or ())]}
+        stored_versions = list(old["status"].get("storedVersions") or ())
+        new["status"] = {**old["status"], "storedVersions": stored_versions}
         _record_storage_version(new)
 
     def prepare_for_status_update(self, new: Object, old: Object) -> None:
@@ -63,19 +65,19 @@ class CustomResourceDefinitionStrategy(Strategy):
         if meta.is_deleting(obj):
             return
         meta.add_finalizer(obj, CLEANUP_FINALIZER)
-        text = "CustomResourceDefinition marked for deletion; CustomResource deletion will begin soon"
-        condition = {"type": "Terminating", "status": "True", "reason": "InstanceDeletionPending", "message": text}
+        message = "CustomResourceDefinition marked for deletion; CustomResource deletion will begin soon"
+        condition = {"type": "Terminating", "status": "True", "reason": "InstanceDeletionPending", "message": message}
         meta.set_condition(obj.setdefault("status", {}), condition, meta.format_time(current_world().time()))
 
     def validate(self, obj: Object) -> list[FieldError]:
         spec = obj["spec"]
-        wanted = f"{(spec.get('names') or {}).get('plural', '')}.{spec.get('group', '')}"
+        expected = f"{(spec.get('names') or {}).get('plural', '')}.{spec.get('group', '')}"
 
-        def right_name(name: str, prefix: bool) -> list[str]:
-            found = names.dns1123_subdomain(names.mask_trailing_dash(name) if prefix else name)
-            return found if name == wanted else [*found, 'must be spec.names.plural+"."+spec.group']
+        def validate_name(name: str, prefix: bool) -> list[str]:
+            problems = names.dns1123_subdomain(names.mask_trailing_dash(name) if prefix else name)
+            return problems if name == expected else [*problems, 'must be spec.names.plural+"."+spec.group']
 
-        return objectmeta.validate(obj["metadata"], False, right_name) + self.rules(obj)
+        return objectmeta.validate(obj["metadata"], False, validate_name) + self.rules(obj)
 
     def rules(self, obj: Object) -> list[FieldError]:
         from minik8s.apiserver.extensions import validation

@@ -32,7 +32,8 @@ class DeviceClassStrategy(Strategy):
         if not obj["spec"].get("extendedResourceName"):
             return []
         return [
-            "spec.extendedResourceName: nothing in this cluster makes claims of extended resources; name the class in a ResourceClaim"
+            "spec.extendedResourceName: nothing in this cluster makes claims of extended resources; "
+            "name the class in a ResourceClaim"
         ]
 
 
@@ -52,43 +53,43 @@ class DeviceTaintRuleStrategy(Strategy):
     def prepare_for_update(self, new: Object, old: Object) -> None:
         """Reset the taint's ``timeAdded`` to now when its effect changes, unless the client sets a new time."""
         taint = new["spec"]["taint"]
-        before = (old.get("spec") or {}).get("taint") or {}
-        if taint.get("effect") != before.get("effect") and taint.get("timeAdded") == before.get("timeAdded"):
+        old_taint = (old.get("spec") or {}).get("taint") or {}
+        if taint.get("effect") != old_taint.get("effect") and taint.get("timeAdded") == old_taint.get("timeAdded"):
             taint["timeAdded"] = meta.now_rfc3339()
         super().prepare_for_update(new, old)
 
     def status_rules(self, new: Object, old: Object) -> list[FieldError]:
         conditions = (new.get("status") or {}).get("conditions") or []
-        found = validate_conditions(conditions, "status.conditions")
+        errors = validate_conditions(conditions, "status.conditions")
         if len(conditions) > _MAX_CONDITIONS:
-            found.append(too_many("status.conditions", len(conditions), _MAX_CONDITIONS))
-        return found
+            errors.append(too_many("status.conditions", len(conditions), _MAX_CONDITIONS))
+        return errors
 
 
-def _state(claim: Object, now: float) -> str:
-    gone = bool(claim["metadata"].get("deletionTimestamp"))
+def _state_cell(claim: Object, now: float) -> str:
+    is_deleted = bool(claim["metadata"].get("deletionTimestamp"))
     status = claim.get("status") or {}
-    states = ["deleted"] if gone else []
+    states = ["deleted"] if is_deleted else []
     if "allocation" in status:
         states += ["allocated", "reserved"] if status.get("reservedFor") else ["allocated"]
-    elif not gone:
+    elif not is_deleted:
         states.append("pending")
     return ",".join(states)
 
 
-def _device(one: Object) -> DeviceId:
-    return one["driver"], one["pool"], one["device"]
+def _device_id(entry: Object) -> DeviceId:
+    return entry["driver"], entry["pool"], entry["device"]
 
 
-def _devices(status: Object) -> set[DeviceId]:
-    return set(map(_device, resourceclaims.results(status.get("allocation"))))
+def _allocated_devices(status: Object) -> set[DeviceId]:
+    return set(map(_device_id, resourceclaims.results(status.get("allocation"))))
 
 
 class ResourceClaimStrategy(Strategy):
     has_status = True
     columns = (
         NAME,
-        Column("State", _state, description="Whether the claim is pending, allocated or reserved."),
+        Column("State", _state_cell, description="Whether the claim is pending, allocated or reserved."),
         AGE,
     )
     table = Table(Field("spec", rule=validate_claim))
@@ -104,9 +105,9 @@ class ResourceClaimStrategy(Strategy):
         super().prepare_for_status_update(new, old)
         objectmeta.keep_for_status(new["metadata"], old["metadata"])
         status = new.get("status") or {}
-        gone = _devices(old.get("status") or {}) - _devices(status)
-        if gone and status.get("devices"):
-            status["devices"] = [one for one in status["devices"] if _device(one) not in gone]
+        deallocated = _allocated_devices(old.get("status") or {}) - _allocated_devices(status)
+        if deallocated and status.get("devices"):
+            status["devices"] = [entry for entry in status["devices"] if _device_id(entry) not in deallocated]
             if not status["devices"]:
                 del status["devices"]
 
@@ -122,9 +123,9 @@ class ResourceClaimTemplateStrategy(Strategy):
 
     def rules(self, obj: Object) -> list[FieldError]:
         metadata = (obj.get("spec") or {}).get("metadata") or {}
-        found = objectmeta.validate_labels(metadata.get("labels") or {}, "spec.metadata.labels")
-        found += objectmeta.validate_annotations(metadata.get("annotations") or {}, "spec.metadata.annotations")
-        return found + super().rules(obj)
+        errors = objectmeta.validate_labels(metadata.get("labels") or {}, "spec.metadata.labels")
+        errors += objectmeta.validate_annotations(metadata.get("annotations") or {}, "spec.metadata.annotations")
+        return errors + super().rules(obj)
 
     def validate_update(self, new: Object, old: Object) -> list[FieldError]:
         return objectmeta.validate_update(new["metadata"], old["metadata"]) + unchanged(new, old, "", "spec")
@@ -139,7 +140,7 @@ class ResourceSliceStrategy(Strategy):
         Column("Driver", at("spec.driver"), description="The driver that publishes the devices."),
         Column("Pool", at("spec.pool.name"), description="The pool that the devices belong to."),
         AGE,
-    )  # fmt: skip
+    )
     table = Table(Field("spec", rule=validate_slice))
 
     def default(self, obj: Object) -> None:

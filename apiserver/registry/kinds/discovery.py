@@ -26,7 +26,8 @@ def _ports_cell(ports: Sequence[Object]) -> str:
 
 
 def _addresses_cell(endpoints: Sequence[Object]) -> str:
-    return summarize_list([a for e in endpoints for a in e.get("addresses") or ()], "<unset>")
+    addresses = [address for endpoint in endpoints for address in endpoint.get("addresses") or ()]
+    return summarize_list(addresses, "<unset>")
 
 
 class EndpointSliceStrategy(Strategy):
@@ -36,7 +37,7 @@ class EndpointSliceStrategy(Strategy):
         Column("Ports", at("ports", (), _ports_cell), description="The ports of the endpoints."),
         Column("Endpoints", at("endpoints", (), _addresses_cell), description="The addresses of the endpoints."),
         AGE,
-    )  # fmt: skip
+    )
 
     def default(self, obj: Object) -> None:
         for port in obj.get("ports") or ():
@@ -48,23 +49,23 @@ class EndpointSliceStrategy(Strategy):
 
     def prepare_for_update(self, new: Object, old: Object) -> None:
         """Increment the generation when anything that consumers read changes, since an EndpointSlice has no spec."""
-        counted = ("endpoints", "ports", "addressType")
+        fields = ("endpoints", "ports", "addressType")
         relabelled = new["metadata"].get("labels") != old["metadata"].get("labels")
-        if relabelled or any(new.get(f) != old.get(f) for f in counted):
+        if relabelled or any(new.get(f) != old.get(f) for f in fields):
             new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
 
     def rules(self, obj: Object) -> list[FieldError]:
-        kind = obj.get("addressType", "")
+        address_type = obj.get("addressType", "")
         endpoints = obj.get("endpoints") or []
         ports = obj.get("ports") or []
-        found = _ADDRESS_TYPE(obj)
+        errors = _ADDRESS_TYPE(obj)
         if len(endpoints) > _MAX_ENDPOINTS:
-            return [*found, too_many("endpoints", len(endpoints), _MAX_ENDPOINTS)]
+            return [*errors, too_many("endpoints", len(endpoints), _MAX_ENDPOINTS)]
         for i, endpoint in enumerate(endpoints):
-            found += _endpoint(endpoint, kind, f"endpoints[{i}]")
+            errors += _validate_endpoint(endpoint, address_type, f"endpoints[{i}]")
         if len(ports) > _MAX_PORTS:
-            return [*found, too_many("ports", len(ports), _MAX_PORTS)]
-        return found + _ports(ports)
+            return [*errors, too_many("ports", len(ports), _MAX_PORTS)]
+        return errors + _validate_ports(ports)
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
         if new.get("addressType") != old.get("addressType"):
@@ -72,39 +73,42 @@ class EndpointSliceStrategy(Strategy):
         return []
 
 
-def _endpoint(endpoint: Object, kind: str, path: str) -> list[FieldError]:
+def _validate_endpoint(endpoint: Object, address_type: str, path: str) -> list[FieldError]:
     addresses = endpoint.get("addresses") or []
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if not addresses:
-        found.append(required(f"{path}.addresses", "must contain at least 1 address"))
+        errors.append(required(f"{path}.addresses", "must contain at least 1 address"))
     elif len(addresses) > _MAX_ADDRESSES:
-        found.append(too_many(f"{path}.addresses", len(addresses), _MAX_ADDRESSES))
+        errors.append(too_many(f"{path}.addresses", len(addresses), _MAX_ADDRESSES))
     for i, address in enumerate(addresses):
-        where = f"{path}.addresses[{i}]"
-        if kind == "FQDN":
-            found += _full_domain(address, where)
-        else:
-            wrong = validate_endpoint_ip(address, where)
-            if not wrong and (":" in address) != (kind == "IPv6"):
-                wrong = [invalid_value(where, address, f"must be an {kind} address")]
-            found += wrong
+        errors += _validate_address(address, address_type, f"{path}.addresses[{i}]")
     if endpoint.get("nodeName"):
         problems = names.dns1123_subdomain(endpoint["nodeName"])
-        found += [invalid_value(f"{path}.nodeName", endpoint["nodeName"], p) for p in problems]
+        errors += [invalid_value(f"{path}.nodeName", endpoint["nodeName"], problem) for problem in problems]
     topology = endpoint.get("deprecatedTopology") or {}
     if len(topology) > _MAX_TOPOLOGY:
-        found.append(too_many(f"{path}.deprecatedTopology", len(topology), _MAX_TOPOLOGY))
-    found += validate_labels(topology, f"{path}.deprecatedTopology")
+        errors.append(too_many(f"{path}.deprecatedTopology", len(topology), _MAX_TOPOLOGY))
+    errors += validate_labels(topology, f"{path}.deprecatedTopology")
     if endpoint.get("hostname"):
         problems = names.dns1123_label(endpoint["hostname"])
-        found += [invalid_value(f"{path}.hostname", endpoint["hostname"], p) for p in problems]
+        errors += [invalid_value(f"{path}.hostname", endpoint["hostname"], problem) for problem in problems]
     for field, form in (("forZones", names.label_value), ("forNodes", names.dns1123_subdomain)):
-        hinted = [hint.get("name", "") for hint in (endpoint.get("hints") or {}).get(field) or ()]
-        found += _hints(hinted, f"{path}.hints.{field}", form)
-    return found
+        hint_names = [hint.get("name", "") for hint in (endpoint.get("hints") or {}).get(field) or ()]
+        errors += _validate_hints(hint_names, f"{path}.hints.{field}", form)
+    return errors
 
 
-def _full_domain(name: str, path: str) -> list[FieldError]:
+def _validate_address(address: str, address_type: str, path: str) -> list[FieldError]:
+    if address_type == "FQDN":
+        return _validate_fqdn(address, path)
+    if errors := validate_endpoint_ip(address, path):
+        return errors
+    if (":" in address) != (address_type == "IPv6"):
+        return [invalid_value(path, address, f"must be an {address_type} address")]
+    return []
+
+
+def _validate_fqdn(name: str, path: str) -> list[FieldError]:
     if not name:
         return [required(path)]
     name = name.removesuffix(".")
@@ -112,19 +116,21 @@ def _full_domain(name: str, path: str) -> list[FieldError]:
         return [invalid_value(path, name, ",".join(problems))]
     if "." not in name:
         return [invalid_value(path, name, "should be a domain with at least two segments separated by dots")]
-    wrong = [(label, names.dns1123_label(label)) for label in name.split(".")]
-    return next(([invalid_value(path, label, ",".join(p))] for label, p in wrong if p), [])
+    for label in name.split("."):
+        if problems := names.dns1123_label(label):
+            return [invalid_value(path, label, ",".join(problems))]
+    return []
 
 
-def _hints(hinted: list[str], path: str, form: Callable[[str], list[str]]) -> list[FieldError]:
-    if len(hinted) > _MAX_HINTS:
-        return [too_many(path, len(hinted), _MAX_HINTS)]
-    found: list[FieldError] = []
-    for i, (name, again) in enumerate(zip(hinted, repeated(hinted), strict=True)):
-        if again:
-            found.append(duplicate(f"{path}[{i}].name", name))
-        found += [invalid_value(f"{path}[{i}].name", name, p) for p in form(name)]
-    return found
+def _validate_hints(hint_names: list[str], path: str, form: Callable[[str], list[str]]) -> list[FieldError]:
+    if len(hint_names) > _MAX_HINTS:
+        return [too_many(path, len(hint_names), _MAX_HINTS)]
+    errors: list[FieldError] = []
+    for i, (name, is_duplicate) in enumerate(zip(hint_names, repeated(hint_names), strict=True)):
+        if is_duplicate:
+            errors.append(duplicate(f"{path}[{i}].name", name))
+        errors += [invalid_value(f"{path}[{i}].name", name, p) for p in form(name)]
+    return errors
 
 
 _PORT = Table(
@@ -134,16 +140,16 @@ _PORT = Table(
 )
 
 
-def _ports(ports: list[Object]) -> list[FieldError]:
-    found: list[FieldError] = []
+def _validate_ports(ports: list[Object]) -> list[FieldError]:
+    errors: list[FieldError] = []
     seen: set[str] = set()
     for i, port in enumerate(ports):
         name = port.get("name", "")
-        where = f"ports[{i}]"
+        item_path = f"ports[{i}]"
         if name:
-            found += [invalid_value(f"{where}.name", name, p) for p in names.dns1123_label(name)]
+            errors += [invalid_value(f"{item_path}.name", name, problem) for problem in names.dns1123_label(name)]
         if name in seen:
-            found.append(duplicate(f"{where}.name", name))
+            errors.append(duplicate(f"{item_path}.name", name))
         seen.add(name)
-        found += _PORT(port, where)
-    return found
+        errors += _PORT(port, item_path)
+    return errors

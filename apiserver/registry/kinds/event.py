@@ -21,14 +21,19 @@ _IMMUTABLE = (
 )  # fmt: skip
 
 
-#: What events.k8s.io calls the same fields.
-_REGARDING = {
+_MAX_FIELD_LENGTH = 128
+_MAX_MESSAGE_LENGTH = 1024
+
+#: A field selector label of events.k8s.io/v1 -> its name in core/v1.
+_CORE_FIELD_LABELS = {
     field.replace("involvedObject.", "regarding.").replace("reportingComponent", "reportingController"): field
     for field in _FIELDS
 }
 
 
 class EventStrategy(Strategy):
+    """Serves both API groups. ``self.resource.group`` is empty for core/v1, whose rules are more lenient."""
+
     allow_create_on_update = True
     columns = (
         Column("Last Seen", description="Time since the latest occurrence."),
@@ -41,7 +46,11 @@ class EventStrategy(Strategy):
         Column("First Seen", description="Time since the first occurrence.", priority=1),
         Column("Count", description="The number of occurrences.", priority=1),
         NAME._replace(priority=1),
-    )  # fmt: skip
+    )
+
+    def __init__(self, resource: Resource) -> None:
+        super().__init__(resource)
+        self.selectable = tuple(_CORE_FIELD_LABELS) if resource.group else _FIELDS
 
     def validate_name(self, name: str, prefix: bool) -> list[str]:
         # In core/v1, upstream applies only the generic name rules.
@@ -51,37 +60,34 @@ class EventStrategy(Strategy):
         event = to_core(obj)
         involved = event.get("involvedObject") or {}
         namespace = obj["metadata"].get("namespace", "")
-        about = involved.get("namespace", "")
-        found: list[FieldError] = []
+        involved_namespace = involved.get("namespace", "")
+        errors: list[FieldError] = []
         if event.get("eventTime"):
-            is_in_place = bool(about) or namespace in ("default", "kube-system")
+            namespaces_match = bool(involved_namespace) or namespace in ("default", "kube-system")
         else:
-            is_in_place = about == namespace if about else namespace in ("", "default")
-        if not is_in_place:
-            found.append(invalid_value("involvedObject.namespace", about, "does not match event.namespace"))
+            namespaces_match = involved_namespace == namespace if involved_namespace else namespace in ("", "default")
+        if not namespaces_match:
+            detail = "does not match event.namespace"
+            errors.append(invalid_value("involvedObject.namespace", involved_namespace, detail))
         if event.get("eventTime"):
-            found += _new_style(event, "reportingController" if self.resource.group else "reportingComponent")
-        return found
+            errors += _validate_reporter(event, "reportingController" if self.resource.group else "reportingComponent")
+        return errors
 
     def validate(self, obj: Object) -> list[FieldError]:
-        found = super().validate(obj)
-        return found + _strict_create(to_core(obj)) if self.resource.group else found
+        errors = super().validate(obj)
+        return errors + _validate_strict_create(to_core(obj)) if self.resource.group else errors
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
-        return _strict_update(to_core(new), to_core(old)) if self.resource.group else []
+        return _validate_strict_update(to_core(new), to_core(old)) if self.resource.group else []
 
     def _raise_if_invalid(self, obj: Object, field_errors: list[FieldError]) -> None:
         if field_errors:  # upstream names the core kind in either API group
             raise invalid(replace(self.resource, group=""), obj["metadata"].get("name") or "", field_errors)
 
-    def __init__(self, resource: Resource) -> None:
-        super().__init__(resource)
-        self.selectable = tuple(_REGARDING) if resource.group else _FIELDS
-
     def check_field_label(self, label: str) -> str:
         """Translate a field selector label, which events.k8s.io/v1 names differently, to its core/v1 name."""
-        known = super().check_field_label(label)
-        return _REGARDING.get(known, known) if self.resource.group else known
+        label_name = super().check_field_label(label)
+        return _CORE_FIELD_LABELS.get(label_name, label_name) if self.resource.group else label_name
 
     def selectable_fields(self, obj: Object) -> dict[str, str]:
         event = to_core(obj)
@@ -114,7 +120,7 @@ class EventStrategy(Strategy):
             event.get("reason", ""),
             f"{kind}/{name}" if name else kind,
             involved.get("fieldPath", ""),
-            _source(event),
+            _source_cell(event),
             event.get("message", "").strip(),
             first,
             count,
@@ -122,66 +128,66 @@ class EventStrategy(Strategy):
         ]
 
 
-def _source(event: Object) -> str:
+def _source_cell(event: Object) -> str:
     source = event.get("source") or {}
     component = source.get("component") or event.get("reportingComponent", "")
     host = source.get("host") or event.get("reportingInstance", "")
     return f"{component}, {host}" if host else component
 
 
-def _new_style(event: Object, reporter_field: str) -> list[FieldError]:
+def _validate_reporter(event: Object, reporter_field: str) -> list[FieldError]:
     """Validate an Event that has an ``eventTime``; it comes from the newer API and must identify its reporter."""
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     reporter = event.get("reportingComponent", "")
     if not reporter:
-        found.append(required(reporter_field))
-    found += [invalid_value(reporter_field, reporter, p) for p in names.qualified_name(reporter)]
-    for field, limit, needed in (("reportingInstance", 128, True), ("action", 128, True), ("reason", 128, True)):
+        errors.append(required(reporter_field))
+    errors += [invalid_value(reporter_field, reporter, problem) for problem in names.qualified_name(reporter)]
+    for field in ("reportingInstance", "action", "reason"):
         value = event.get(field, "")
-        if needed and not value:
-            found.append(required(field))
-        elif len(value) > limit:
-            found.append(invalid_value(field, "", f"can have at most {limit} characters"))
-    if len(event.get("message", "")) > 1024:
-        found.append(invalid_value("message", "", "can have at most 1024 characters"))
-    return found
+        if not value:
+            errors.append(required(field))
+        elif len(value) > _MAX_FIELD_LENGTH:
+            errors.append(invalid_value(field, "", f"can have at most {_MAX_FIELD_LENGTH} characters"))
+    if len(event.get("message", "")) > _MAX_MESSAGE_LENGTH:
+        errors.append(invalid_value("message", "", f"can have at most {_MAX_MESSAGE_LENGTH} characters"))
+    return errors
 
 
-def _strict_create(event: Object) -> list[FieldError]:
-    """Return what only events.k8s.io refuses in a new Event."""
-    found = _series(event)
+def _validate_strict_create(event: Object) -> list[FieldError]:
+    """Apply the stricter rules that events.k8s.io has for a new Event."""
+    errors = _validate_series(event)
     if not event.get("eventTime"):
-        found.append(required("eventTime"))
+        errors.append(required("eventTime"))
     if event.get("type") not in ("Normal", "Warning"):
-        found.append(invalid_value("type", "", f"has invalid value: {event.get('type', '')}"))
+        errors.append(invalid_value("type", "", f"has invalid value: {event.get('type', '')}"))
     deprecated = ("firstTimestamp", "lastTimestamp", "count", "source")
-    return found + [invalid_value(field, "", "needs to be unset") for field in deprecated if event.get(field)]
+    return errors + [invalid_value(field, "", "needs to be unset") for field in deprecated if event.get(field)]
 
 
-def _strict_update(new: Object, old: Object) -> list[FieldError]:
-    """Return errors for what an update through events.k8s.io has changed, other than metadata and a valid series."""
-    found = [] if new.get("series") == old.get("series") else _series(new)
+def _validate_strict_update(new: Object, old: Object) -> list[FieldError]:
+    """Validate an update through events.k8s.io, which may change only the metadata and the series."""
+    errors = [] if new.get("series") == old.get("series") else _validate_series(new)
     for field in _IMMUTABLE:
         if (new.get(field) or None) != (old.get(field) or None):
             path = "reportingController" if field == "reportingComponent" else field
-            found.append(invalid_value(path, new.get(field, 0 if field == "count" else ""), "field is immutable"))
-    return found
+            errors.append(invalid_value(path, new.get(field, 0 if field == "count" else ""), "field is immutable"))
+    return errors
 
 
-def _series(event: Object) -> list[FieldError]:
+def _validate_series(event: Object) -> list[FieldError]:
     series = event.get("series")
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if series is not None and series.get("count", 0) < 2:
-        found.append(invalid_value("series.count", "", "should be at least 2"))
+        errors.append(invalid_value("series.count", "", "should be at least 2"))
     if series is not None and not series.get("lastObservedTime"):
-        found.append(required("series.lastObservedTime"))
-    return found
+        errors.append(required("series.lastObservedTime"))
+    return errors
 
 
 # --- conversion -------------------------------------------------------------------------------------------------
 
 # events.k8s.io/v1 -> core/v1
-_RENAMED = {
+_TO_CORE = {
     "regarding": "involvedObject",
     "note": "message",
     "reportingController": "reportingComponent",
@@ -190,7 +196,7 @@ _RENAMED = {
     "deprecatedLastTimestamp": "lastTimestamp",
     "deprecatedCount": "count",
 }
-_BACK = {core: new for new, core in _RENAMED.items()}
+_TO_EVENTS = {core: new for new, core in _TO_CORE.items()}
 
 
 def to_core(event: Object) -> Object:
@@ -198,7 +204,7 @@ def to_core(event: Object) -> Object:
     if event.get("apiVersion") != "events.k8s.io/v1":
         return event
     empty = {"reportingComponent": "", "reportingInstance": ""}
-    return {**empty, **{_RENAMED.get(k, k): v for k, v in event.items()}, "apiVersion": "v1"}
+    return {**empty, **{_TO_CORE.get(k, k): v for k, v in event.items()}, "apiVersion": "v1"}
 
 
 def to_events(event: Object) -> Object:
@@ -206,4 +212,4 @@ def to_events(event: Object) -> Object:
     if event.get("apiVersion") == "events.k8s.io/v1":
         return event
     # Only core/v1 has fields that are serialized when they are empty strings.
-    return {**{_BACK.get(k, k): v for k, v in event.items() if v != ""}, "apiVersion": "events.k8s.io/v1"}
+    return {**{_TO_EVENTS.get(k, k): v for k, v in event.items() if v != ""}, "apiVersion": "events.k8s.io/v1"}

@@ -13,8 +13,12 @@ from minik8s.apiserver.registry.kinds.flow_rules import (
 from minik8s.apiserver.registry.objectmeta import keep_for_status
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
+_DEFAULT_PRECEDENCE = 1000
+_DEFAULT_SHARES = 30
+_DEFAULT_QUEUING = {"queues": 64, "handSize": 8, "queueLengthLimit": 50}
 
-def _dangling(conditions: Sequence[Object]) -> str:
+
+def _dangling_cell(conditions: Sequence[Object]) -> str:
     return next((c.get("status", "") for c in conditions if c.get("type") == "Dangling"), "?")
 
 
@@ -23,40 +27,57 @@ class FlowSchemaStrategy(Strategy):
     has_generation = True
     columns = (
         NAME,
-        Column("PriorityLevel", at("spec.priorityLevelConfiguration.name"), description="The priority level for matching requests."),
-        Column("MatchingPrecedence", at("spec.matchingPrecedence", 0), "integer", description="The order of matching; lower comes first."),
-        Column("DistinguisherMethod", at("spec.distinguisherMethod.type", "<none>"),
-               description="How requests are divided into flows."),
+        Column(
+            "PriorityLevel",
+            at("spec.priorityLevelConfiguration.name"),
+            description="The priority level for matching requests.",
+        ),
+        Column(
+            "MatchingPrecedence",
+            at("spec.matchingPrecedence", 0),
+            "integer",
+            description="The order of matching; lower comes first.",
+        ),
+        Column(
+            "DistinguisherMethod",
+            at("spec.distinguisherMethod.type", "<none>"),
+            description="How requests are divided into flows.",
+        ),
         AGE,
-        Column("MissingPL", at("status.conditions", (), _dangling), description="Whether the priority level is missing."),
-    )  # fmt: skip
+        Column(
+            "MissingPL",
+            at("status.conditions", (), _dangling_cell),
+            description="Whether the priority level is missing.",
+        ),
+    )
 
     def default(self, obj: Object) -> None:
         spec = obj.setdefault("spec", {})
         if not spec.get("matchingPrecedence"):
-            spec["matchingPrecedence"] = 1000
+            spec["matchingPrecedence"] = _DEFAULT_PRECEDENCE
 
     def prepare_for_status_update(self, new: Object, old: Object) -> None:
         super().prepare_for_status_update(new, old)
         keep_for_status(new["metadata"], old["metadata"], reset_uid=True)
 
     def rules(self, obj: Object) -> list[FieldError]:
-        found = validate_flow_schema(obj["spec"], obj["metadata"].get("name", ""), "spec")
-        return found + validate_flow_status(obj)
+        errors = validate_flow_schema(obj["spec"], obj["metadata"].get("name", ""), "spec")
+        return errors + validate_flow_status(obj)
 
     def status_rules(self, new: Object, old: Object) -> list[FieldError]:
         return validate_flow_status(new)
 
 
-_QUEUES = {"queues": 64, "handSize": 8, "queueLengthLimit": 50}
+def _shares_cell(obj: Object, now: float) -> int | str:
+    spec = obj.get("spec") or {}
+    for kind in ("limited", "exempt"):
+        level = spec.get(kind) or {}
+        if "nominalConcurrencyShares" in level:
+            return level["nominalConcurrencyShares"]
+    return "<none>"
 
 
-def _shares(obj: Object, now: float) -> int | str:
-    levels = ((obj.get("spec") or {}).get(kind) or {} for kind in ("limited", "exempt"))
-    return next((v["nominalConcurrencyShares"] for v in levels if "nominalConcurrencyShares" in v), "<none>")
-
-
-def _queuing(field: str) -> Cell:
+def _queuing_cell(field: str) -> Cell:
     return at("spec.limited.limitResponse.queuing", {}, lambda queuing: queuing.get(field, "<none>"))
 
 
@@ -66,12 +87,12 @@ class PriorityLevelStrategy(Strategy):
     columns = (
         NAME,
         Column("Type", at("spec.type"), description="Limited or Exempt."),
-        Column("NominalConcurrencyShares", _shares, description="The level's share of the server's concurrency."),
-        Column("Queues", _queuing("queues"), description="The number of queues."),
-        Column("HandSize", _queuing("handSize"), description="How many queues one flow can use."),
-        Column("QueueLengthLimit", _queuing("queueLengthLimit"), description="The most requests in one queue."),
+        Column("NominalConcurrencyShares", _shares_cell, description="The level's share of the server's concurrency."),
+        Column("Queues", _queuing_cell("queues"), description="The number of queues."),
+        Column("HandSize", _queuing_cell("handSize"), description="How many queues one flow can use."),
+        Column("QueueLengthLimit", _queuing_cell("queueLengthLimit"), description="The most requests in one queue."),
         AGE,
-    )  # fmt: skip
+    )
 
     def default(self, obj: Object) -> None:
         spec = obj.setdefault("spec", {})
@@ -80,11 +101,11 @@ class PriorityLevelStrategy(Strategy):
             exempt.setdefault("nominalConcurrencyShares", 0)
             exempt.setdefault("lendablePercent", 0)
         if "limited" in spec:
-            spec["limited"].setdefault("nominalConcurrencyShares", 30)
+            spec["limited"].setdefault("nominalConcurrencyShares", _DEFAULT_SHARES)
             spec["limited"].setdefault("lendablePercent", 0)
             queuing = (spec["limited"].get("limitResponse") or {}).get("queuing")
             if queuing is not None:
-                for field, value in _QUEUES.items():
+                for field, value in _DEFAULT_QUEUING.items():
                     if not queuing.get(field):
                         queuing[field] = value
 
@@ -93,8 +114,8 @@ class PriorityLevelStrategy(Strategy):
         keep_for_status(new["metadata"], old["metadata"], reset_uid=True)
 
     def rules(self, obj: Object) -> list[FieldError]:
-        found = validate_priority_level(obj["spec"], obj["metadata"].get("name", ""), "spec")
-        return found + validate_flow_status(obj)
+        errors = validate_priority_level(obj["spec"], obj["metadata"].get("name", ""), "spec")
+        return errors + validate_flow_status(obj)
 
     def status_rules(self, new: Object, old: Object) -> list[FieldError]:
         return validate_flow_status(new)

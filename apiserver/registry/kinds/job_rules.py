@@ -19,18 +19,18 @@ from minik8s.apimachinery.errors import (
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.registry.duplicates import repeated
 from minik8s.apiserver.registry.kinds.pod_rules import validate_template
-from minik8s.apiserver.registry.kinds.templated import non_negative
+from minik8s.apiserver.registry.kinds.templated import validate_non_negative
 from minik8s.apiserver.registry.rules import Field, Items, Table
 
-_NUMBERS = (
-    "parallelism", "completions", "activeDeadlineSeconds", "backoffLimit", "ttlSecondsAfterFinished", "backoffLimitPerIndex",
-    "maxFailedIndexes",
+_NON_NEGATIVE_FIELDS = (
+    "parallelism", "completions", "activeDeadlineSeconds", "backoffLimit", "ttlSecondsAfterFinished",
+    "backoffLimitPerIndex", "maxFailedIndexes",
 )  # fmt: skip
-_MAX_INDEXED = 100_000
+_MAX_INDEXED_PARALLELISM = 100_000
 #: Above this many completions, Jobs with per-index limits have tighter bounds.
 _MANY_COMPLETIONS = 100_000
-_FEW_AT_ONCE = 10_000
-_FEW_FAILED = 10_000
+_MAX_PARALLELISM_WITH_MANY = 10_000
+_MAX_FAILED_WITH_MANY = 10_000
 _MAX_FAILED_INDEXES = 100_000
 _MAX_RULES = 20
 _MAX_EXIT_CODES = 255
@@ -46,40 +46,39 @@ _PATH = re.compile(r"[A-Za-z0-9/\-._~%!$&'()*+,;=:]+")
 
 
 def validate_job_spec(spec: Object, path: str) -> list[FieldError]:
-    found = non_negative(spec, path, *_NUMBERS)
+    errors = validate_non_negative(spec, path, *_NON_NEGATIVE_FIELDS)
     if "maxFailedIndexes" in spec and "backoffLimitPerIndex" not in spec:
-        found.append(required(f"{path}.backoffLimitPerIndex", "when maxFailedIndexes is specified"))
+        errors.append(required(f"{path}.backoffLimitPerIndex", "when maxFailedIndexes is specified"))
     if "managedBy" in spec:
-        found += domain_prefixed_path(spec["managedBy"], f"{path}.managedBy")
+        errors += validate_domain_prefixed_path(spec["managedBy"], f"{path}.managedBy")
         if len(spec["managedBy"]) > _MANAGED_BY_LENGTH:
-            found.append(too_long(f"{path}.managedBy", _MANAGED_BY_LENGTH))
+            errors.append(too_long(f"{path}.managedBy", _MANAGED_BY_LENGTH))
     mode = spec.get("completionMode", "NonIndexed")
     if mode not in ("NonIndexed", "Indexed"):
-        found.append(not_supported(f"{path}.completionMode", mode, ("NonIndexed", "Indexed")))
+        errors.append(not_supported(f"{path}.completionMode", mode, ("NonIndexed", "Indexed")))
     elif mode == "Indexed":
-        found += _indexed(spec, path)
+        errors += _validate_indexed_job(spec, path)
     else:
         for field in ("backoffLimitPerIndex", "maxFailedIndexes"):
             if field in spec:
-                found.append(invalid_value(f"{path}.{field}", spec[field], "requires indexed completion mode"))
+                errors.append(invalid_value(f"{path}.{field}", spec[field], "requires indexed completion mode"))
     template = spec.get("template") or {}
     if "podFailurePolicy" in spec:
-        found += _failure_policy(spec, template.get("spec") or {}, f"{path}.podFailurePolicy")
+        errors += _validate_failure_policy(spec, template.get("spec") or {}, f"{path}.podFailurePolicy")
     if "successPolicy" in spec:
-        found += _success_policy(spec, mode, f"{path}.successPolicy")
-    found += _REPLACEMENT["podFailurePolicy" in spec](spec, path)
-    found += validate_template(template, f"{path}.template")
-    return found + _restart_policy(spec, template, f"{path}.template.spec.restartPolicy")
+        errors += _validate_success_policy(spec, mode, f"{path}.successPolicy")
+    validate_replacement = _REPLACE_ONLY_FAILED if "podFailurePolicy" in spec else _REPLACE_ANY
+    errors += validate_replacement(spec, path)
+    errors += validate_template(template, f"{path}.template")
+    return errors + _validate_restart_policy(spec, template, f"{path}.template.spec.restartPolicy")
 
 
-#: The ``podReplacementPolicy`` rule, by whether the Job has a failure policy, which must see failed pods.
-_REPLACEMENT = {
-    failure_policy: Table(Field("podReplacementPolicy", choices=choices))
-    for failure_policy, choices in ((True, ("Failed",)), (False, ("Failed", "TerminatingOrFailed")))
-}
+_REPLACE_ANY = Table(Field("podReplacementPolicy", choices=("Failed", "TerminatingOrFailed")))
+#: A failure policy must see a pod fail before the pod is replaced.
+_REPLACE_ONLY_FAILED = Table(Field("podReplacementPolicy", choices=("Failed",)))
 
 
-def _restart_policy(spec: Object, template: Object, path: str) -> list[FieldError]:
+def _validate_restart_policy(spec: Object, template: Object, path: str) -> list[FieldError]:
     policy = (template.get("spec") or {}).get("restartPolicy", "")
     if policy in ("", "Always"):
         return [required(path, 'valid values: "OnFailure", "Never"')]
@@ -90,7 +89,7 @@ def _restart_policy(spec: Object, template: Object, path: str) -> list[FieldErro
     return []
 
 
-def domain_prefixed_path(value: str, path: str) -> list[FieldError]:
+def validate_domain_prefixed_path(value: str, path: str) -> list[FieldError]:
     """Validate a domain-prefixed path such as ``example.com/name``."""
     if not value:
         return [required(path)]
@@ -98,156 +97,159 @@ def domain_prefixed_path(value: str, path: str) -> list[FieldError]:
     if not slash or not domain or not rest:
         detail = 'must be a domain-prefixed path (such as "acme.io/foo")'
         return [invalid_value(path, value, detail)]
-    found = [invalid_value(path, domain, p) for p in names.dns1123_subdomain(domain)]
+    errors = [invalid_value(path, domain, problem) for problem in names.dns1123_subdomain(domain)]
     if not _PATH.fullmatch(rest):
-        detail = "Invalid path (e.g. '/path' or '/path/subpath', regex used for validation is '[A-Za-z0-9/\\-._~%!$&'()*+,;=:]+')"
-        found.append(invalid_value(path, rest, detail))
-    return found
+        detail = f"Invalid path (e.g. '/path' or '/path/subpath', regex used for validation is '{_PATH.pattern}')"
+        errors.append(invalid_value(path, rest, detail))
+    return errors
 
 
-def _indexed(spec: Object, path: str) -> list[FieldError]:
+def _validate_indexed_job(spec: Object, path: str) -> list[FieldError]:
     completions = spec.get("completions")
     parallelism = spec.get("parallelism")
-    failed = spec.get("maxFailedIndexes")
-    found: list[FieldError] = []
+    max_failed = spec.get("maxFailedIndexes")
+    errors: list[FieldError] = []
     if completions is None:
-        found.append(required(f"{path}.completions", "when completion mode is Indexed"))
-    if parallelism is not None and parallelism > _MAX_INDEXED:
-        detail = f"must be less than or equal to {_MAX_INDEXED} when completion mode is Indexed"
-        found.append(invalid_value(f"{path}.parallelism", parallelism, detail))
-    if completions is not None and failed is not None and failed > completions:
-        found.append(invalid_value(f"{path}.maxFailedIndexes", failed, "must be less than or equal to completions"))
-    if failed is not None and failed > _MAX_FAILED_INDEXES:
+        errors.append(required(f"{path}.completions", "when completion mode is Indexed"))
+    if parallelism is not None and parallelism > _MAX_INDEXED_PARALLELISM:
+        detail = f"must be less than or equal to {_MAX_INDEXED_PARALLELISM} when completion mode is Indexed"
+        errors.append(invalid_value(f"{path}.parallelism", parallelism, detail))
+    if completions is not None and max_failed is not None and max_failed > completions:
+        detail = "must be less than or equal to completions"
+        errors.append(invalid_value(f"{path}.maxFailedIndexes", max_failed, detail))
+    if max_failed is not None and max_failed > _MAX_FAILED_INDEXES:
         detail = f"must be less than or equal to {_MAX_FAILED_INDEXES}"
-        found.append(invalid_value(f"{path}.maxFailedIndexes", failed, detail))
+        errors.append(invalid_value(f"{path}.maxFailedIndexes", max_failed, detail))
     if completions is None or completions <= _MANY_COMPLETIONS or "backoffLimitPerIndex" not in spec:
-        return found
+        return errors
     when = f"when completions are above {_MANY_COMPLETIONS} and used with backoff limit per index"
-    if failed is None:
+    if max_failed is None:
         detail = f"must be specified when completions is above {_MANY_COMPLETIONS}"
-        found.append(required(f"{path}.maxFailedIndexes", detail))
-    if parallelism is not None and parallelism > _FEW_AT_ONCE:
-        detail = f"must be less than or equal to {_FEW_AT_ONCE} {when}"
-        found.append(invalid_value(f"{path}.parallelism", parallelism, detail))
-    if failed is not None and failed > _FEW_FAILED:
-        detail = f"must be less than or equal to {_FEW_FAILED} {when}"
-        found.append(invalid_value(f"{path}.maxFailedIndexes", failed, detail))
-    return found
+        errors.append(required(f"{path}.maxFailedIndexes", detail))
+    if parallelism is not None and parallelism > _MAX_PARALLELISM_WITH_MANY:
+        detail = f"must be less than or equal to {_MAX_PARALLELISM_WITH_MANY} {when}"
+        errors.append(invalid_value(f"{path}.parallelism", parallelism, detail))
+    if max_failed is not None and max_failed > _MAX_FAILED_WITH_MANY:
+        detail = f"must be less than or equal to {_MAX_FAILED_WITH_MANY} {when}"
+        errors.append(invalid_value(f"{path}.maxFailedIndexes", max_failed, detail))
+    return errors
 
 
 # --- podFailurePolicy -------------------------------------------------------------------------------------------
 
 
-def _quoted(values: tuple[str, ...]) -> str:
+def _valid_values(values: tuple[str, ...]) -> str:
     return "valid values: [" + " ".join(map(quote, values)) + "]"
 
 
-def _failure_policy(spec: Object, pod: Object, path: str) -> list[FieldError]:
+def _validate_failure_policy(spec: Object, pod: Object, path: str) -> list[FieldError]:
     rules = spec["podFailurePolicy"].get("rules") or []
-    found = [too_many(f"{path}.rules", len(rules), _MAX_RULES)] if len(rules) > _MAX_RULES else []
-    known = {c.get("name") for f in ("containers", "initContainers") for c in pod.get(f) or ()}
+    errors = [too_many(f"{path}.rules", len(rules), _MAX_RULES)] if len(rules) > _MAX_RULES else []
+    container_names = {c.get("name") for f in ("containers", "initContainers") for c in pod.get(f) or ()}
     for i, rule in enumerate(rules):
-        where = f"{path}.rules[{i}]"
+        item_path = f"{path}.rules[{i}]"
         action = rule.get("action", "")
         if not action:
-            found.append(required(f"{where}.action", _quoted(_ACTIONS)))
+            errors.append(required(f"{item_path}.action", _valid_values(_ACTIONS)))
         elif action == "FailIndex" and "backoffLimitPerIndex" not in spec:
-            found.append(invalid_value(f"{where}.action", action, "requires the backoffLimitPerIndex to be set"))
+            errors.append(invalid_value(f"{item_path}.action", action, "requires the backoffLimitPerIndex to be set"))
         elif action not in _ACTIONS:
-            found.append(not_supported(f"{where}.action", action, _ACTIONS))
+            errors.append(not_supported(f"{item_path}.action", action, _ACTIONS))
         if "onExitCodes" in rule:
-            found += _exit_codes(rule["onExitCodes"], known, f"{where}.onExitCodes")
+            errors += _validate_exit_codes(rule["onExitCodes"], container_names, f"{item_path}.onExitCodes")
         conditions = rule.get("onPodConditions") or []
         if len(conditions) > _MAX_CONDITIONS:
-            found.append(too_many(f"{where}.onPodConditions", len(conditions), _MAX_CONDITIONS))
-        found += _PATTERNS(rule, where)
+            errors.append(too_many(f"{item_path}.onPodConditions", len(conditions), _MAX_CONDITIONS))
+        errors += _PATTERNS(rule, item_path)
         if "onExitCodes" in rule and conditions:
             detail = "specifying both OnExitCodes and OnPodConditions is not supported"
-            found.append(invalid_value(where, OMITTED, detail))
+            errors.append(invalid_value(item_path, OMITTED, detail))
         elif "onExitCodes" not in rule and not conditions:
             detail = "specifying one of OnExitCodes and OnPodConditions is required"
-            found.append(invalid_value(where, OMITTED, detail))
-    return found
+            errors.append(invalid_value(item_path, OMITTED, detail))
+    return errors
 
 
 _PATTERN = Table(
     Field("type", form=names.qualified_name, unset=""),
-    Field("status", need=_quoted(_STATUSES), choices=_STATUSES),
+    Field("status", need=_valid_values(_STATUSES), choices=_STATUSES),
 )
 
 
 _PATTERNS = Items("onPodConditions", rule=_PATTERN)
-_OPERATOR = Table(Field("operator", need=_quoted(_OPERATORS), choices=_OPERATORS))
+_OPERATOR = Table(Field("operator", need=_valid_values(_OPERATORS), choices=_OPERATORS))
 
 
-def _exit_codes(requirement: Object, known: set[str | None], path: str) -> list[FieldError]:
+def _validate_exit_codes(requirement: Object, container_names: set[str | None], path: str) -> list[FieldError]:
     operator = requirement.get("operator", "")
     values = requirement.get("values") or []
-    found = _OPERATOR(requirement, path)
+    errors = _OPERATOR(requirement, path)
     name = requirement.get("containerName")
-    if name is not None and name not in known:
+    if name is not None and name not in container_names:
         detail = "must be one of the container or initContainer names in the pod template"
-        found.append(invalid_value(f"{path}.containerName", name, detail))
+        errors.append(invalid_value(f"{path}.containerName", name, detail))
     if not values:
-        found.append(invalid_value(f"{path}.values", values, "at least one value is required"))
+        errors.append(invalid_value(f"{path}.values", values, "at least one value is required"))
     elif len(values) > _MAX_EXIT_CODES:
-        found.append(too_many(f"{path}.values", len(values), _MAX_EXIT_CODES))
-    for i, (value, again) in enumerate(zip(values, repeated(values), strict=True)):
+        errors.append(too_many(f"{path}.values", len(values), _MAX_EXIT_CODES))
+    for i, (value, is_duplicate) in enumerate(zip(values, repeated(values), strict=True)):
         if operator == "In" and value == 0:
-            found.append(invalid_value(f"{path}.values[{i}]", value, "must not be 0 for the In operator"))
-        if again:
-            found.append(duplicate(f"{path}.values[{i}]", value))
+            errors.append(invalid_value(f"{path}.values[{i}]", value, "must not be 0 for the In operator"))
+        if is_duplicate:
+            errors.append(duplicate(f"{path}.values[{i}]", value))
     if values != sorted(values):
-        found.append(invalid_value(f"{path}.values", values, "must be ordered"))
-    return found
+        errors.append(invalid_value(f"{path}.values", values, "must be ordered"))
+    return errors
 
 
 # --- successPolicy ----------------------------------------------------------------------------------------------
 
 
-def _success_policy(spec: Object, mode: str, path: str) -> list[FieldError]:
+def _validate_success_policy(spec: Object, mode: str, path: str) -> list[FieldError]:
     policy = spec["successPolicy"]
     completions = spec.get("completions")
     if mode != "Indexed":
         return [invalid_value(path, policy, "requires indexed completion mode")]
     rules = policy.get("rules") or []
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if not rules:
         detail = "at least one rules must be specified when the successPolicy is specified"
-        found.append(required(f"{path}.rules", detail))
+        errors.append(required(f"{path}.rules", detail))
     if len(rules) > _MAX_SUCCESS_RULES:
-        found.append(too_many(f"{path}.rules", len(rules), _MAX_SUCCESS_RULES))
-    for i, rule in enumerate(rules if completions is not None else ()):
-        found += _success_rule(rule, completions or 0, f"{path}.rules[{i}]")
-    return found
+        errors.append(too_many(f"{path}.rules", len(rules), _MAX_SUCCESS_RULES))
+    if completions is not None:
+        for i, rule in enumerate(rules):
+            errors += _validate_success_rule(rule, completions, f"{path}.rules[{i}]")
+    return errors
 
 
-def _success_rule(rule: Object, completions: int, path: str) -> list[FieldError]:
+def _validate_success_rule(rule: Object, completions: int, path: str) -> list[FieldError]:
     count = rule.get("succeededCount")
     indexes = rule.get("succeededIndexes")
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if count is None and indexes is None:
-        found.append(required(path, "at least one of succeededCount or succeededIndexes must be specified"))
-    named = 0
+        errors.append(required(path, "at least one of succeededCount or succeededIndexes must be specified"))
+    index_count = 0
     if indexes is not None:
         if len(indexes) > _MAX_INDEXES_LENGTH:
-            found.append(too_long(f"{path}.succeededIndexes", _MAX_INDEXES_LENGTH))
+            errors.append(too_long(f"{path}.succeededIndexes", _MAX_INDEXES_LENGTH))
         try:
-            named = count_indexes(indexes, completions)
+            index_count = count_indexes(indexes, completions)
         except ValueError as error:
             detail = f"error parsing succeededIndexes: {error}"
-            found.append(invalid_value(f"{path}.succeededIndexes", indexes, detail))
+            errors.append(invalid_value(f"{path}.succeededIndexes", indexes, detail))
     if count is not None:
-        found += non_negative(rule, path, "succeededCount")
+        errors += validate_non_negative(rule, path, "succeededCount")
         if count > completions:
             detail = f"must be less than or equal to {completions} (the number of specified completions)"
-            found.append(invalid_value(f"{path}.succeededCount", count, detail))
-        if indexes is not None and count > named:
+            errors.append(invalid_value(f"{path}.succeededCount", count, detail))
+        if indexes is not None and count > index_count:
             detail = (
-                f"must be less than or equal to {named} (the number of indexes in the specified succeededIndexes field)"
+                f"must be less than or equal to {index_count} "
+                "(the number of indexes in the specified succeededIndexes field)"
             )
-            found.append(invalid_value(f"{path}.succeededCount", count, detail))
-    return found
+            errors.append(invalid_value(f"{path}.succeededCount", count, detail))
+    return errors
 
 
 def count_indexes(text: str, completions: int) -> int:
@@ -263,18 +265,18 @@ def count_indexes(text: str, completions: int) -> int:
                 f"the fragment {quote(interval)} violates the requirement that an index interval can have at most two "
                 "parts separated by '-'"
             )
-        start = _index(low, completions)
-        end = _index(high[0], completions) if high else start
+        start = _parse_index(low, completions)
+        end = _parse_index(high[0], completions) if high else start
         if high and start >= end:
             raise ValueError(f"non-increasing order, previous: {start}, current: {end}")
         if last is not None and last >= start:
             raise ValueError(f"non-increasing order, previous: {last}, current: {start}")
-        total = total + end - start + 1
+        total += end - start + 1
         last = end
     return total
 
 
-def _index(text: str, completions: int) -> int:
+def _parse_index(text: str, completions: int) -> int:
     if not _INTEGER.fullmatch(text):
         raise ValueError(f"cannot convert string to integer for index: {quote(text)}")
     if int(text) >= completions:

@@ -8,11 +8,12 @@ from minik8s.apiserver.registry.kinds.conditions import validate_conditions
 from minik8s.apiserver.registry.objectmeta import IMMUTABLE, NON_NEGATIVE
 from minik8s.apiserver.registry.strategy import Strategy
 
-_TOGETHER = (
+_EXCLUSIVE_CONDITIONS = (
     ("Succeeded", "Failed", "Both success and failed conditions cannot be true at the same time"),
     ("Succeeded", "Running", "Running condition cannot be true when success condition is true"),
     ("Failed", "Running", "Running condition cannot be true when failed condition is true"),
 )
+#: A condition that must stay true once it is -> its name in the error message.
 _FINAL = {"Succeeded": "Success", "Failed": "Failed"}
 
 
@@ -20,7 +21,7 @@ def _resource(obj: Object) -> Object:
     return (obj.get("spec") or {}).get("resource") or {}
 
 
-def _true(obj: Object) -> set[str]:
+def _true_conditions(obj: Object) -> set[str]:
     conditions = (obj.get("status") or {}).get("conditions") or ()
     return {c.get("type", "") for c in conditions if c.get("status") == "True"}
 
@@ -30,32 +31,32 @@ class StorageVersionMigrationStrategy(Strategy):
     has_status = True
 
     def rules(self, obj: Object) -> list[FieldError]:
-        there = _resource(obj).get("resource")
-        return [] if there else [required("spec.resource.resource", "resource is required")]
+        resource_name = _resource(obj).get("resource")
+        return [] if resource_name else [required("spec.resource.resource", "resource is required")]
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
-        wanted = _resource(new)
-        before = _resource(old)
-        changed = (name for name in ("group", "resource") if wanted.get(name, "") != before.get(name, ""))
-        return [invalid_value(name, wanted.get(name, ""), IMMUTABLE) for name in changed]
+        resource = _resource(new)
+        old_resource = _resource(old)
+        changed = (name for name in ("group", "resource") if resource.get(name, "") != old_resource.get(name, ""))
+        return [invalid_value(name, resource.get(name, ""), IMMUTABLE) for name in changed]
 
     def status_rules(self, new: Object, old: Object) -> list[FieldError]:
         status = new.get("status") or {}
-        had = (old.get("status") or {}).get("resourceVersion")
+        old_version = (old.get("status") or {}).get("resourceVersion")
         version = status.get("resourceVersion", "")
-        where = "status.resourceVersion"
-        found: list[FieldError] = []
+        field_path = "status.resourceVersion"
+        errors: list[FieldError] = []
         if version and not version.removeprefix("-").isdecimal():
-            parsed = f'strconv.ParseInt: parsing "{version}": invalid syntax'
-            found.append(invalid_value(where, version, f'failed to parse resource version "{version}": {parsed}'))
+            cause = f'strconv.ParseInt: parsing "{version}": invalid syntax'
+            errors.append(invalid_value(field_path, version, f'failed to parse resource version "{version}": {cause}'))
         elif version.startswith("-"):
-            found.append(invalid_value(where, int(version), NON_NEGATIVE))
+            errors.append(invalid_value(field_path, int(version), NON_NEGATIVE))
         conditions = status.get("conditions") or []
-        true = _true(new)
-        found += validate_conditions(conditions, "status.conditions")
-        if had and had != version:
-            found.append(invalid_value(where, version, IMMUTABLE))
-        problems = [detail for one, other, detail in _TOGETHER if {one, other} <= true]
-        lost = _FINAL.keys() & (_true(old) - true)
-        problems += [f"{_FINAL[kind]} condition cannot be set to false once it is true" for kind in sorted(lost)]
-        return found + [invalid_value("status.conditions", conditions, problem) for problem in problems]
+        true_conditions = _true_conditions(new)
+        errors += validate_conditions(conditions, "status.conditions")
+        if old_version and old_version != version:
+            errors.append(invalid_value(field_path, version, IMMUTABLE))
+        problems = [detail for first, second, detail in _EXCLUSIVE_CONDITIONS if {first, second} <= true_conditions]
+        revoked = _FINAL.keys() & (_true_conditions(old) - true_conditions)
+        problems += [f"{_FINAL[kind]} condition cannot be set to false once it is true" for kind in sorted(revoked)]
+        return errors + [invalid_value("status.conditions", conditions, problem) for problem in problems]

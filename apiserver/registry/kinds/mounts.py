@@ -9,7 +9,7 @@ from minik8s.apimachinery.errors import (
     required,
 )
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.registry.kinds.volumes import has_backsteps, local_path
+from minik8s.apiserver.registry.kinds.volumes import has_backsteps, validate_local_path
 
 Volumes = dict[str, Object]
 
@@ -21,45 +21,45 @@ def validate_mounts(container: Object, volumes: Volumes, path: str) -> list[Fiel
     """Validate a container's volume mounts. As upstream, some error paths omit the index."""
     devices = {d.get("name", ""): d.get("devicePath", "") for d in container.get("volumeDevices") or ()}
     device_paths = set(devices.values())
-    found: list[FieldError] = []
-    seen: set[str] = set()
+    errors: list[FieldError] = []
+    seen_paths: set[str] = set()
     for i, mount in enumerate(container.get("volumeMounts") or ()):
-        where = f"{path}[{i}]"
+        item_path = f"{path}[{i}]"
         name = mount.get("name", "")
-        at = mount.get("mountPath", "")
+        mount_path = mount.get("mountPath", "")
         if not name:
-            found.append(required(f"{where}.name"))
+            errors.append(required(f"{item_path}.name"))
         if name not in volumes:
-            found.append(not_found_value(f"{where}.name", name))
-        if not at:
-            found.append(required(f"{where}.mountPath"))
-        if at in seen:
-            found.append(invalid_value(f"{where}.mountPath", at, "must be unique"))
-        seen.add(at)
+            errors.append(not_found_value(f"{item_path}.name", name))
+        if not mount_path:
+            errors.append(required(f"{item_path}.mountPath"))
+        if mount_path in seen_paths:
+            errors.append(invalid_value(f"{item_path}.mountPath", mount_path, "must be unique"))
+        seen_paths.add(mount_path)
         if name in devices:
-            found.append(invalid_value(f"{where}.name", name, "must not already exist in volumeDevices"))
-        if at in device_paths:
+            errors.append(invalid_value(f"{item_path}.name", name, "must not already exist in volumeDevices"))
+        if mount_path in device_paths:
             detail = "must not already exist as a path in volumeDevices"
-            found.append(invalid_value(f"{where}.mountPath", at, detail))
-        found += _sub_paths(mount, path, where)
-        found += _propagation(mount, container, f"{path}.mountPropagation")
-        found += _recursive(mount, f"{path}.recursiveReadOnly")
-    return found
+            errors.append(invalid_value(f"{item_path}.mountPath", mount_path, detail))
+        errors += _validate_sub_paths(mount, path, item_path)
+        errors += _validate_propagation(mount, container, f"{path}.mountPropagation")
+        errors += _validate_recursive_read_only(mount, f"{path}.recursiveReadOnly")
+    return errors
 
 
-def _sub_paths(mount: Object, path: str, where: str) -> list[FieldError]:
-    found: list[FieldError] = []
+def _validate_sub_paths(mount: Object, list_path: str, item_path: str) -> list[FieldError]:
+    errors: list[FieldError] = []
     if mount.get("subPath"):
-        found += local_path(mount["subPath"], f"{path}.subPath")
+        errors += validate_local_path(mount["subPath"], f"{list_path}.subPath")
     if mount.get("subPathExpr"):
         if mount.get("subPath"):
             detail = "subPathExpr and subPath are mutually exclusive"
-            found.append(invalid_value(f"{where}.subPathExpr", mount["subPathExpr"], detail))
-        found += local_path(mount["subPathExpr"], f"{path}.subPathExpr")
-    return found
+            errors.append(invalid_value(f"{item_path}.subPathExpr", mount["subPathExpr"], detail))
+        errors += validate_local_path(mount["subPathExpr"], f"{list_path}.subPathExpr")
+    return errors
 
 
-def _propagation(mount: Object, container: Object, path: str) -> list[FieldError]:
+def _validate_propagation(mount: Object, container: Object, path: str) -> list[FieldError]:
     propagation = mount.get("mountPropagation")
     if propagation is None:
         return []
@@ -71,53 +71,53 @@ def _propagation(mount: Object, container: Object, path: str) -> list[FieldError
     return []
 
 
-def _recursive(mount: Object, path: str) -> list[FieldError]:
+def _validate_recursive_read_only(mount: Object, path: str) -> list[FieldError]:
     mode = mount.get("recursiveReadOnly")
     if mode in (None, "Disabled"):
         return []
     if mode not in _RECURSIVE:
         return [not_supported(path, mode, _RECURSIVE)]
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if not mount.get("readOnly"):
-        found.append(forbidden_field(path, "may only be specified when readOnly is true"))
+        errors.append(forbidden_field(path, "may only be specified when readOnly is true"))
     if mount.get("mountPropagation", "None") != "None":
         detail = "may only be specified when mountPropagation is None or not specified"
-        found.append(forbidden_field(path, detail))
-    return found
+        errors.append(forbidden_field(path, detail))
+    return errors
 
 
 def validate_devices(container: Object, volumes: Volumes, path: str) -> list[FieldError]:
     mounts = {m.get("name", ""): m.get("mountPath", "") for m in container.get("volumeMounts") or ()}
     mount_paths = set(mounts.values())
-    found: list[FieldError] = []
-    seen: set[str] = set()
-    paths: set[str] = set()
+    errors: list[FieldError] = []
+    seen_names: set[str] = set()
+    seen_paths: set[str] = set()
     for i, device in enumerate(container.get("volumeDevices") or ()):
-        where = f"{path}[{i}]"
+        item_path = f"{path}[{i}]"
         name = device.get("name", "")
-        at = device.get("devicePath", "")
+        device_path = device.get("devicePath", "")
         if not name:
-            found.append(required(f"{where}.name"))
-        if name in seen:
-            found.append(invalid_value(f"{where}.name", name, "must be unique"))
+            errors.append(required(f"{item_path}.name"))
+        if name in seen_names:
+            errors.append(invalid_value(f"{item_path}.name", name, "must be unique"))
         if name not in volumes:
-            found.append(not_found_value(f"{where}.name", name))
+            errors.append(not_found_value(f"{item_path}.name", name))
         elif not {"persistentVolumeClaim", "ephemeral"} & volumes[name].keys():
             detail = "can only use volume source type of PersistentVolumeClaim or Ephemeral for block mode"
-            found.append(invalid_value(f"{where}.name", name, detail))
-        if not at:
-            found.append(required(f"{where}.devicePath"))
-        if at in paths:
-            found.append(invalid_value(f"{where}.devicePath", at, "must be unique"))
-        if has_backsteps(at):
-            found.append(invalid_value(f"{where}.devicePath", at, "can not contain backsteps ('..')"))
+            errors.append(invalid_value(f"{item_path}.name", name, detail))
+        if not device_path:
+            errors.append(required(f"{item_path}.devicePath"))
+        if device_path in seen_paths:
+            errors.append(invalid_value(f"{item_path}.devicePath", device_path, "must be unique"))
+        if has_backsteps(device_path):
+            errors.append(invalid_value(f"{item_path}.devicePath", device_path, "can not contain backsteps ('..')"))
         else:
-            paths.add(at)
+            seen_paths.add(device_path)
         if name in mounts:
-            found.append(invalid_value(f"{where}.name", name, "must not already exist in volumeMounts"))
-        if at in mount_paths:
+            errors.append(invalid_value(f"{item_path}.name", name, "must not already exist in volumeMounts"))
+        if device_path in mount_paths:
             detail = "must not already exist as a path in volumeMounts"
-            found.append(invalid_value(f"{where}.devicePath", at, detail))
+            errors.append(invalid_value(f"{item_path}.devicePath", device_path, detail))
         if name:
-            seen.add(name)
-    return found
+            seen_names.add(name)
+    return errors

@@ -5,57 +5,60 @@
 from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import FieldError, invalid_value, not_supported, required
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.registry.kinds.admission_rules import MATCH_RESOURCES, POLICY, param_reference
+from minik8s.apiserver.registry.kinds.admission_rules import MATCH_RESOURCES, POLICY, validate_param_ref
 from minik8s.apiserver.registry.rules import Field, Items, Rule, Table
 
 #: DELETE is excluded: there is no object to mutate.
 _OPERATIONS = ("*", "CONNECT", "CREATE", "UPDATE")
 #: ``patchType`` -> the field that holds the patch.
-_PATCHES = {"ApplyConfiguration": "applyConfiguration", "JSONPatch": "jsonPatch"}
+_PATCH_FIELDS = {"ApplyConfiguration": "applyConfiguration", "JSONPatch": "jsonPatch"}
 
 
-def _operations(field: str) -> Rule:
+def _operations_rule(field: str) -> Rule:
     """Return a validation rule that allows only CREATE, UPDATE, CONNECT and ``*`` in the ``resourceRules`` under
     ``field``; a DELETE has no object to mutate. As upstream, the error path omits the index of the resource rule.
     """
 
     def rule(spec: Object, path: str) -> list[FieldError]:
-        rules = (spec.get(field) or {}).get("resourceRules") or ()
-        given = (operation for each in rules for operation in each.get("operations") or ())
-        where = f"{path}.{field}.resourceRules.operations"
-        return [not_supported(where, operation, _OPERATIONS) for operation in given if operation not in _OPERATIONS]
+        operations_path = f"{path}.{field}.resourceRules.operations"
+        errors: list[FieldError] = []
+        for resource_rule in (spec.get(field) or {}).get("resourceRules") or ():
+            for operation in resource_rule.get("operations") or ():
+                if operation not in _OPERATIONS:
+                    errors.append(not_supported(operations_path, operation, _OPERATIONS))
+        return errors
 
     return rule
 
 
-def _patch(mutation: Object, path: str) -> list[FieldError]:
+def _validate_patch(mutation: Object, path: str) -> list[FieldError]:
     kind = mutation.get("patchType", "")
     if not kind:
         return [required(f"{path}.patchType")]
-    if kind not in _PATCHES:
-        return [not_supported(f"{path}.patchType", kind, tuple(_PATCHES))]
-    field = _PATCHES[kind]
-    found: list[FieldError] = []
+    if kind not in _PATCH_FIELDS:
+        return [not_supported(f"{path}.patchType", kind, tuple(_PATCH_FIELDS))]
+    field = _PATCH_FIELDS[kind]
+    errors: list[FieldError] = []
     if mutation.get(field) is None:
-        found.append(required(f"{path}.{field}", f"must be specified when patchType is {kind}"))
+        errors.append(required(f"{path}.{field}", f"must be specified when patchType is {kind}"))
     elif not mutation[field].get("expression", "").strip():
-        found.append(required(f"{path}.{field}.expression"))
-    other = next(name for name in _PATCHES.values() if name != field)
-    if mutation.get(other) is not None:
+        errors.append(required(f"{path}.{field}.expression"))
+    other_field = next(name for name in _PATCH_FIELDS.values() if name != field)
+    if mutation.get(other_field) is not None:
         detail = f"must not be specified when patchType is {kind}"
-        found.append(invalid_value(f"{path}.{other}", f"{{{other}}}", detail))
-    return found
+        errors.append(invalid_value(f"{path}.{other_field}", f"{{{other_field}}}", detail))
+    return errors
 
 
 validate_mutating_policy = Table(
     POLICY,
-    _operations("matchConstraints"),
-    Items("mutations", need="mutations must contain at least one item", rule=_patch),
+    _operations_rule("matchConstraints"),
+    Items("mutations", need="mutations must contain at least one item", rule=_validate_patch),
     Field("reinvocationPolicy", need=True, choices=("IfNeeded", "Never")),
 )
 validate_mutating_binding = Table(
     Field("policyName", need=True, form=names.dns1123_subdomain),
-    Field("paramRef", rule=param_reference),
+    Field("paramRef", rule=validate_param_ref),
     Field("matchResources", rule=MATCH_RESOURCES),
-    _operations("matchResources"),
+    _operations_rule("matchResources"),
 )

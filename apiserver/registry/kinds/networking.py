@@ -26,9 +26,13 @@ class NetworkPolicyStrategy(Strategy):
     has_generation = True
     columns = (
         NAME,
-        Column("Pod-Selector", at("spec.podSelector", {}, selector_cell), description="The pods that the policy applies to."),
+        Column(
+            "Pod-Selector",
+            at("spec.podSelector", {}, selector_cell),
+            description="The pods that the policy applies to.",
+        ),
         AGE,
-    )  # fmt: skip
+    )
 
     def default(self, obj: Object) -> None:
         spec = obj.setdefault("spec", {})
@@ -41,89 +45,88 @@ class NetworkPolicyStrategy(Strategy):
 
     def rules(self, obj: Object) -> list[FieldError]:
         spec = obj["spec"]
-        found = validate_label_selector(spec.get("podSelector"), "spec.podSelector")
-        for direction, peers in (("ingress", "from"), ("egress", "to")):
+        errors = validate_label_selector(spec.get("podSelector"), "spec.podSelector")
+        for direction, peers_field in (("ingress", "from"), ("egress", "to")):
             for i, rule in enumerate(spec.get(direction) or ()):
-                found += _policy_rule(rule, peers, f"spec.{direction}[{i}]")
+                errors += _validate_policy_rule(rule, peers_field, f"spec.{direction}[{i}]")
         kinds = spec.get("policyTypes") or ()
         if len(kinds) > len(_DIRECTIONS):
-            return [*found, invalid_value("spec.policyTypes", kinds, "may not specify more than two policyTypes")]
-        return found + Items("policyTypes", choices=_DIRECTIONS)(spec, "spec")
+            return [*errors, invalid_value("spec.policyTypes", kinds, "may not specify more than two policyTypes")]
+        return errors + Items("policyTypes", choices=_DIRECTIONS)(spec, "spec")
 
     def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
-        found = []
-        for block, path in _blocks(obj):
-            found += warn_of_cidr(block["cidr"], f"{path}.cidr")
-            for i, part in enumerate(block.get("except") or ()):
-                found += warn_of_cidr(part, f"{path}.except[{i}]")
-        return found
+        warnings = []
+        for block, path in _ip_blocks(obj):
+            warnings += warn_of_cidr(block["cidr"], f"{path}.cidr")
+            for i, excepted in enumerate(block.get("except") or ()):
+                warnings += warn_of_cidr(excepted, f"{path}.except[{i}]")
+        return warnings
 
 
-def _blocks(policy: Object) -> Iterator[tuple[Object, str]]:
+def _ip_blocks(policy: Object) -> Iterator[tuple[Object, str]]:
     """Yield each ``ipBlock`` of a NetworkPolicy with its field path."""
-    for direction, peers in (("ingress", "from"), ("egress", "to")):
+    for direction, peers_field in (("ingress", "from"), ("egress", "to")):
         for i, rule in enumerate(policy["spec"].get(direction) or ()):
-            for j, peer in enumerate(rule.get(peers) or ()):
+            for j, peer in enumerate(rule.get(peers_field) or ()):
                 if "ipBlock" in peer:
-                    yield peer["ipBlock"], f"spec.{direction}[{i}].{peers}[{j}].ipBlock"
+                    yield peer["ipBlock"], f"spec.{direction}[{i}].{peers_field}[{j}].ipBlock"
 
 
-def _policy_rule(rule: Object, peers: str, path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+def _validate_policy_rule(rule: Object, peers_field: str, path: str) -> list[FieldError]:
+    errors: list[FieldError] = []
     for i, port in enumerate(rule.get("ports") or ()):
-        found += _policy_port(port, f"{path}.ports[{i}]")
-    for i, peer in enumerate(rule.get(peers) or ()):
-        where = f"{path}.{peers}[{i}]"
+        errors += _validate_policy_port(port, f"{path}.ports[{i}]")
+    for i, peer in enumerate(rule.get(peers_field) or ()):
+        item_path = f"{path}.{peers_field}[{i}]"
         for kind in ("podSelector", "namespaceSelector"):
-            found += validate_label_selector(peer.get(kind), f"{where}.{kind}")
+            errors += validate_label_selector(peer.get(kind), f"{item_path}.{kind}")
         if "ipBlock" in peer:
-            found += _ip_block(peer["ipBlock"], f"{where}.ipBlock")
-        given = [k for k in ("podSelector", "namespaceSelector", "ipBlock") if k in peer]
-        if not given:
-            found.append(required(where, "must specify a peer"))
-        elif "ipBlock" in given and len(given) > 1:
-            found.append(forbidden_field(where, "may not specify both ipBlock and another peer"))
-    return found
+            errors += _validate_ip_block(peer["ipBlock"], f"{item_path}.ipBlock")
+        peer_kinds = [k for k in ("podSelector", "namespaceSelector", "ipBlock") if k in peer]
+        if not peer_kinds:
+            errors.append(required(item_path, "must specify a peer"))
+        elif "ipBlock" in peer_kinds and len(peer_kinds) > 1:
+            errors.append(forbidden_field(item_path, "may not specify both ipBlock and another peer"))
+    return errors
 
 
-def _policy_port(port: Object, path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+def _validate_policy_port(port: Object, path: str) -> list[FieldError]:
+    errors: list[FieldError] = []
     number = port.get("port")
-    last = port.get("endPort")
+    end_port = port.get("endPort")
     if port.get("protocol", "TCP") not in _POLICY_PROTOCOLS:
-        found.append(not_supported(f"{path}.protocol", port["protocol"], _POLICY_PROTOCOLS))
+        errors.append(not_supported(f"{path}.protocol", port["protocol"], _POLICY_PROTOCOLS))
     if isinstance(number, int):
-        found += [invalid_value(f"{path}.port", number, p) for p in names.port_number(number)]
-        if last is not None:
-            if last < number:
-                found.append(invalid_value(f"{path}.endPort", last, "must be greater than or equal to `port`"))
-            found += [invalid_value(f"{path}.endPort", last, p) for p in names.port_number(last)]
-        return found
-    if last is not None:
+        errors += [invalid_value(f"{path}.port", number, problem) for problem in names.port_number(number)]
+        if end_port is not None:
+            if end_port < number:
+                errors.append(invalid_value(f"{path}.endPort", end_port, "must be greater than or equal to `port`"))
+            errors += [invalid_value(f"{path}.endPort", end_port, problem) for problem in names.port_number(end_port)]
+        return errors
+    if end_port is not None:
         why = "is not specified" if number is None else "is non-numeric"
-        found.append(invalid_value(f"{path}.endPort", last, f"may not be specified when `port` {why}"))
+        errors.append(invalid_value(f"{path}.endPort", end_port, f"may not be specified when `port` {why}"))
     if number is not None:
-        found += [invalid_value(f"{path}.port", number, p) for p in names.port_name(number)]
-    return found
+        errors += [invalid_value(f"{path}.port", number, problem) for problem in names.port_name(number)]
+    return errors
 
 
-def _ip_block(block: Object, path: str) -> list[FieldError]:
+def _validate_ip_block(block: Object, path: str) -> list[FieldError]:
     if not block.get("cidr"):
         return [required(f"{path}.cidr")]
-    found = validate_cidr(block["cidr"], f"{path}.cidr")
-    if found:
-        return found
-    whole = ipaddress.ip_network(block["cidr"], strict=False)
+    errors = validate_cidr(block["cidr"], f"{path}.cidr")
+    if errors:
+        return errors
+    network = ipaddress.ip_network(block["cidr"], strict=False)
     for i, text in enumerate(block.get("except") or ()):
-        where = f"{path}.except[{i}]"
-        bad = validate_cidr(text, where)
-        found += bad
-        if bad:
+        item_path = f"{path}.except[{i}]"
+        if cidr_errors := validate_cidr(text, item_path):
+            errors += cidr_errors
             continue
-        part = ipaddress.ip_interface(text)
-        if part.ip not in whole or part.network.prefixlen <= whole.prefixlen:
-            found.append(invalid_value(where, text, "must be a strict subset of `cidr`"))
-    return found
+        excepted = ipaddress.ip_interface(text)
+        if excepted.ip not in network or excepted.network.prefixlen <= network.prefixlen:
+            errors.append(invalid_value(item_path, text, "must be a strict subset of `cidr`"))
+    return errors
 
 
 # --- addresses --------------------------------------------------------------------------------------------------
@@ -135,55 +138,64 @@ class ServiceCIDRStrategy(Strategy):
         NAME,
         Column("CIDRs", at("spec.cidrs", (), ",".join), description="The address ranges for Services."),
         AGE,
-    )  # fmt: skip
+    )
 
     def prepare_for_status_update(self, new: Object, old: Object) -> None:
         super().prepare_for_status_update(new, old)
         objectmeta.keep_for_status(new["metadata"], old["metadata"])
 
     def rules(self, obj: Object) -> list[FieldError]:
-        return _cidrs((obj.get("spec") or {}).get("cidrs") or [])
+        return _validate_cidrs((obj.get("spec") or {}).get("cidrs") or [])
 
     def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
-        text = "no Service in this cluster gets an address of a further ServiceCIDR: only --service-cluster-ip-range is used"
-        return [] if obj["metadata"].get("name") == "kubernetes" else [text]
+        if obj["metadata"].get("name") == "kubernetes":
+            return []
+        return [
+            "no Service in this cluster gets an address of a further ServiceCIDR: "
+            "only --service-cluster-ip-range is used"
+        ]
 
     def validate_update(self, new: Object, old: Object) -> list[FieldError]:
-        found = objectmeta.validate_update(new["metadata"], old["metadata"])
-        wanted, had = ((o.get("spec") or {}).get("cidrs") or [] for o in (new, old))
-        if len(wanted) != len(had) and (len(had), len(wanted)) != (1, 2):
-            return [*found, invalid_value("spec.cidrs", wanted or None, IMMUTABLE)]
-        for i, cidr in enumerate(had):
-            if wanted[i] != cidr:
-                found.append(invalid_value(f"spec.cidrs[{i}]", wanted[i], IMMUTABLE))
-        return found + (_cidrs(wanted) if len(wanted) != len(had) else [])
+        """Validate an update. The CIDRs are immutable, except that a second one may be added for dual-stack."""
+        errors = objectmeta.validate_update(new["metadata"], old["metadata"])
+        new_cidrs = (new.get("spec") or {}).get("cidrs") or []
+        old_cidrs = (old.get("spec") or {}).get("cidrs") or []
+        adds_family = len(old_cidrs) == 1 and len(new_cidrs) == 2
+        if len(new_cidrs) != len(old_cidrs) and not adds_family:
+            return [*errors, invalid_value("spec.cidrs", new_cidrs or None, IMMUTABLE)]
+        for i, cidr in enumerate(old_cidrs):
+            if new_cidrs[i] != cidr:
+                errors.append(invalid_value(f"spec.cidrs[{i}]", new_cidrs[i], IMMUTABLE))
+        if adds_family:
+            errors += _validate_cidrs(new_cidrs)
+        return errors
 
 
-def _cidrs(cidrs: list[str]) -> list[FieldError]:
+def _validate_cidrs(cidrs: list[str]) -> list[FieldError]:
     if not cidrs:
         return [required("spec.cidrs", "at least one CIDR required")]
     if len(cidrs) > 2:
         return [invalid_value("spec.cidrs", {"cidrs": list(cidrs)}, "may only hold up to 2 values")]
-    found = [e for i, c in enumerate(cidrs) for e in _canonical_cidr(c, f"spec.cidrs[{i}]")]
-    if not found and len({ipaddress.ip_network(c).version for c in cidrs}) < len(cidrs):
+    errors: list[FieldError] = []
+    for i, cidr in enumerate(cidrs):
+        errors += _validate_canonical_cidr(cidr, f"spec.cidrs[{i}]")
+    if not errors and len({ipaddress.ip_network(c).version for c in cidrs}) < len(cidrs):
         detail = "may specify no more than one IP for each IP family, i.e 192.168.0.0/24 and 2001:db8::/64"
-        found.append(invalid_value("spec.cidrs", cidrs, detail))
-    return found
+        errors.append(invalid_value("spec.cidrs", cidrs, detail))
+    return errors
 
 
-def _canonical_cidr(cidr: str, path: str) -> list[FieldError]:
-    found = validate_cidr(cidr, path)
-    if found:
-        return found
+def _validate_canonical_cidr(cidr: str, path: str) -> list[FieldError]:
+    errors = validate_cidr(cidr, path)
+    if errors:
+        return errors
     canonical = str(ipaddress.ip_network(cidr))
     return [] if cidr == canonical else [invalid_value(path, cidr, f'must be in canonical form ("{canonical}")')]
 
 
-def _parent(parent: Object) -> str:
-    resource, *others = (
-        ".".join(parent[f] for f in ("resource", "group") if parent.get(f)), parent.get("namespace"), parent.get("name"),
-    )  # fmt: skip
-    return "/".join(part for part in (resource, *others) if part)
+def _parent_cell(parent: Object) -> str:
+    resource = ".".join(parent[field] for field in ("resource", "group") if parent.get(field))
+    return "/".join(part for part in (resource, parent.get("namespace"), parent.get("name")) if part)
 
 
 _PARENT = Table(
@@ -197,9 +209,9 @@ _PARENT = Table(
 class IPAddressStrategy(Strategy):
     columns = (
         NAME,
-        Column("ParentRef", at("spec.parentRef", {}, _parent), description="The object that has the address."),
+        Column("ParentRef", at("spec.parentRef", {}, _parent_cell), description="The object that has the address."),
         AGE,
-    )  # fmt: skip
+    )
 
     def rules(self, obj: Object) -> list[FieldError]:
         parent = (obj.get("spec") or {}).get("parentRef")
@@ -208,11 +220,11 @@ class IPAddressStrategy(Strategy):
         return _PARENT(parent, "spec.parentRef")
 
     def validate_name(self, name: str, prefix: bool) -> list[str]:
-        if wrong := validate_ip(name, ""):
-            return [wrong[0].detail]
+        if ip_errors := validate_ip(name, ""):
+            return [ip_errors[0].detail]
         canonical = str(ipaddress.ip_address(name))
         return [] if name == canonical else [f'must be in canonical form ("{canonical}")']
 
     def validate_update(self, new: Object, old: Object) -> list[FieldError]:
-        found = objectmeta.validate_update(new["metadata"], old["metadata"])
-        return found + unchanged(new.get("spec") or {}, old.get("spec") or {}, "spec", "parentRef")
+        errors = objectmeta.validate_update(new["metadata"], old["metadata"])
+        return errors + unchanged(new.get("spec") or {}, old.get("spec") or {}, "spec", "parentRef")

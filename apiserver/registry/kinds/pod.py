@@ -56,7 +56,7 @@ _COLUMNS = (
         description="Passed and total readiness gates.",
         priority=1,
     ),
-)  # fmt: skip
+)
 
 
 class PodStrategy(Strategy):
@@ -122,11 +122,11 @@ class PodStrategy(Strategy):
         self,
         new: Object,
         old: Object,
-        keep: Callable[[Object, Object], None],
+        reset_other_fields: Callable[[Object, Object], None],
         validate: Callable[[Object, Object], list[FieldError]],
     ) -> None:
         self._carry_over(new, old)
-        keep(new, old)
+        reset_other_fields(new, old)
         if new["spec"] != old["spec"]:
             new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
         self._raise_if_invalid(new, objectmeta.validate_update(new["metadata"], old["metadata"]) + validate(new, old))
@@ -200,10 +200,10 @@ class PodStrategy(Strategy):
         ]
 
     def row_conditions(self, obj: Object) -> Sequence[Object]:
-        return _OVER.get((obj.get("status") or {}).get("phase", ""), ())
+        return _COMPLETED_CONDITIONS.get((obj.get("status") or {}).get("phase", ""), ())
 
 
-_OVER = {
+_COMPLETED_CONDITIONS = {
     phase: ({"type": "Completed", "status": "True", "reason": phase, "message": message},)
     for phase, message in (("Succeeded", "The pod has completed successfully."), ("Failed", "The pod failed."))
 }
@@ -216,61 +216,76 @@ def _summary(pod: Object, now: float) -> tuple[int, int, str, str]:
     """Return the ready count, container count, STATUS and RESTARTS of a pod, like upstream's ``printPod``."""
     spec = pod.get("spec") or {}
     status = pod.get("status") or {}
-    metadata = pod["metadata"]
-    phase = status.get("phase", "")
-    reason = status.get("reason") or phase
-    if any(
-        c.get("type") == "PodScheduled" and c.get("reason") == "SchedulingGated" for c in status.get("conditions") or ()
-    ):
-        reason = "SchedulingGated"
-    sidecars = {c["name"] for c in spec.get("initContainers") or () if c.get("restartPolicy") == "Always"}
+    init_containers = spec.get("initContainers") or ()
+    sidecars = {container["name"] for container in init_containers if container.get("restartPolicy") == "Always"}
     total = len(spec.get("containers") or ()) + len(sidecars)
+
+    reached, ready, init_reason = _init_progress(status, sidecars, len(init_containers))
+    reason = init_reason or _pod_reason(status)
+    if not init_reason or meta.condition_is_true(pod, "Initialized"):
+        containers = status.get("containerStatuses") or ()
+        # Of the init containers, only sidecars still count.
+        reached = [container for container in reached if container.get("name") in sidecars]
+        reached += containers
+        running, container_reason = _container_progress(containers)
+        ready += running
+        reason = container_reason or reason
+        if reason == "Completed" and running:
+            reason = "Running" if meta.condition_is_true(pod, "Ready") else "NotReady"
+
+    if pod["metadata"].get("deletionTimestamp"):
+        if status.get("reason") == "NodeLost":
+            reason = "Unknown"
+        elif status.get("phase") not in ("Failed", "Succeeded"):
+            reason = "Terminating"
+    return ready, total, reason, _restarts_cell(reached, now)
+
+
+def _pod_reason(status: Object) -> str:
+    """Return the STATUS of a pod whose containers give no reason of their own."""
+    for condition in status.get("conditions") or ():
+        if condition.get("type") == "PodScheduled" and condition.get("reason") == "SchedulingGated":
+            return "SchedulingGated"
+    return status.get("reason") or status.get("phase", "")
+
+
+def _init_progress(status: Object, sidecars: set[str], count: int) -> tuple[list[Object], int, str]:
+    """Follow the init containers up to the first that blocks the pod.
+
+    Return the statuses up to and including that one, the number of ready sidecars among them, and the STATUS that it
+    causes, which is empty if none blocks.
+    """
+    reached = []
     ready = 0
-    initializing = False
-    restarts = 0
-    last = ""
-    sidecar_restarts = 0
-    sidecar_last = ""
     for i, container in enumerate(status.get("initContainerStatuses") or ()):
-        restarts += container.get("restartCount", 0)
-        last = max(last, _last_finish(container))
-        sidecar = container.get("name") in sidecars
-        if sidecar:
-            sidecar_restarts += container.get("restartCount", 0)
-            sidecar_last = max(sidecar_last, _last_finish(container))
+        reached.append(container)
         state = container.get("state") or {}
         terminated = state.get("terminated")
         if terminated is not None and not terminated.get("exitCode"):
             continue
-        if sidecar and container.get("started"):
-            ready += bool(container.get("ready"))
-            continue
-        reason = _init_reason(state, i, len(spec.get("initContainers") or ()))
-        initializing = True
-        break
-    if not initializing or meta.condition_is_true(pod, "Initialized"):
-        running = False
-        restarts = sidecar_restarts
-        last = sidecar_last
-        for container in reversed(status.get("containerStatuses") or ()):
-            restarts += container.get("restartCount", 0)
-            last = max(last, _last_finish(container))
-            state = container.get("state") or {}
-            found = _reason(state)
-            if found:
-                reason = found
-            elif container.get("ready") and "running" in state:
-                running = True
-                ready += 1
-        if reason == "Completed" and running:
-            reason = "Running" if meta.condition_is_true(pod, "Ready") else "NotReady"
-    if metadata.get("deletionTimestamp"):
-        if status.get("reason") == "NodeLost":
-            reason = "Unknown"
-        elif phase not in ("Failed", "Succeeded"):
-            reason = "Terminating"
-    shown = f"{restarts} ({duration.age(last, now)} ago)" if restarts and last else str(restarts)
-    return ready, total, reason, shown
+        if container.get("name") not in sidecars or not container.get("started"):
+            return reached, ready, _init_reason(state, i, count)
+        ready += bool(container.get("ready"))
+    return reached, ready, ""
+
+
+def _container_progress(containers: Sequence[Object]) -> tuple[int, str]:
+    """Return how many containers are running and ready, and the first reason why one is waiting or terminated."""
+    running = 0
+    first_reason = ""
+    for container in containers:
+        state = container.get("state") or {}
+        if reason := _state_reason(state):
+            first_reason = first_reason or reason
+        elif container.get("ready") and "running" in state:
+            running += 1
+    return running, first_reason
+
+
+def _restarts_cell(containers: list[Object], now: float) -> str:
+    restarts = sum(container.get("restartCount", 0) for container in containers)
+    last_restart = max(map(_last_finish, containers)) if restarts else ""
+    return f"{restarts} ({duration.age(last_restart, now)} ago)" if last_restart else str(restarts)
 
 
 def _last_finish(container: Object) -> str:
@@ -278,7 +293,7 @@ def _last_finish(container: Object) -> str:
     return ((container.get("lastState") or {}).get("terminated") or {}).get("finishedAt") or ""
 
 
-def _reason(state: Object) -> str:
+def _state_reason(state: Object) -> str:
     waiting = state.get("waiting")
     terminated = state.get("terminated")
     if waiting is not None and waiting.get("reason"):
@@ -294,7 +309,7 @@ def _reason(state: Object) -> str:
 
 def _init_reason(state: Object, index: int, count: int) -> str:
     if state.get("terminated") is not None:
-        return "Init:" + _reason({"terminated": state["terminated"]})
+        return "Init:" + _state_reason({"terminated": state["terminated"]})
     waiting = (state.get("waiting") or {}).get("reason")
     if waiting and waiting != "PodInitializing":
         return "Init:" + waiting
@@ -307,5 +322,5 @@ def _readiness_gates(pod: Object) -> str:
         return "<none>"
     conditions = reversed((pod.get("status") or {}).get("conditions") or ())
     status = {c.get("type"): c.get("status") for c in conditions}  # the first condition of each type wins
-    true = sum(status.get(g.get("conditionType", "")) == "True" for g in gates)
-    return f"{true}/{len(gates)}"
+    passed = sum(status.get(g.get("conditionType", "")) == "True" for g in gates)
+    return f"{passed}/{len(gates)}"

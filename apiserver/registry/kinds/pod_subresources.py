@@ -37,12 +37,12 @@ def bind(pod: Object, node: str, annotations: dict[str, str] | None = None, now:
 
 def validate_binding(binding: Object) -> list[FieldError]:
     target = binding.get("target") or {}
-    found: list[FieldError] = []
+    field_errors: list[FieldError] = []
     if target.get("kind", "") not in ("", "Node"):
-        found.append(errors.not_supported("target.kind", target["kind"], ("Node", "<empty>")))
+        field_errors.append(errors.not_supported("target.kind", target["kind"], ("Node", "<empty>")))
     if not target.get("name"):
-        found.append(errors.required("target.name"))
-    return found
+        field_errors.append(errors.required("target.name"))
+    return field_errors
 
 
 # --- ephemeral containers ---------------------------------------------------------------------------------------
@@ -50,33 +50,33 @@ def validate_binding(binding: Object) -> list[FieldError]:
 
 def keep_all_but_ephemeral_containers(new: Object, old: Object) -> None:
     """Reset ``new`` to the stored pod, keeping only the ephemeral containers that the client sent."""
-    wanted = (new.get("spec") or {}).get("ephemeralContainers")
+    containers = (new.get("spec") or {}).get("ephemeralContainers")
     spec = {k: v for k, v in old["spec"].items() if k != "ephemeralContainers"}
-    new["spec"] = {**spec, "ephemeralContainers": wanted} if wanted else spec
+    new["spec"] = {**spec, "ephemeralContainers": containers} if containers else spec
     new["status"] = old.get("status") or {}
     objectmeta.keep_for_status(new["metadata"], old["metadata"])
 
 
 def validate_ephemeral_containers_update(new: Object, old: Object) -> list[FieldError]:
     """Validate that ephemeral containers are only added, never changed or removed."""
-    annotations = [(pod["metadata"].get("annotations") or {}) for pod in (new, old)]
-    if MIRROR in annotations[1]:
+    annotations = new["metadata"].get("annotations") or {}
+    old_annotations = old["metadata"].get("annotations") or {}
+    if MIRROR in old_annotations:
         return [forbidden_field("", "static pods do not support ephemeral containers")]
-    found = validate_pod(new)
-    found += validate_annotations_update(annotations[0], annotations[1], "metadata.annotations")
-    wanted = {c.get("name"): c for c in new["spec"].get("ephemeralContainers") or ()}
+    field_errors = validate_pod(new)
+    field_errors += validate_annotations_update(annotations, old_annotations, "metadata.annotations")
+    new_by_name = {c.get("name"): c for c in new["spec"].get("ephemeralContainers") or ()}
     path = "spec.ephemeralContainers"
     for container in old["spec"].get("ephemeralContainers") or ():
         name = container.get("name", "")
-        if name not in wanted:
-            found.append(
-                forbidden_field(path, f"existing ephemeral containers {errors.quote(name)} may not be removed\n")
-            )
-        elif wanted[name] != container:
-            changes = diff(container, wanted[name], name)
+        if name not in new_by_name:
+            detail = f"existing ephemeral containers {errors.quote(name)} may not be removed\n"
+            field_errors.append(forbidden_field(path, detail))
+        elif new_by_name[name] != container:
+            changes = diff(container, new_by_name[name], name)
             detail = f"existing ephemeral containers {errors.quote(name)} may not be changed\n{changes}"
-            found.append(forbidden_field(path, detail))
-    return found
+            field_errors.append(forbidden_field(path, detail))
+    return field_errors
 
 
 # --- resize -----------------------------------------------------------------------------------------------------
@@ -84,41 +84,43 @@ def validate_ephemeral_containers_update(new: Object, old: Object) -> list[Field
 
 def keep_all_but_resources(new: Object, old: Object) -> None:
     """Reset ``new`` to the stored pod, keeping only the resources and resize policies that the client sent."""
-    sent = new.get("spec") or {}
+    sent_spec = new.get("spec") or {}
     spec = dict(old["spec"])
     for field in ("containers", "initContainers"):
-        wanted = {c.get("name"): c for c in sent.get(field) or ()}
+        sent_by_name = {c.get("name"): c for c in sent_spec.get(field) or ()}
         if spec.get(field):
-            spec[field] = [_resized(c, wanted.get(c.get("name"))) for c in spec[field]]
-    new["spec"], new["status"] = spec, old.get("status") or {}
+            spec[field] = [_resized(c, sent_by_name.get(c.get("name"))) for c in spec[field]]
+    new["spec"] = spec
+    new["status"] = old.get("status") or {}
     objectmeta.keep_for_status(new["metadata"], old["metadata"])
 
 
-def _resized(container: Object, wanted: Object | None) -> Object:
-    if wanted is None:
+def _resized(container: Object, sent: Object | None) -> Object:
+    """Return the stored container with the resources and resize policy of the one that the client sent."""
+    if sent is None:
         return container
-    kept = {k: v for k, v in container.items() if k not in ("resources", "resizePolicy")}
-    return kept | {k: wanted[k] for k in ("resources", "resizePolicy") if k in wanted}
+    other_fields = {k: v for k, v in container.items() if k not in ("resources", "resizePolicy")}
+    return other_fields | {k: sent[k] for k in ("resources", "resizePolicy") if k in sent}
 
 
 def validate_resize(new: Object, old: Object) -> list[FieldError]:
     """Validate a resize: only CPU and memory may change, and the pod's QoS class must stay the same."""
-    found = validate_pod(new)
+    field_errors = validate_pod(new)
     if MIRROR in (old["metadata"].get("annotations") or {}):
         return [forbidden_field("", "static pods cannot be resized")]
     if (old["spec"].get("os") or {}).get("name") == "windows":
         return [forbidden_field("", "windows pods cannot be resized")]
     if qos_class(new["spec"]) != qos_class(old["spec"]):
         detail = "Pod QOS Class may not change as a result of resizing"
-        found.append(invalid_value("spec", (new.get("status") or {}).get("qosClass", ""), detail))
+        field_errors.append(invalid_value("spec", (new.get("status") or {}).get("qosClass", ""), detail))
     if not _node_can_resize(old):
-        found.append(forbidden_field("spec", "Pod running on node without support for resize"))
+        field_errors.append(forbidden_field("spec", "Pod running on node without support for resize"))
     for field in ("initContainers", "containers"):
         pairs = zip(new["spec"].get(field) or (), old["spec"].get(field) or (), strict=True)
-        for i, (container, before) in enumerate(pairs):
+        for i, (container, old_container) in enumerate(pairs):
             if field == "containers" or container.get("restartPolicy") == "Always":
-                found += _resize(container, before, f"spec.{field}[{i}].resources")
-    return found + _only_compute(new["spec"], old["spec"])
+                field_errors += _validate_container_resize(container, old_container, f"spec.{field}[{i}].resources")
+    return field_errors + _validate_only_cpu_and_memory_changed(new["spec"], old["spec"])
 
 
 def _node_can_resize(pod: Object) -> bool:
@@ -130,37 +132,39 @@ def _node_can_resize(pod: Object) -> bool:
     return not running or running[0].get("resources") is not None
 
 
-def _resize(container: Object, before: Object, path: str) -> list[FieldError]:
+def _validate_container_resize(container: Object, old_container: Object, path: str) -> list[FieldError]:
     """Validate one container's resize: requests and limits cannot be removed."""
-    wanted = container.get("resources") or {}
-    had = before.get("resources") or {}
-    found: list[FieldError] = []
+    resources = container.get("resources") or {}
+    old_resources = old_container.get("resources") or {}
+    field_errors: list[FieldError] = []
     for field in ("requests", "limits"):
-        if (had.get(field) or {}).keys() - (wanted.get(field) or {}).keys():
-            found.append(forbidden_field(f"{path}.{field}", f"resource {field} cannot be removed"))
-    return found
+        if (old_resources.get(field) or {}).keys() - (resources.get(field) or {}).keys():
+            field_errors.append(forbidden_field(f"{path}.{field}", f"resource {field} cannot be removed"))
+    return field_errors
 
 
-def _only_compute(new: Object, old: Object) -> list[FieldError]:
+def _validate_only_cpu_and_memory_changed(new: Object, old: Object) -> list[FieldError]:
     """Validate that containers changed only in CPU and memory, and that init containers other than sidecars did not
     change.
     """
-    found: list[FieldError] = []
-    for container, before in zip(new["containers"], old["containers"], strict=True):
-        if _without_compute(container) != _without_compute(before):
-            found.append(forbidden_field("spec", "only cpu and memory resources are mutable"))
-    for container, before in zip(new.get("initContainers") or (), old.get("initContainers") or (), strict=True):
+    field_errors: list[FieldError] = []
+    for container, old_container in zip(new["containers"], old["containers"], strict=True):
+        if _without_cpu_and_memory(container) != _without_cpu_and_memory(old_container):
+            field_errors.append(forbidden_field("spec", "only cpu and memory resources are mutable"))
+    for container, old_container in zip(new.get("initContainers") or (), old.get("initContainers") or (), strict=True):
         if container.get("restartPolicy") == "Always":
-            if _without_compute(container) != _without_compute(before):
+            if _without_cpu_and_memory(container) != _without_cpu_and_memory(old_container):
                 detail = "only cpu and memory resources for sidecar containers are mutable"
-                found.append(forbidden_field("spec", detail))
-        elif container != before:
-            found.append(forbidden_field("spec", "resources for non-sidecar init containers are immutable"))
-    return found
+                field_errors.append(forbidden_field("spec", detail))
+        elif container != old_container:
+            field_errors.append(forbidden_field("spec", "resources for non-sidecar init containers are immutable"))
+    return field_errors
 
 
-def _without_compute(container: Object) -> Object:
+def _without_cpu_and_memory(container: Object) -> Object:
     resources = container.get("resources") or {}
-    fields = ("limits", "requests")
-    rest = {f: {k: v for k, v in (resources.get(f) or {}).items() if k not in _RESIZABLE} for f in fields}
-    return {**container, "resources": rest}
+    others = {}
+    for field in ("limits", "requests"):
+        amounts = resources.get(field) or {}
+        others[field] = {name: amount for name, amount in amounts.items() if name not in _RESIZABLE}
+    return {**container, "resources": others}

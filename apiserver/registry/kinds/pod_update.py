@@ -10,7 +10,7 @@ from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_value, required
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.registry.kinds._diff import diff
-from minik8s.apiserver.registry.kinds.containers import image_is_trimmed
+from minik8s.apiserver.registry.kinds.containers import validate_image_whitespace
 from minik8s.apiserver.registry.kinds.pod_annotations import validate_annotations_update
 
 _MAX_INT32 = 0x7FFFFFFF
@@ -25,64 +25,67 @@ _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
 def validate_pod_update(new: Object, old: Object) -> list[FieldError]:
     spec = new.get("spec") or {}
-    before = old.get("spec") or {}
-    annotations = [(pod["metadata"].get("annotations") or {}) for pod in (new, old)]
-    found = validate_annotations_update(annotations[0], annotations[1], "metadata.annotations")
+    old_spec = old.get("spec") or {}
+    annotations = new["metadata"].get("annotations") or {}
+    old_annotations = old["metadata"].get("annotations") or {}
+    errors = validate_annotations_update(annotations, old_annotations, "metadata.annotations")
     for field in ("containers", "initContainers"):
-        wanted = spec.get(field) or []
-        had = before.get(field) or []
-        if len(wanted) != len(had):
-            return [*found, forbidden_field(f"spec.{field}", _ADD_REMOVE)]
-        for i, container in enumerate(wanted):
+        containers = spec.get(field) or []
+        old_containers = old_spec.get(field) or []
+        if len(containers) != len(old_containers):
+            return [*errors, forbidden_field(f"spec.{field}", _ADD_REMOVE)]
+        for i, container in enumerate(containers):
             if not container.get("image"):
-                found.append(required(f"spec.{field}[{i}].image"))
-            found += image_is_trimmed(container, f"spec.{field}[{i}]")
-    deadline = _deadline(spec, before)
-    found += deadline
-    if deadline and spec.get("activeDeadlineSeconds") is not None:
-        return found
-    if spec.get("tolerations") != before.get("tolerations"):
-        found += _tolerations(spec.get("tolerations") or [], before.get("tolerations") or [])
-    found += _gates(spec, before)
-    if before.get("schedulingGates"):
-        found += _node_selector(spec.get("nodeSelector") or {}, before.get("nodeSelector") or {})
-        found += _node_affinity(_affinity(spec), _affinity(before))
-    pinned = _pinned(spec, before)
-    if pinned != before:
-        detail = f"{_IMMUTABLE}\n{diff(before, pinned, 'spec')}"
-        found.append(forbidden_field("spec", detail))
-    return found
+                errors.append(required(f"spec.{field}[{i}].image"))
+            errors += validate_image_whitespace(container, f"spec.{field}[{i}]")
+    deadline_errors = _validate_deadline(spec, old_spec)
+    errors += deadline_errors
+    if deadline_errors and spec.get("activeDeadlineSeconds") is not None:
+        return errors
+    if spec.get("tolerations") != old_spec.get("tolerations"):
+        errors += _validate_tolerations(spec.get("tolerations") or [], old_spec.get("tolerations") or [])
+    errors += _validate_scheduling_gates(spec, old_spec)
+    if old_spec.get("schedulingGates"):
+        errors += _validate_node_selector(spec.get("nodeSelector") or {}, old_spec.get("nodeSelector") or {})
+        errors += _validate_node_affinity(_node_affinity_of(spec), _node_affinity_of(old_spec))
+    reverted = _revert_mutable_fields(spec, old_spec)
+    if reverted != old_spec:
+        detail = f"{_IMMUTABLE}\n{diff(old_spec, reverted, 'spec')}"
+        errors.append(forbidden_field("spec", detail))
+    return errors
 
 
-def _pinned(spec: Object, before: Object) -> Object:
+def _revert_mutable_fields(spec: Object, old_spec: Object) -> Object:
     """Return a copy of the new pod spec in which every field that an update may change has its old value. If the result
     differs from the old spec, the update changed an immutable field.
     """
-    pinned = {**spec}
+    reverted = {**spec}
     for field in ("containers", "initContainers"):
         if spec.get(field):
-            pinned[field] = [{**c, "image": b.get("image")} for c, b in zip(spec[field], before[field], strict=True)]
+            pairs = zip(spec[field], old_spec[field], strict=True)
+            reverted[field] = [{**new, "image": old.get("image")} for new, old in pairs]
     fields = ["activeDeadlineSeconds", "tolerations", "schedulingGates"]
-    if before.get("schedulingGates"):
+    if old_spec.get("schedulingGates"):
         fields.append("nodeSelector")
-        _pin(pinned, before, "affinity", _with_node_affinity(spec.get("affinity"), _affinity(before)))
-    if before.get("terminationGracePeriodSeconds", 0) < 0 and spec.get("terminationGracePeriodSeconds") == 1:
+        _revert(reverted, old_spec, "affinity", _with_node_affinity(spec.get("affinity"), _node_affinity_of(old_spec)))
+    if old_spec.get("terminationGracePeriodSeconds", 0) < 0 and spec.get("terminationGracePeriodSeconds") == 1:
         fields.append("terminationGracePeriodSeconds")
     for field in fields:
-        _pin(pinned, before, field, before.get(field))
-    return pinned
+        _revert(reverted, old_spec, field, old_spec.get(field))
+    return reverted
 
 
-def _pin(pinned: Object, before: Object, field: str, value: Any) -> None:
-    if field in before or value is not None:
-        pinned[field] = value
+def _revert(reverted: Object, old_spec: Object, field: str, value: Any) -> None:
+    """Set a field to ``value``, or remove it if the old spec lacked it and there is no value."""
+    if field in old_spec or value is not None:
+        reverted[field] = value
     else:
-        pinned.pop(field, None)
+        reverted.pop(field, None)
 
 
-def _affinity(spec: Object) -> Object | None:
-    found: Object | None = (spec.get("affinity") or {}).get("nodeAffinity")
-    return found
+def _node_affinity_of(spec: Object) -> Object | None:
+    node_affinity: Object | None = (spec.get("affinity") or {}).get("nodeAffinity")
+    return node_affinity
 
 
 def _with_node_affinity(affinity: Object | None, node: Object | None) -> Object | None:
@@ -92,9 +95,9 @@ def _with_node_affinity(affinity: Object | None, node: Object | None) -> Object 
     return others or None
 
 
-def _deadline(spec: Object, before: Object) -> list[FieldError]:
+def _validate_deadline(spec: Object, old_spec: Object) -> list[FieldError]:
     new = spec.get("activeDeadlineSeconds")
-    old = before.get("activeDeadlineSeconds")
+    old = old_spec.get("activeDeadlineSeconds")
     path = "spec.activeDeadlineSeconds"
     if new is not None:
         if not 0 <= new <= _MAX_INT32:
@@ -106,25 +109,25 @@ def _deadline(spec: Object, before: Object) -> list[FieldError]:
     return []
 
 
-def _gates(spec: Object, before: Object) -> list[FieldError]:
-    had = {g.get("name") for g in before.get("schedulingGates") or ()}
+def _validate_scheduling_gates(spec: Object, old_spec: Object) -> list[FieldError]:
+    old_names = {g.get("name") for g in old_spec.get("schedulingGates") or ()}
     return [
         forbidden_field(
             f"spec.schedulingGates[{i}].name",
             f"only deletion is allowed, but found new scheduling gate '{gate.get('name', '')}'",
         )
         for i, gate in enumerate(spec.get("schedulingGates") or ())
-        if gate.get("name") not in had
+        if gate.get("name") not in old_names
     ]
 
 
-def _tolerations(new: list[Object], old: list[Object]) -> list[FieldError]:
-    def bare(toleration: Object) -> frozenset[tuple[str, str]]:
+def _validate_tolerations(new: list[Object], old: list[Object]) -> list[FieldError]:
+    def identity(toleration: Object) -> frozenset[tuple[str, str]]:
         """Return a toleration's identity without ``tolerationSeconds``, its only mutable field."""
         return frozenset((k, v) for k, v in toleration.items() if k != "tolerationSeconds")
 
-    kept = {bare(toleration) for toleration in new}
-    if all(bare(toleration) in kept for toleration in old):
+    new_identities = {identity(toleration) for toleration in new}
+    if all(identity(toleration) in new_identities for toleration in old):
         return []
     detail = "existing toleration can not be modified except its tolerationSeconds"
     return [forbidden_field("spec.tolerations", detail)]
@@ -133,31 +136,38 @@ def _tolerations(new: list[Object], old: list[Object]) -> list[FieldError]:
 # --- gated pods -------------------------------------------------------------------------------------------------
 
 
-def _node_selector(new: Object, old: Object) -> list[FieldError]:
+def _validate_node_selector(new: Object, old: Object) -> list[FieldError]:
     if all(new.get(key) == value for key, value in old.items()):
         return []
     detail = "only additions to spec.nodeSelector are allowed (no mutations or deletions)"
     return [invalid_value("spec.nodeSelector", new, detail)]
 
 
-def _node_affinity(new: Object | None, old: Object | None) -> list[FieldError]:
+def _validate_node_affinity(new: Object | None, old: Object | None) -> list[FieldError]:
     """Validate that an update of a pod with scheduling gates only adds requirements to its required node affinity."""
-    had = ((old or {}).get(_REQUIRED) or {}).get("nodeSelectorTerms") or []
-    wanted = ((new or {}).get(_REQUIRED) or {}).get("nodeSelectorTerms") or []
+    old_terms = ((old or {}).get(_REQUIRED) or {}).get("nodeSelectorTerms") or []
+    terms = ((new or {}).get(_REQUIRED) or {}).get("nodeSelectorTerms") or []
     path = f"spec.affinity.nodeAffinity.{_REQUIRED}.nodeSelectorTerms"
-    if not had:
+    if not old_terms:
         return []
-    if len(had) != len(wanted):
+    if len(old_terms) != len(terms):
         detail = "no additions/deletions to non-empty NodeSelectorTerms list are allowed"
-        return [invalid_value(path, wanted, detail)]
+        return [invalid_value(path, terms, detail)]
     detail = "only additions are allowed (no mutations or deletions)"
-    pairs = enumerate(zip(wanted, had, strict=True))
-    return [invalid_value(f"{path}[{i}]", term, detail) for i, (term, before) in pairs if not _narrows(term, before)]
+    pairs = enumerate(zip(terms, old_terms, strict=True))
+    return [
+        invalid_value(f"{path}[{i}]", term, detail) for i, (term, old_term) in pairs if not _narrows(term, old_term)
+    ]
 
 
 def _narrows(new: Object, old: Object) -> bool:
-    parts = [(new.get(f) or [], old.get(f) or []) for f in ("matchExpressions", "matchFields")]
-    if not any(had for _, had in parts):
-        # an empty term selects nothing, so adding a requirement would widen it
-        return not any(wanted for wanted, _ in parts)
-    return all(wanted[: len(had)] == had for wanted, had in parts)
+    """Return whether the ``new`` node selector term only appends requirements to the ``old`` one."""
+    fields = ("matchExpressions", "matchFields")
+    if not any(old.get(field) for field in fields):
+        # An empty term selects nothing, so adding a requirement would widen it.
+        return not any(new.get(field) for field in fields)
+    for field in fields:
+        old_requirements = old.get(field) or []
+        if (new.get(field) or [])[: len(old_requirements)] != old_requirements:
+            return False
+    return True

@@ -9,7 +9,7 @@ from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object
 
 #: Deprecated node label -> the version that deprecated it, and its replacement.
-_OLD_LABELS = {
+_DEPRECATED_LABELS = {
     "beta.kubernetes.io/arch": ("v1.14", "kubernetes.io/arch"),
     "beta.kubernetes.io/os": ("v1.14", "kubernetes.io/os"),
     "beta.kubernetes.io/instance-type": ("v1.17", "node.kubernetes.io/instance-type"),
@@ -20,14 +20,16 @@ _OLD_LABELS = {
 
 def pod_warnings(spec: Object, path: str) -> list[str]:
     """Return the warnings for the pod spec at ``path``."""
-    found = [f"{path}.{text}" for check in (_placement, _lists, _containers) for text in check(spec)]
+    warnings: list[str] = []
+    for check in (_placement_warnings, _list_warnings, _container_warnings):
+        warnings += [f"{path}.{text}" for text in check(spec)]
     for volume in spec.get("volumes") or ():
         if "projected" in volume and not all(volume["projected"].get("sources") or ()):
-            found.append(f"volume {quote(volume['name'])} (Projected) has no sources provided")
+            warnings.append(f"volume {quote(volume['name'])} (Projected) has no sources provided")
     if spec.get("terminationGracePeriodSeconds", 0) < 0:
-        why = "must be >= 0; negative values are invalid and will be treated as 1"
-        found.append(f"{path}.terminationGracePeriodSeconds: {why}")
-    return found
+        detail = "must be >= 0; negative values are invalid and will be treated as 1"
+        warnings.append(f"{path}.terminationGracePeriodSeconds: {detail}")
+    return warnings
 
 
 def name_warnings(obj: Object, use: str) -> list[str]:
@@ -39,35 +41,36 @@ def name_warnings(obj: Object, use: str) -> list[str]:
     return [f"metadata.name: {text}: [{problems}]"] if problems else []
 
 
-def _placement(spec: Object) -> Iterator[str]:
+def _placement_warnings(spec: Object) -> Iterator[str]:
     for label in spec.get("nodeSelector") or ():
-        if label in _OLD_LABELS:
-            since, instead = _OLD_LABELS[label]
-            yield f"nodeSelector[{label}]: deprecated since {since}; use {quote(instead)} instead"
+        if label in _DEPRECATED_LABELS:
+            since, replacement = _DEPRECATED_LABELS[label]
+            yield f"nodeSelector[{label}]: deprecated since {since}; use {quote(replacement)} instead"
     for i, constraint in enumerate(spec.get("topologySpreadConstraints") or ()):
         if "labelSelector" not in constraint:
             yield f"topologySpreadConstraints[{i}].labelSelector: a null labelSelector results in matching no pod"
 
 
-def _lists(spec: Object) -> Iterator[str]:
+def _list_warnings(spec: Object) -> Iterator[str]:
     for field, key in (("hostAliases", "ip"), ("imagePullSecrets", "name")):
-        for i, value in _repeated(spec[field], key) if field in spec else ():
+        for i, value in _repeated(spec.get(field), key):
             yield f"{field}[{i}].{key}: duplicate {key} {quote(value)}"
     for i, secret in enumerate(spec.get("imagePullSecrets") or ()):
         if not secret.get("name"):
             yield f'imagePullSecrets[{i}].name: invalid empty name ""'
 
 
-def _containers(spec: Object) -> Iterator[str]:
+def _container_warnings(spec: Object) -> Iterator[str]:
     for field in ("initContainers", "containers"):
         for i, container in enumerate(spec.get(field) or ()):
-            for text in _fractions(container.get("resources") or {}):
+            for text in _fractional_byte_warnings(container.get("resources") or {}):
                 yield f"{field}[{i}].resources.{text}"
             for j, name in _repeated(container.get("env"), "name"):
-                yield f"{field}[{i}].env[{j}]: hides previous definition of {quote(name)}, which may be dropped when using apply"
+                detail = f"hides previous definition of {quote(name)}, which may be dropped when using apply"
+                yield f"{field}[{i}].env[{j}]: {detail}"
 
 
-def _fractions(resources: Object) -> Iterator[str]:
+def _fractional_byte_warnings(resources: Object) -> Iterator[str]:
     """Warn about fractional byte quantities: ``memory: 100m`` is a tenth of a byte, and usually a mistake for
     ``100Mi``.
     """

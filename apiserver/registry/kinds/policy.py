@@ -7,10 +7,10 @@ from minik8s.apimachinery.selectors import validate_label_selector
 from minik8s.apimachinery.table import Column, at
 from minik8s.apiserver.registry.kinds.conditions import validate_conditions
 from minik8s.apiserver.registry.kinds.resource_rules import validate_resources
-from minik8s.apiserver.registry.kinds.rolling import at_most_all, validate_int_or_percent
+from minik8s.apiserver.registry.kinds.rolling import validate_at_most_100_percent, validate_int_or_percent
 from minik8s.apiserver.registry.kinds.scheduling_rules import validate_tolerations
-from minik8s.apiserver.registry.kinds.templated import non_negative
-from minik8s.apiserver.registry.objectmeta import IMMUTABLE, validate_labels
+from minik8s.apiserver.registry.kinds.templated import validate_non_negative
+from minik8s.apiserver.registry.objectmeta import validate_labels
 from minik8s.apiserver.registry.objectmeta import validate_update as validate_metadata_update
 from minik8s.apiserver.registry.rules import Field, Table, unchanged
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
@@ -28,35 +28,45 @@ class DisruptionBudgetStrategy(Strategy):
     allow_unconditional_update = False
     columns = (
         NAME,
-        Column("Min Available", lambda obj, now: str((obj.get("spec") or {}).get("minAvailable", "N/A")),
-               description="How many pods must stay available."),
-        Column("Max Unavailable", lambda obj, now: str((obj.get("spec") or {}).get("maxUnavailable", "N/A")),
-               description="How many pods can be down at once."),
-        Column("Allowed Disruptions", at("status.disruptionsAllowed", 0), "integer",
-               description="How many pods can be evicted now."),
+        Column(
+            "Min Available",
+            lambda obj, now: str((obj.get("spec") or {}).get("minAvailable", "N/A")),
+            description="How many pods must stay available.",
+        ),
+        Column(
+            "Max Unavailable",
+            lambda obj, now: str((obj.get("spec") or {}).get("maxUnavailable", "N/A")),
+            description="How many pods can be down at once.",
+        ),
+        Column(
+            "Allowed Disruptions",
+            at("status.disruptionsAllowed", 0),
+            "integer",
+            description="How many pods can be evicted now.",
+        ),
         AGE,
-    )  # fmt: skip
+    )
 
     def validate_name(self, name: str, prefix: bool) -> list[str]:
         return []  # upstream applies only the generic name rules
 
     def rules(self, obj: Object) -> list[FieldError]:
         spec = obj.get("spec") or {}
-        found: list[FieldError] = []
+        errors: list[FieldError] = []
         if "minAvailable" in spec and "maxUnavailable" in spec:
             detail = "minAvailable and maxUnavailable cannot be both set"
-            found.append(invalid_value("spec", spec, detail))
+            errors.append(invalid_value("spec", spec, detail))
         for field in ("minAvailable", "maxUnavailable"):
-            found += validate_int_or_percent(spec.get(field), f"spec.{field}")
-            found += at_most_all(spec.get(field), f"spec.{field}")
-        found += validate_label_selector(spec.get("selector"), "spec.selector")
-        return found + _EVICTION(spec, "spec")
+            errors += validate_int_or_percent(spec.get(field), f"spec.{field}")
+            errors += validate_at_most_100_percent(spec.get(field), f"spec.{field}")
+        errors += validate_label_selector(spec.get("selector"), "spec.selector")
+        return errors + _EVICTION(spec, "spec")
 
     def status_rules(self, new: Object, old: Object) -> list[FieldError]:
         status = new.get("status") or {}
-        found = validate_conditions(status.get("conditions") or [], "status.conditions")
+        errors = validate_conditions(status.get("conditions") or [], "status.conditions")
         counts = ("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods")
-        return found + non_negative(status, "status", *counts)
+        return errors + validate_non_negative(status, "status", *counts)
 
 
 _PREEMPTION = Table(Field("preemptionPolicy", choices=("PreemptLowerPriority", "Never")))
@@ -66,10 +76,15 @@ class PriorityClassStrategy(Strategy):
     columns = (
         NAME,
         Column("Value", at("value", 0), "integer", description="The priority of pods in this class."),
-        Column("Global-Default", at("globalDefault", False), "boolean", description="Whether pods without a class get this one."),
+        Column(
+            "Global-Default",
+            at("globalDefault", False),
+            "boolean",
+            description="Whether pods without a class get this one.",
+        ),
         AGE,
         Column("PreemptionPolicy", at("preemptionPolicy"), description="Whether the class's pods preempt others."),
-    )  # fmt: skip
+    )
 
     def default(self, obj: Object) -> None:
         obj.setdefault("preemptionPolicy", "PreemptLowerPriority")
@@ -80,22 +95,22 @@ class PriorityClassStrategy(Strategy):
     def rules(self, obj: Object) -> list[FieldError]:
         name = obj["metadata"].get("name", "")
         value = obj.get("value", 0)
-        found: list[FieldError] = []
+        errors: list[FieldError] = []
         if name.startswith("system-"):
             if problem := _system_class_problem(obj, name, value):
                 detail = "priority class names with 'system-' prefix are reserved for system use only. error: "
-                found.append(forbidden_field("metadata.name", detail + problem))
+                errors.append(forbidden_field("metadata.name", detail + problem))
         elif value > _HIGHEST_USER_PRIORITY:
             detail = f"maximum allowed value of a user defined priority is {_HIGHEST_USER_PRIORITY}"
-            found.append(forbidden_field("value", detail))
-        return found + _PREEMPTION(obj)
+            errors.append(forbidden_field("value", detail))
+        return errors + _PREEMPTION(obj)
 
     def validate_update(self, new: Object, old: Object) -> list[FieldError]:
         # Immutable fields need no second validation.
-        found = validate_metadata_update(new["metadata"], old["metadata"])
+        errors = validate_metadata_update(new["metadata"], old["metadata"])
         if new.get("value", 0) != old.get("value", 0):
-            found.append(forbidden_field("value", "may not be changed in an update."))
-        return found + unchanged(new, old, "", "preemptionPolicy")
+            errors.append(forbidden_field("value", "may not be changed in an update."))
+        return errors + unchanged(new, old, "", "preemptionPolicy")
 
 
 def _system_class_problem(obj: Object, name: str, value: int) -> str:
@@ -116,16 +131,15 @@ class RuntimeClassStrategy(Strategy):
         NAME,
         Column("Handler", at("handler"), description="The runtime handler that runs the class's pods."),
         AGE,
-    )  # fmt: skip
+    )
 
     def rules(self, obj: Object) -> list[FieldError]:
         scheduling = obj.get("scheduling") or {}
-        found = _HANDLER(obj)
-        found += validate_resources({"limits": (obj.get("overhead") or {}).get("podFixed") or {}}, "overhead")
-        found += validate_labels(scheduling.get("nodeSelector") or {}, "scheduling.nodeSelector")
-        return found + validate_tolerations(scheduling.get("tolerations") or [], "scheduling.tolerations")
+        errors = _HANDLER(obj)
+        errors += validate_resources({"limits": (obj.get("overhead") or {}).get("podFixed") or {}}, "overhead")
+        errors += validate_labels(scheduling.get("nodeSelector") or {}, "scheduling.nodeSelector")
+        return errors + validate_tolerations(scheduling.get("tolerations") or [], "scheduling.tolerations")
 
     def validate_update(self, new: Object, old: Object) -> list[FieldError]:
-        found = validate_metadata_update(new["metadata"], old["metadata"]) + self.rules(new)
-        same = new.get("handler") == old.get("handler")
-        return found if same else [*found, invalid_value("handler", new.get("handler"), IMMUTABLE)]
+        errors = validate_metadata_update(new["metadata"], old["metadata"]) + self.rules(new)
+        return errors + unchanged(new, old, "", "handler")

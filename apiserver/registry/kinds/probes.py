@@ -13,50 +13,54 @@ PROBES = ("livenessProbe", "readinessProbe", "startupProbe")
 
 
 def validate_probes(container: Object, path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for kind in PROBES:
         probe = container.get(kind)
         if probe is None:
             continue
-        where = f"{path}.{kind}"
-        found += _handler(probe, _PROBE_HANDLERS, where, None)
-        found += [invalid_value(f"{where}.{n}", probe[n], NON_NEGATIVE) for n in _NUMBERS if probe.get(n, 0) < 0]
+        field_path = f"{path}.{kind}"
+        errors += _validate_handler(probe, _PROBE_HANDLERS, field_path, None)
+        for field in _NUMBERS:
+            if probe.get(field, 0) < 0:
+                errors.append(invalid_value(f"{field_path}.{field}", probe[field], NON_NEGATIVE))
         seconds = probe.get("terminationGracePeriodSeconds")
-        at = f"{where}.terminationGracePeriodSeconds"
+        grace_path = f"{field_path}.terminationGracePeriodSeconds"
         if seconds is not None and seconds <= 0:
-            found.append(invalid_value(at, seconds, "must be greater than 0"))
+            errors.append(invalid_value(grace_path, seconds, "must be greater than 0"))
         if kind == "readinessProbe":
             if seconds is not None:
-                found.append(invalid_value(at, seconds, "must not be set for readinessProbes"))
+                errors.append(invalid_value(grace_path, seconds, "must not be set for readinessProbes"))
         elif probe.get("successThreshold", 0) != 1:
-            found.append(invalid_value(f"{where}.successThreshold", probe.get("successThreshold", 0), "must be 1"))
-    return found
+            detail = "must be 1"
+            errors.append(invalid_value(f"{field_path}.successThreshold", probe.get("successThreshold", 0), detail))
+    return errors
 
 
 def validate_lifecycle(container: Object, grace_period: int | None, path: str) -> list[FieldError]:
     lifecycle = container.get("lifecycle") or {}
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for hook in ("postStart", "preStop"):
         if hook in lifecycle:
-            found += _handler(lifecycle[hook], _HOOK_HANDLERS, f"{path}.lifecycle.{hook}", grace_period)
-    return found
+            errors += _validate_handler(lifecycle[hook], _HOOK_HANDLERS, f"{path}.lifecycle.{hook}", grace_period)
+    return errors
 
 
-def _handler(handler: Object, kinds: tuple[str, ...], path: str, grace_period: int | None) -> list[FieldError]:
-    given = [kind for kind in kinds if kind in handler]
-    if not given:
+def _validate_handler(handler: Object, kinds: tuple[str, ...], path: str, grace_period: int | None) -> list[FieldError]:
+    present = [kind for kind in kinds if kind in handler]
+    if not present:
         return [required(path, "must specify a handler type")]
-    found = _action(given[0], handler[given[0]], f"{path}.{given[0]}", grace_period)
-    return found + [forbidden_field(f"{path}.{kind}", "may not specify more than 1 handler type") for kind in given[1:]]
+    first, *extra = present
+    errors = _validate_action(first, handler[first], f"{path}.{first}", grace_period)
+    return errors + [forbidden_field(f"{path}.{kind}", "may not specify more than 1 handler type") for kind in extra]
 
 
-def _action(kind: str, action: Object, path: str, grace_period: int | None) -> list[FieldError]:
+def _validate_action(kind: str, action: Object, path: str, grace_period: int | None) -> list[FieldError]:
     if kind == "exec":
         return [] if action.get("command") else [required(f"{path}.command")]
     if kind == "httpGet":
         return _HTTP_GET(action, path)
     if kind in ("tcpSocket", "grpc"):
-        return port_or_name(action.get("port", 0), f"{path}.port")
+        return validate_port_or_name(action.get("port", 0), f"{path}.port")
     seconds = action.get("seconds", 0)
     if grace_period is not None and not 0 <= seconds <= grace_period:
         detail = f"must be non-negative and less than terminationGracePeriodSeconds ({grace_period})"
@@ -64,19 +68,23 @@ def _action(kind: str, action: Object, path: str, grace_period: int | None) -> l
     return []
 
 
-def port_or_name(port: int | str, path: str) -> list[FieldError]:
+def _validate_headers(headers: list[Object], path: str) -> list[FieldError]:
+    """Validate HTTP header names. As upstream, errors name the list rather than the entry."""
+    errors: list[FieldError] = []
+    for header in headers:
+        name = header.get("name", "")
+        errors += [invalid_value(path, name, problem) for problem in names.http_header_name(name)]
+    return errors
+
+
+def validate_port_or_name(port: int | str, path: str) -> list[FieldError]:
     problems = names.port_number(port) if isinstance(port, int) else names.port_name(port)
-    return [invalid_value(path, port, p) for p in problems]
+    return [invalid_value(path, port, problem) for problem in problems]
 
 
 _HTTP_GET = Table(
     Field("path", need=True),
-    Field("port", rule=port_or_name, unset=0),
+    Field("port", rule=validate_port_or_name, unset=0),
     Field("scheme", choices=("HTTP", "HTTPS"), unset=""),
-    # Errors are reported at the path of the header list, not of the entry.
-    lambda action, path: [
-        invalid_value(f"{path}.httpHeaders", header.get("name", ""), p)
-        for header in action.get("httpHeaders") or ()
-        for p in names.http_header_name(header.get("name", ""))
-    ],
+    Field("httpHeaders", rule=_validate_headers),
 )

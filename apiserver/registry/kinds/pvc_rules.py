@@ -7,50 +7,50 @@ from minik8s.apimachinery.selectors import validate_label_selector
 from minik8s.apiserver.registry.objectmeta import validate_annotations, validate_labels
 from minik8s.apiserver.registry.rules import Field, Table
 
-_MODES = ("ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod")
-_OLD_SOURCES = (("", "PersistentVolumeClaim"), ("snapshot.storage.k8s.io", "VolumeSnapshot"))
+_ACCESS_MODES = ("ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod")
+_LEGACY_SOURCES = (("", "PersistentVolumeClaim"), ("snapshot.storage.k8s.io", "VolumeSnapshot"))
 VOLUME_MODES = ("Block", "Filesystem")
 
 
 def validate_access_modes(modes: list[str] | None, path: str) -> list[FieldError]:
     modes = modes or []
-    found = [not_supported(path, m, _MODES) for m in modes if m not in _MODES]
-    if "ReadWriteOncePod" in modes and any(m in _MODES and m != "ReadWriteOncePod" for m in modes):
-        found.append(forbidden_field(path, "may not use ReadWriteOncePod with other access modes"))
-    return found
+    errors = [not_supported(path, mode, _ACCESS_MODES) for mode in modes if mode not in _ACCESS_MODES]
+    if "ReadWriteOncePod" in modes and any(mode in _ACCESS_MODES and mode != "ReadWriteOncePod" for mode in modes):
+        errors.append(forbidden_field(path, "may not use ReadWriteOncePod with other access modes"))
+    return errors
 
 
 def validate_claim_template(template: Object, path: str) -> list[FieldError]:
-    """Validate the claim template of a generic ephemeral volume, whose metadata may have only labels and annotations."""
+    """Validate an ephemeral volume's claim template, whose metadata may have only labels and annotations."""
     metadata = template.get("metadata") or {}
-    found = validate_annotations(metadata.get("annotations") or {}, f"{path}.metadata.annotations")
-    found += validate_labels(metadata.get("labels") or {}, f"{path}.metadata.labels")
-    others = [f for f in metadata if f not in ("annotations", "labels") and metadata[f]]
-    found += [forbidden_field(f"{path}.metadata.{field}", "cannot be set") for field in others]
-    return found + validate_claim_spec(template.get("spec") or {}, f"{path}.spec")
+    errors = validate_annotations(metadata.get("annotations") or {}, f"{path}.metadata.annotations")
+    errors += validate_labels(metadata.get("labels") or {}, f"{path}.metadata.labels")
+    others = [field for field in metadata if field not in ("annotations", "labels") and metadata[field]]
+    errors += [forbidden_field(f"{path}.metadata.{field}", "cannot be set") for field in others]
+    return errors + validate_claim_spec(template.get("spec") or {}, f"{path}.spec")
 
 
 def validate_claim_spec(spec: Object, path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if not spec.get("accessModes"):
-        found.append(required(f"{path}.accessModes", "at least 1 access mode is required"))
-    found += validate_label_selector(spec.get("selector"), f"{path}.selector")
-    found += validate_access_modes(spec.get("accessModes"), f"{path}.accessModes")
+        errors.append(required(f"{path}.accessModes", "at least 1 access mode is required"))
+    errors += validate_label_selector(spec.get("selector"), f"{path}.selector")
+    errors += validate_access_modes(spec.get("accessModes"), f"{path}.accessModes")
     size = ((spec.get("resources") or {}).get("requests") or {}).get("storage")
-    where = f"{path}.resources[storage]"
+    field_path = f"{path}.resources[storage]"
     if size is None:
-        found.append(required(where))
+        errors.append(required(field_path))
     elif quantity.parse(size).sign <= 0:
-        found.append(invalid_value(where, size, "must be greater than zero"))
+        errors.append(invalid_value(field_path, size, "must be greater than zero"))
     if spec.get("storageClassName"):
         problems = names.dns1123_subdomain(spec["storageClassName"])
-        found += [invalid_value(f"{path}.storageClassName", spec["storageClassName"], p) for p in problems]
+        errors += [invalid_value(f"{path}.storageClassName", spec["storageClassName"], problem) for problem in problems]
     if spec.get("volumeMode", "Filesystem") not in VOLUME_MODES:
-        found.append(not_supported(f"{path}.volumeMode", spec["volumeMode"], VOLUME_MODES))
-    return found + _SOURCES(spec, path) + _same_source(spec, path)
+        errors.append(not_supported(f"{path}.volumeMode", spec["volumeMode"], VOLUME_MODES))
+    return errors + _SOURCES(spec, path) + _validate_sources_agree(spec, path)
 
 
-def _group(source: Object, path: str) -> list[FieldError]:
+def _validate_api_group(source: Object, path: str) -> list[FieldError]:
     kind = source.get("kind", "")
     if source.get("apiGroup") or kind == "PersistentVolumeClaim":
         return []
@@ -61,7 +61,7 @@ def _group(source: Object, path: str) -> list[FieldError]:
 _DATA_SOURCE = Table(
     Field("name", need=True),
     Field("kind", need=True),
-    _group,
+    _validate_api_group,
     Field("apiGroup", form=lambda group: names.dns1123_subdomain(group) if group else []),
     Field("namespace", form=lambda namespace: names.dns1123_label(namespace) if namespace else []),
 )
@@ -77,7 +77,7 @@ def normalize_data_sources(spec: Object) -> None:
     source = spec.get("dataSource")
     reference = spec.get("dataSourceRef")
     if source is not None and reference is None:
-        if (source.get("apiGroup") or "", source.get("kind")) in _OLD_SOURCES:
+        if (source.get("apiGroup") or "", source.get("kind")) in _LEGACY_SOURCES:
             spec["dataSourceRef"] = dict(source)
         else:
             del spec["dataSource"]
@@ -85,15 +85,15 @@ def normalize_data_sources(spec: Object) -> None:
         spec["dataSource"] = {k: v for k, v in reference.items() if k != "namespace"}
 
 
-def _same_source(spec: Object, path: str) -> list[FieldError]:
+def _validate_sources_agree(spec: Object, path: str) -> list[FieldError]:
     """Validate that ``dataSource`` and ``dataSourceRef`` agree if both are set."""
     source = spec.get("dataSource")
     reference = spec.get("dataSourceRef")
     if source is None or reference is None:
         return []
-    shown = Literal(f"{path}.dataSource")
+    bad_value = Literal(f"{path}.dataSource")
     if reference.get("namespace"):
         detail = "may not be specified when dataSourceRef.namespace is specified"
-        return [invalid_value(path, shown, detail)]
+        return [invalid_value(path, bad_value, detail)]
     same = all(source.get(f) == reference.get(f) for f in ("apiGroup", "kind", "name"))
-    return [] if same else [invalid_value(path, shown, "must match dataSourceRef")]
+    return [] if same else [invalid_value(path, bad_value, "must match dataSourceRef")]

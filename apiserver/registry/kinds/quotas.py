@@ -1,7 +1,5 @@
 """The strategies of LimitRanges and ResourceQuotas."""
 
-from typing import Any
-
 from minik8s.apimachinery import meta, names, quantity
 from minik8s.apimachinery.errors import FieldError, duplicate, forbidden_field, invalid_value, required
 from minik8s.apimachinery.meta import Object
@@ -22,11 +20,11 @@ _SCOPES = frozenset({
     "BestEffort", "CrossNamespacePodAffinity", "NotBestEffort", "NotTerminating", "PriorityClass", "Terminating",
     "VolumeAttributesClass",
 })  # fmt: skip
-_POD_AMOUNTS = frozenset({
+_POD_RESOURCES = frozenset({
     "cpu", "limits.cpu", "limits.memory", "memory", "pods", "requests.cpu", "requests.memory",
 })  # fmt: skip
-#: What a quota may limit under these scopes; under the others, the amounts of pods.
-_SCOPE_AMOUNTS = {
+#: The resources that a quota may limit under these scopes. The other scopes allow ``_POD_RESOURCES``.
+_SCOPE_RESOURCES = {
     "BestEffort": frozenset({"pods"}),
     "VolumeAttributesClass": frozenset({"persistentvolumeclaims", "requests.storage"}),
 }
@@ -35,10 +33,12 @@ _ONLY_EXISTS = (
     "must be 'Exists' when scope is any of ResourceQuotaScopeTerminating, ResourceQuotaScopeNotTerminating, "
     "ResourceQuotaScopeBestEffort, ResourceQuotaScopeNotBestEffort or ResourceQuotaScopeCrossNamespacePodAffinity"
 )
-_WORDS = {"min": "min", "defaultRequest": "default request", "default": "default", "max": "max"}
+_LIMIT_TYPES = ("Pod", "Container", "PersistentVolumeClaim")
+_LIMIT_FIELDS = ("max", "min", "default", "defaultRequest", "maxLimitRequestRatio")
+_BOUND_NAMES = {"min": "min", "defaultRequest": "default request", "default": "default", "max": "max"}
 #: Each entry: a bound, the bound that it may not exceed, the field that the error names, and the field whose value it
 #: shows.
-_ORDER = (
+_BOUND_ORDER = (
     ("min", "max", "min", "min"),
     ("min", "defaultRequest", "defaultRequest", "defaultRequest"),
     ("defaultRequest", "max", "defaultRequest", "defaultRequest"),
@@ -58,7 +58,7 @@ class LimitRangeStrategy(Strategy):
 
     def default(self, obj: Object) -> None:
         for item in obj.setdefault("spec", {}).get("limits") or ():
-            for field in ("max", "min", "default", "defaultRequest", "maxLimitRequestRatio"):
+            for field in _LIMIT_FIELDS:
                 if amounts := item.get(field):
                     round_resources(amounts)
             if item.get("type") != "Container":
@@ -70,84 +70,84 @@ class LimitRangeStrategy(Strategy):
                     item[field] = amounts
 
     def rules(self, obj: Object) -> list[FieldError]:
-        found: list[FieldError] = []
+        errors: list[FieldError] = []
         seen: set[str] = set()
         for i, item in enumerate((obj.get("spec") or {}).get("limits") or ()):
-            where = f"spec.limits[{i}]"
+            item_path = f"spec.limits[{i}]"
             kind = item.get("type", "")
-            found += [invalid_value(f"{where}.type", kind, p) for p in names.qualified_name(kind)]
-            if (
-                not names.qualified_name(kind)
-                and "/" not in kind
-                and kind not in ("Pod", "Container", "PersistentVolumeClaim")
-            ):
+            if problems := names.qualified_name(kind):
+                errors += [invalid_value(f"{item_path}.type", kind, problem) for problem in problems]
+            elif "/" not in kind and kind not in _LIMIT_TYPES:
                 detail = "must be a standard limit type or fully qualified"
-                found.append(invalid_value(f"{where}.type", kind, detail))
+                errors.append(invalid_value(f"{item_path}.type", kind, detail))
             if kind in seen:
-                found.append(duplicate(f"{where}.type", kind))
+                errors.append(duplicate(f"{item_path}.type", kind))
             seen.add(kind)
-            found += _limit_item(kind, item, where)
-        return found
+            errors += _validate_limit_item(kind, item, item_path)
+        return errors
 
 
-def _limit_item(kind: str, item: Object, path: str) -> list[FieldError]:
-    check = validate_container_resource_name if kind in ("Pod", "Container") else validate_resource_name
-    found: list[FieldError] = []
-    for field in ("max", "min"):
-        for name in item.get(field) or ():
-            found += check(name, f"{path}.{field}[{name}]")
-    for field in ("default", "defaultRequest"):
-        if kind == "Pod" and item.get(field):
-            found.append(forbidden_field(f"{path}.{field}", "may not be specified when `type` is 'Pod'"))
-        elif kind != "Pod":
-            for name in item.get(field) or ():
-                found += check(name, f"{path}.{field}[{name}]")
-    if kind == "PersistentVolumeClaim" and not any("storage" in (item.get(f) or ()) for f in ("min", "max")):
+def _validate_limit_item(kind: str, item: Object, path: str) -> list[FieldError]:
+    """Validate one entry of a LimitRange: its resource names, then the bounds of each resource."""
+    validate_name = validate_container_resource_name if kind in ("Pod", "Container") else validate_resource_name
+    limits = {field: item.get(field) or {} for field in _LIMIT_FIELDS}
+    errors: list[FieldError] = []
+    for field in ("max", "min", "default", "defaultRequest"):
+        if kind == "Pod" and field in ("default", "defaultRequest") and limits[field]:
+            errors.append(forbidden_field(f"{path}.{field}", "may not be specified when `type` is 'Pod'"))
+            continue
+        for name in limits[field]:
+            errors += validate_name(name, f"{path}.{field}[{name}]")
+    if kind == "PersistentVolumeClaim" and "storage" not in limits["min"] | limits["max"]:
         detail = "either minimum or maximum storage value is required, but neither was provided"
-        found.append(required(f"{path}.limits", detail))
-    for name in item.get("maxLimitRequestRatio") or ():
-        found += check(name, f"{path}.maxLimitRequestRatio[{name}]")
-    fields = ("max", "min", "default", "defaultRequest", "maxLimitRequestRatio")
-    for name in dict.fromkeys(n for f in fields for n in item.get(f) or ()):
-        found += _limit_order(name, {f: item[f][name] for f in fields if name in (item.get(f) or ())}, path)
-    return found
+        errors.append(required(f"{path}.limits", detail))
+    for name in limits["maxLimitRequestRatio"]:
+        errors += validate_name(name, f"{path}.maxLimitRequestRatio[{name}]")
+
+    bounds_by_resource: dict[str, dict[str, str]] = {}
+    for field, amounts in limits.items():
+        for name, amount in amounts.items():
+            bounds_by_resource.setdefault(name, {})[field] = amount
+    for name, bounds in bounds_by_resource.items():
+        errors += _validate_limit_order(name, bounds, path)
+    return errors
 
 
-def _limit_order(name: str, amounts: dict[str, str], path: str) -> list[FieldError]:
+def _validate_limit_order(name: str, amounts: dict[str, str], path: str) -> list[FieldError]:
     """Validate a LimitRange's bounds for one resource: min <= defaultRequest <= default <= max, and
     ``maxLimitRequestRatio`` between 1 and max/min.
     """
-    found: list[FieldError] = []
-    for low, high, blamed, shown in _ORDER:
+    errors: list[FieldError] = []
+    for low, high, error_field, value_field in _BOUND_ORDER:
         if low in amounts and high in amounts and quantity.compare(amounts[low], amounts[high]) > 0:
-            above = _WORDS[high] if (low, high) != ("defaultRequest", "default") else "default limit"
-            detail = f"{_WORDS[low]} value {amounts[low]} is greater than {above} value {amounts[high]}"
-            found.append(invalid_value(f"{path}.{blamed}[{name}]", amounts[shown], detail))
-    found += _ratio(amounts, f"{path}.maxLimitRequestRatio[{name}]")
+            high_name = _BOUND_NAMES[high] if (low, high) != ("defaultRequest", "default") else "default limit"
+            detail = f"{_BOUND_NAMES[low]} value {amounts[low]} is greater than {high_name} value {amounts[high]}"
+            errors.append(invalid_value(f"{path}.{error_field}[{name}]", amounts[value_field], detail))
+    errors += _validate_ratio(amounts, f"{path}.maxLimitRequestRatio[{name}]")
     default = amounts.get("default")
     request = amounts.get("defaultRequest")
     if default and request and not overcommits(name) and quantity.compare(default, request):
         detail = f"default value {default} must equal to defaultRequest value {request} in {name}"
-        found.append(invalid_value(f"{path}.defaultRequest[{name}]", request, detail))
-    return found
+        errors.append(invalid_value(f"{path}.defaultRequest[{name}]", request, detail))
+    return errors
 
 
-def _ratio(amounts: dict[str, str], path: str) -> list[FieldError]:
+def _validate_ratio(amounts: dict[str, str], path: str) -> list[FieldError]:
     ratio = amounts.get("maxLimitRequestRatio")
     if ratio is None:
         return []
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if quantity.compare(ratio, "1") < 0:
-        found.append(invalid_value(path, ratio, f"ratio {ratio} is less than 1"))
+        errors.append(invalid_value(path, ratio, f"ratio {ratio} is less than 1"))
     low = quantity.parse(amounts["min"]).milli_value if "min" in amounts else 0
     if low and "max" in amounts:
         limit = quantity.parse(amounts["max"]).milli_value / low
         if quantity.parse(ratio).milli_value / 1000 > limit:
-            found.append(invalid_value(path, ratio, f"ratio {ratio} is greater than max/min = {limit:f}"))
-    return found
+            errors.append(invalid_value(path, ratio, f"ratio {ratio} is greater than max/min = {limit:f}"))
+    return errors
 
 
-def _used(limits: bool) -> Cell:
+def _usage_cell(limits: bool) -> Cell:
     """Return the function that fills a ResourceQuota's table cell with ``name: used/hard`` entries: for the
     ``limits.*`` resources if ``limits`` is true, else for all others.
     """
@@ -155,8 +155,8 @@ def _used(limits: bool) -> Cell:
     def cell(obj: Object, now: float) -> str:
         hard = at("status.hard", {})(obj, now)
         used = at("status.used", {})(obj, now)
-        chosen = (name for name in sorted(hard) if name.startswith("limits.") == limits)
-        return ", ".join(f"{name}: {used.get(name, '0')}/{hard[name]}" for name in chosen)
+        resource_names = (name for name in sorted(hard) if name.startswith("limits.") == limits)
+        return ", ".join(f"{name}: {used.get(name, '0')}/{hard[name]}" for name in resource_names)
 
     return cell
 
@@ -165,10 +165,10 @@ class ResourceQuotaStrategy(Strategy):
     has_status = True
     columns = (
         NAME,
-        Column("Request", _used(limits=False), description="Used and hard amounts of requests."),
-        Column("Limit", _used(limits=True), description="Used and hard amounts of limits."),
+        Column("Request", _usage_cell(limits=False), description="Used and hard amounts of requests."),
+        Column("Limit", _usage_cell(limits=True), description="Used and hard amounts of limits."),
         AGE,
-    )  # fmt: skip
+    )
 
     def default(self, obj: Object) -> None:
         if hard := obj.setdefault("spec", {}).get("hard"):
@@ -179,21 +179,26 @@ class ResourceQuotaStrategy(Strategy):
         hard = spec.get("hard") or {}
         scopes = spec.get("scopes") or []
         selector = spec.get("scopeSelector")
-        found = _amounts(hard, "spec.hard")
+        errors = _validate_amounts(hard, "spec.hard")
         for scope in scopes:
-            found += _scope(scope, hard, scopes, "spec.scopes", scopes)
-        found += _conflicts(scopes, scopes, "spec.scopes")
+            if scope in _SCOPES:
+                errors += _validate_scoped_resources(scope, hard, scopes, "spec.scopes")
+            else:
+                errors.append(invalid_value("spec.scopes", scopes, "unsupported scope"))
+        errors += _validate_scope_conflicts(scopes, scopes, "spec.scopes")
         if selector is not None:
             path = "spec.scopeSelector.matchExpressions"
             expressions = selector.get("matchExpressions") or ()
             for expression in expressions:
-                found += _scope_expression(expression, hard, selector, path)
-            found += _conflicts([e.get("scopeName", "") for e in expressions], scopes, path)
-        return found
+                errors += _validate_scope_expression(expression, hard, selector, path)
+            errors += _validate_scope_conflicts([e.get("scopeName", "") for e in expressions], scopes, path)
+        return errors
 
     def status_rules(self, new: Object, old: Object) -> list[FieldError]:
         status = new.get("status") or {}
-        return [e for f in ("hard", "used") for e in _amounts(status.get(f) or {}, f"status.{f}")]
+        return _validate_amounts(status.get("hard") or {}, "status.hard") + _validate_amounts(
+            status.get("used") or {}, "status.used"
+        )
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
         if sorted(new["spec"].get("scopes") or ()) != sorted(old["spec"].get("scopes") or ()):
@@ -201,45 +206,47 @@ class ResourceQuotaStrategy(Strategy):
         return []
 
 
-def _amounts(amounts: dict[str, str], path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+def _validate_amounts(amounts: dict[str, str], path: str) -> list[FieldError]:
+    errors: list[FieldError] = []
     for name, amount in amounts.items():
-        found += validate_quota_resource_name(name, f"{path}[{name}]")
-        found += validate_amount(name, amount, f"{path}[{name}]")
-    return found
+        errors += validate_quota_resource_name(name, f"{path}[{name}]")
+        errors += validate_amount(name, amount, f"{path}[{name}]")
+    return errors
 
 
-def _scope(scope: str, hard: dict[str, str], shown: Any, path: str, named: Any) -> list[FieldError]:
-    """Validate that a quota scope exists and applies to every limited resource."""
-    where = path if named is shown else f"{path}.scopeName"
-    found = [] if scope in _SCOPES else [invalid_value(where, named, "unsupported scope")]
-    limited = _SCOPE_AMOUNTS.get(scope, _POD_AMOUNTS)
-    for name in sorted(QUOTA_NAMES & hard.keys()) if scope in _SCOPES else ():
-        if name not in limited:
-            found.append(invalid_value(path, shown, "unsupported scope applied to resource"))
-    return found
+def _validate_scoped_resources(
+    scope: str, hard: dict[str, str], bad_value: Object | list[str], path: str
+) -> list[FieldError]:
+    """Return an error for each limited resource that a known scope does not apply to."""
+    unsupported = (QUOTA_NAMES & hard.keys()) - _SCOPE_RESOURCES.get(scope, _POD_RESOURCES)
+    return [invalid_value(path, bad_value, "unsupported scope applied to resource") for _ in unsupported]
 
 
-def _scope_expression(expression: Object, hard: dict[str, str], selector: Object, path: str) -> list[FieldError]:
+def _validate_scope_expression(
+    expression: Object, hard: dict[str, str], selector: Object, path: str
+) -> list[FieldError]:
     scope = expression.get("scopeName", "")
     operator = expression.get("operator", "")
     values = expression.get("values") or []
-    found = _scope(scope, hard, selector, path, scope)
+    if scope in _SCOPES:
+        errors = _validate_scoped_resources(scope, hard, selector, path)
+    else:
+        errors = [invalid_value(f"{path}.scopeName", scope, "unsupported scope")]
     if scope in _SCOPES - _SCOPES_WITH_VALUES and operator != "Exists":
-        found.append(invalid_value(f"{path}.operator", operator, _ONLY_EXISTS))
+        errors.append(invalid_value(f"{path}.operator", operator, _ONLY_EXISTS))
     if operator in ("In", "NotIn"):
         if not values:
             detail = "must be at least one value when `operator` is 'In' or 'NotIn' for scope selector"
-            found.append(required(f"{path}.values", detail))
+            errors.append(required(f"{path}.values", detail))
     elif operator in ("Exists", "DoesNotExist"):
         if values:
             detail = "must be no value when `operator` is 'Exist' or 'DoesNotExist' for scope selector"
-            found.append(invalid_value(f"{path}.values", values, detail))
+            errors.append(invalid_value(f"{path}.values", values, detail))
     else:
-        found.append(invalid_value(f"{path}.operator", operator, "not a valid selector operator"))
-    return found
+        errors.append(invalid_value(f"{path}.operator", operator, "not a valid selector operator"))
+    return errors
 
 
-def _conflicts(scopes: list[str], shown: list[str], path: str) -> list[FieldError]:
+def _validate_scope_conflicts(scopes: list[str], bad_value: list[str], path: str) -> list[FieldError]:
     pairs = (("BestEffort", "NotBestEffort"), ("Terminating", "NotTerminating"))
-    return [invalid_value(path, shown, "conflicting scopes") for pair in pairs if set(pair) <= set(scopes)]
+    return [invalid_value(path, bad_value, "conflicting scopes") for pair in pairs if set(pair) <= set(scopes)]

@@ -12,7 +12,7 @@ _GROUP = "rbac.authorization.k8s.io"
 _CREATED = Column("Created At", at("metadata.creationTimestamp", None), "date", "", AGE.description)
 
 
-class _Rbac(Strategy):
+class _RBACStrategy(Strategy):
     allow_create_on_update = True
 
     def validate_name(self, name: str, prefix: bool) -> list[str]:
@@ -20,69 +20,67 @@ class _Rbac(Strategy):
         return names.path_segment_name(name)
 
 
-class RoleStrategy(_Rbac):
+class RoleStrategy(_RBACStrategy):
     columns = (NAME, _CREATED)
 
     def rules(self, obj: Object) -> list[FieldError]:
         namespaced = self.resource.namespaced
-        found = [e for i, r in enumerate(obj.get("rules") or ()) for e in _rule(r, namespaced, f"rules[{i}]")]
+        errors: list[FieldError] = []
+        for i, rule in enumerate(obj.get("rules") or ()):
+            errors += _validate_policy_rule(rule, namespaced, f"rules[{i}]")
         aggregation = obj.get("aggregationRule")
         if aggregation is not None:
             selectors = aggregation.get("clusterRoleSelectors") or []
             if not selectors:
-                found.append(
-                    required(
-                        "aggregationRule.clusterRoleSelectors",
-                        "at least one clusterRoleSelector required if aggregationRule is non-nil",
-                    )
-                )
+                detail = "at least one clusterRoleSelector required if aggregationRule is non-nil"
+                errors.append(required("aggregationRule.clusterRoleSelectors", detail))
             for i, selector in enumerate(selectors):
-                found += validate_label_selector(selector, f"aggregationRule.clusterRoleSelectors[{i}]")
-        return found
+                errors += validate_label_selector(selector, f"aggregationRule.clusterRoleSelectors[{i}]")
+        return errors
 
 
-def _rule(rule: Object, namespaced: bool, path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+def _validate_policy_rule(rule: Object, namespaced: bool, path: str) -> list[FieldError]:
+    errors: list[FieldError] = []
     if not rule.get("verbs"):
-        found.append(required(f"{path}.verbs", "verbs must contain at least one value"))
+        errors.append(required(f"{path}.verbs", "verbs must contain at least one value"))
     if rule.get("nonResourceURLs"):
         if namespaced:
             detail = "namespaced rules cannot apply to non-resource URLs"
-            found.append(invalid_value(f"{path}.nonResourceURLs", rule["nonResourceURLs"], detail))
+            errors.append(invalid_value(f"{path}.nonResourceURLs", rule["nonResourceURLs"], detail))
         if any(rule.get(f) for f in ("apiGroups", "resources", "resourceNames")):
             detail = "rules cannot apply to both regular resources and non-resource URLs"
-            found.append(invalid_value(f"{path}.nonResourceURLs", rule["nonResourceURLs"], detail))
-        return found
+            errors.append(invalid_value(f"{path}.nonResourceURLs", rule["nonResourceURLs"], detail))
+        return errors
     if not rule.get("apiGroups"):
-        found.append(required(f"{path}.apiGroups", "resource rules must supply at least one api group"))
+        errors.append(required(f"{path}.apiGroups", "resource rules must supply at least one api group"))
     if not rule.get("resources"):
-        found.append(required(f"{path}.resources", "resource rules must supply at least one resource"))
-    return found
+        errors.append(required(f"{path}.resources", "resource rules must supply at least one resource"))
+    return errors
 
 
-def _subjects(kind: str) -> Cell:
+def _subjects_cell(kind: str) -> Cell:
     return lambda obj, now: ", ".join(s.get("name", "") for s in obj.get("subjects") or () if s.get("kind") == kind)
 
 
-def _accounts(obj: Object, now: float) -> str:
+def _accounts_cell(obj: Object, now: float) -> str:
     accounts = (s for s in obj.get("subjects") or () if s.get("kind") == "ServiceAccount")
     return ", ".join(f"{a.get('namespace', '')}/{a.get('name', '')}" for a in accounts)
 
 
-def _role(obj: Object, now: float) -> str:
+def _role_cell(obj: Object, now: float) -> str:
     reference = obj.get("roleRef") or {}
     return f"{reference.get('kind', '')}/{reference.get('name', '')}"
 
 
-class BindingStrategy(_Rbac):
+class BindingStrategy(_RBACStrategy):
     columns = (
         NAME,
-        Column("Role", _role, description="The role that is granted."),
+        Column("Role", _role_cell, description="The role that is granted."),
         AGE,
-        Column("Users", _subjects("User"), description="The users who get the role.", priority=1),
-        Column("Groups", _subjects("Group"), description="The groups that get the role.", priority=1),
-        Column("ServiceAccounts", _accounts, description="The service accounts that get the role.", priority=1),
-    )  # fmt: skip
+        Column("Users", _subjects_cell("User"), description="The users who get the role.", priority=1),
+        Column("Groups", _subjects_cell("Group"), description="The groups that get the role.", priority=1),
+        Column("ServiceAccounts", _accounts_cell, description="The service accounts that get the role.", priority=1),
+    )
 
     def default(self, obj: Object) -> None:
         reference = obj.setdefault("roleRef", {})
@@ -95,44 +93,44 @@ class BindingStrategy(_Rbac):
     def rules(self, obj: Object) -> list[FieldError]:
         reference = obj["roleRef"]
         kinds = ("Role", "ClusterRole") if self.resource.namespaced else ("ClusterRole",)
-        found: list[FieldError] = []
+        errors: list[FieldError] = []
         if reference.get("apiGroup") != _GROUP:
-            found.append(not_supported("roleRef.apiGroup", reference.get("apiGroup"), (_GROUP,)))
+            errors.append(not_supported("roleRef.apiGroup", reference.get("apiGroup"), (_GROUP,)))
         if reference.get("kind") not in kinds:
-            found.append(not_supported("roleRef.kind", reference.get("kind", ""), kinds))
+            errors.append(not_supported("roleRef.kind", reference.get("kind", ""), kinds))
         if not reference.get("name"):
-            found.append(required("roleRef.name"))
+            errors.append(required("roleRef.name"))
         else:
             problems = names.path_segment_name(reference["name"])
-            found += [invalid_value("roleRef.name", reference["name"], p) for p in problems]
+            errors += [invalid_value("roleRef.name", reference["name"], problem) for problem in problems]
         for i, subject in enumerate(obj.get("subjects") or ()):
-            found += _subject(subject, self.resource.namespaced, f"subjects[{i}]")
-        return found
+            errors += _validate_subject(subject, self.resource.namespaced, f"subjects[{i}]")
+        return errors
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
         if new.get("roleRef") != old.get("roleRef"):
-            shown = struct(new["roleRef"], APIGroup=new["roleRef"]["apiGroup"], kind="", name="")
-            return [invalid_value("roleRef", shown, "cannot change roleRef")]
+            bad_value = struct(new["roleRef"], APIGroup=new["roleRef"]["apiGroup"], kind="", name="")
+            return [invalid_value("roleRef", bad_value, "cannot change roleRef")]
         return []
 
 
-def _subject(subject: Object, namespaced: bool, path: str) -> list[FieldError]:
+def _validate_subject(subject: Object, namespaced: bool, path: str) -> list[FieldError]:
     kind = subject.get("kind", "")
     name = subject.get("name", "")
     group = subject.get("apiGroup", "")
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if not name:
-        found.append(required(f"{path}.name"))
+        errors.append(required(f"{path}.name"))
     if kind == "ServiceAccount":
         if name:
-            found += [invalid_value(f"{path}.name", name, p) for p in names.dns1123_subdomain(name)]
+            errors += [invalid_value(f"{path}.name", name, problem) for problem in names.dns1123_subdomain(name)]
         if group:
-            found.append(not_supported(f"{path}.apiGroup", group, ("",)))
+            errors.append(not_supported(f"{path}.apiGroup", group, ("",)))
         if not namespaced and not subject.get("namespace"):
-            found.append(required(f"{path}.namespace"))
+            errors.append(required(f"{path}.namespace"))
     elif kind in ("User", "Group"):
         if group != _GROUP:
-            found.append(not_supported(f"{path}.apiGroup", group, (_GROUP,)))
+            errors.append(not_supported(f"{path}.apiGroup", group, (_GROUP,)))
     else:
-        found.append(not_supported(f"{path}.kind", kind, ("ServiceAccount", "User", "Group")))
-    return found
+        errors.append(not_supported(f"{path}.kind", kind, ("ServiceAccount", "User", "Group")))
+    return errors

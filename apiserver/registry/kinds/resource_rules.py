@@ -22,9 +22,15 @@ _COUNTED = (
     "services.nodeports", "services.loadbalancers",
 )  # fmt: skip
 #: The unprefixed resource names allowed in quotas and in containers.
-QUOTA_NAMES = frozenset((
-    *_COMPUTE, *(f"{p}.{name}" for p in ("requests", "limits") for name in _COMPUTE), "requests.storage", *_COUNTED,
-))  # fmt: skip
+QUOTA_NAMES = frozenset(
+    (
+        *_COMPUTE,
+        *(f"requests.{name}" for name in _COMPUTE),
+        *(f"limits.{name}" for name in _COMPUTE),
+        "requests.storage",
+        *_COUNTED,
+    )
+)
 _STANDARD = QUOTA_NAMES | {"storage"}
 _HUGE_PAGES = "hugepages-"
 
@@ -41,7 +47,7 @@ def overcommits(name: str) -> bool:
 def validate_resource_name(name: str, path: str) -> list[FieldError]:
     problems = names.qualified_name(name)
     if problems:
-        return [invalid_value(path, name, p) for p in problems]
+        return [invalid_value(path, name, problem) for problem in problems]
     if "/" not in name and name not in _STANDARD and not name.startswith((_HUGE_PAGES, "requests." + _HUGE_PAGES)):
         return [invalid_value(path, name, "must be a standard resource type or fully qualified")]
     return []
@@ -50,29 +56,29 @@ def validate_resource_name(name: str, path: str) -> list[FieldError]:
 def validate_container_resource_name(name: str, path: str) -> list[FieldError]:
     if name in _COMPUTE:
         return []
-    found = validate_resource_name(name, path)
+    errors = validate_resource_name(name, path)
     if "/" not in name:
         if not is_huge_pages(name):
-            found.append(invalid_value(path, name, "must be a standard resource for containers"))
+            errors.append(invalid_value(path, name, "must be a standard resource for containers"))
     elif not is_native(name) and (not is_extended(name) or names.qualified_name("requests." + name)):
-        found.append(invalid_value(path, name, "doesn't follow extended resource name standard"))
-    return found
+        errors.append(invalid_value(path, name, "doesn't follow extended resource name standard"))
+    return errors
 
 
 def validate_quota_resource_name(name: str, path: str) -> list[FieldError]:
-    found = validate_resource_name(name, path)
+    errors = validate_resource_name(name, path)
     if "/" not in name and name not in QUOTA_NAMES and not name.startswith((_HUGE_PAGES, "requests." + _HUGE_PAGES)):
-        found.append(invalid_value(path, name, "must be a standard resource for quota"))
-    return found
+        errors.append(invalid_value(path, name, "must be a standard resource for quota"))
+    return errors
 
 
 def validate_amount(name: str, amount: str, path: str) -> list[FieldError]:
     """Validate that a quantity is not negative, and is an integer for countable resources."""
     parsed = quantity.parse(amount)
-    found = [invalid_value(path, amount, NON_NEGATIVE)] if parsed.unscaled < 0 else []
+    errors = [invalid_value(path, amount, NON_NEGATIVE)] if parsed.unscaled < 0 else []
     if (name in _COUNTED or is_extended(name)) and parsed.milli_value % 1000:
-        found.append(invalid_value(path, amount, "must be an integer"))
-    return found
+        errors.append(invalid_value(path, amount, "must be an integer"))
+    return errors
 
 
 def validate_resources(resources: Object, path: str, claims: frozenset[str] = frozenset()) -> list[FieldError]:
@@ -81,99 +87,105 @@ def validate_resources(resources: Object, path: str, claims: frozenset[str] = fr
     """
     limits = resources.get("limits") or {}
     requests = resources.get("requests") or {}
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for name, amount in limits.items():
-        found += _one(name, amount, f"{path}.limits[{name}]")
+        errors += _validate_limit(name, amount, f"{path}.limits[{name}]")
     for name, amount in requests.items():
-        where = f"{path}.requests[{name}]"
-        found += validate_container_resource_name(name, where) + validate_amount(name, amount, where)
+        item_path = f"{path}.requests[{name}]"
+        errors += validate_container_resource_name(name, item_path) + validate_amount(name, amount, item_path)
         if name in limits:
-            larger = quantity.compare(amount, limits[name])
-            if larger and not overcommits(name):
+            comparison = quantity.compare(amount, limits[name])
+            if comparison and not overcommits(name):
                 detail = f"must be equal to {name} limit of {limits[name]}"
-                found.append(invalid_value(f"{path}.requests", amount, detail))
-            elif larger > 0:
+                errors.append(invalid_value(f"{path}.requests", amount, detail))
+            elif comparison > 0:
                 detail = f"must be less than or equal to {name} limit of {limits[name]}"
-                found.append(invalid_value(f"{path}.requests", amount, detail))
+                errors.append(invalid_value(f"{path}.requests", amount, detail))
         elif not overcommits(name):
-            found.append(required(f"{path}.limits", "Limit must be set for non overcommitable resources"))
-        found += _huge_pages(name, amount, where)
-    given = {*limits, *requests}
-    if any(map(is_huge_pages, given)) and not given & {"cpu", "memory"}:
-        found.append(forbidden_field(path, "HugePages require cpu or memory"))
-    if used := resources.get("claims"):
-        found += _claims(used, claims, f"{path}.claims")
-    return found
+            errors.append(required(f"{path}.limits", "Limit must be set for non overcommitable resources"))
+        errors += _validate_huge_pages(name, amount, item_path)
+    resource_names = {*limits, *requests}
+    if any(map(is_huge_pages, resource_names)) and not resource_names & {"cpu", "memory"}:
+        errors.append(forbidden_field(path, "HugePages require cpu or memory"))
+    if claim_refs := resources.get("claims"):
+        errors += _validate_claims(claim_refs, claims, f"{path}.claims")
+    return errors
 
 
 def validate_pod_resources(spec: Object, path: str) -> list[FieldError]:
     """Validate a pod's own ``spec.resources``: only CPU, memory and huge pages are allowed, and the amounts must be at
     least what its containers need.
     """
-    own = spec["resources"]
-    limits = own.get("limits") or {}
-    requests = own.get("requests") or {}
-    found: list[FieldError] = []
-    if own.get("claims"):
-        found.append(forbidden_field(f"{path}.claims", "claims cannot be set for Resources at pod-level"))
-    for which, amounts in (("limits", limits), ("requests", requests)):
-        odd = [name for name in amounts if name not in ("cpu", "memory") and not is_huge_pages(name)]
-        found += [not_supported(f"{path}.{which}[{name}]", name, ("cpu", _HUGE_PAGES, "memory")) for name in odd]
-    if found:
-        return found
-    found = validate_resources({"limits": limits, "requests": requests}, path)
+    pod_resources = spec["resources"]
+    limits = pod_resources.get("limits") or {}
+    requests = pod_resources.get("requests") or {}
+    errors: list[FieldError] = []
+    if pod_resources.get("claims"):
+        errors.append(forbidden_field(f"{path}.claims", "claims cannot be set for Resources at pod-level"))
+    for field, amounts in (("limits", limits), ("requests", requests)):
+        unsupported = [name for name in amounts if name not in ("cpu", "memory") and not is_huge_pages(name)]
+        errors += [
+            not_supported(f"{path}.{field}[{name}]", name, ("cpu", _HUGE_PAGES, "memory")) for name in unsupported
+        ]
+    if errors:
+        return errors
+    errors = validate_resources({"limits": limits, "requests": requests}, path)
     for name, amount in podresources.of_containers(spec, "requests").items():
         if name in requests and quantity.parse(requests[name]) < amount:
             detail = f"must be greater than or equal to aggregate container requests of {amount}"
-            found.append(invalid_value(f"{path}.requests[{name}]", requests[name], detail))
+            errors.append(invalid_value(f"{path}.requests[{name}]", requests[name], detail))
     for i, container in enumerate(spec.get("containers") or ()):
         for name, text in ((container.get("resources") or {}).get("limits") or {}).items():
             if name in limits and quantity.compare(text, limits[name]) > 0:
                 detail = f"must be less than or equal to pod limits of {limits[name]}"
-                found.append(invalid_value(f"{path}.containers[{i}][{name}].limits", text, detail))
-    return found
+                errors.append(invalid_value(f"{path}.containers[{i}][{name}].limits", text, detail))
+    return errors
 
 
-def _one(name: str, amount: str, path: str) -> list[FieldError]:
-    found = validate_container_resource_name(name, path)
-    return found + validate_amount(name, amount, path) + _huge_pages(name, amount, path)
+def _validate_limit(name: str, amount: str, path: str) -> list[FieldError]:
+    errors = validate_container_resource_name(name, path)
+    return errors + validate_amount(name, amount, path) + _validate_huge_pages(name, amount, path)
 
 
-def _huge_pages(name: str, amount: str, path: str) -> list[FieldError]:
+def _validate_huge_pages(name: str, amount: str, path: str) -> list[FieldError]:
     """Validate that a huge pages quantity is a multiple of the page size."""
     if not is_huge_pages(name):
         return []
     try:
-        page = quantity.parse(name.removeprefix(_HUGE_PAGES)).value
+        page_size = quantity.parse(name.removeprefix(_HUGE_PAGES)).value
     except ValueError:
-        page = 0
-    if page > 0 and quantity.value(amount) % page == 0:
+        page_size = 0
+    if page_size > 0 and quantity.value(amount) % page_size == 0:
         return []
     return [invalid_value(path, amount, f"{amount} is not positive integer multiple of {name}")]
 
 
-def _claims(claims: list[Object], known: frozenset[str], path: str) -> list[FieldError]:
+def _validate_claims(claims: list[Object], declared: frozenset[str], path: str) -> list[FieldError]:
     """Validate that a container's resource claims are among those that its pod declares."""
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     seen: set[str] = set()
-    in_part: set[str] = set()
-    missing = "must be one of the names in pod.spec.resourceClaims"
-    missing += ": " + ", ".join(sorted(known)) if known else " which is empty"
+    used_by_request: set[str] = set()
+    not_found_detail = "must be one of the names in pod.spec.resourceClaims"
+    not_found_detail += ": " + ", ".join(sorted(declared)) if declared else " which is empty"
     for i, claim in enumerate(claims):
-        where = f"{path}[{i}]"
+        item_path = f"{path}[{i}]"
         name = claim.get("name", "")
         request = claim.get("request", "")
         if not name:
-            found.append(required(where))
+            errors.append(required(item_path))
             continue
         if request:
-            found += [invalid_value(f"{where}.request", request, p) for p in names.dns1123_label(request)]
+            for problem in names.dns1123_label(request):
+                errors.append(invalid_value(f"{item_path}.request", request, problem))
         key = f"{name}/{request}" if request else name
-        overlaps = not request and name in in_part
-        if name in seen or key in seen or overlaps:
-            found.append(duplicate(where, name if name in seen or overlaps else key))
+        # A reference to a whole claim overlaps with a reference to any of its requests.
+        if name in seen or (not request and name in used_by_request):
+            errors.append(duplicate(item_path, name))
+        elif key in seen:
+            errors.append(duplicate(item_path, key))
         seen.add(key)
-        in_part.update([name] if request else [])
-        if name not in known:
-            found.append(replace(not_found_value(where, name), detail=missing))
-    return found
+        if request:
+            used_by_request.add(name)
+        if name not in declared:
+            errors.append(replace(not_found_value(item_path, name), detail=not_found_detail))
+    return errors

@@ -8,7 +8,7 @@ from minik8s.apiserver.registry.objectmeta import NON_NEGATIVE
 
 def validate_int_or_percent(value: int | str | None, path: str) -> list[FieldError]:
     if isinstance(value, str):
-        return [invalid_value(path, value, p) for p in names.percent(value)]
+        return [invalid_value(path, value, problem) for problem in names.percent(value)]
     return [invalid_value(path, value, NON_NEGATIVE)] if value is not None and value < 0 else []
 
 
@@ -22,7 +22,7 @@ def amount(value: int | str | None) -> int:
     return value or 0
 
 
-def at_most_all(value: int | str | None, path: str) -> list[FieldError]:
+def validate_at_most_100_percent(value: int | str | None, path: str) -> list[FieldError]:
     if isinstance(value, str) and value.endswith("%") and amount(value) > 100:
         return [invalid_value(path, value, "must not be greater than 100%")]
     return []
@@ -32,39 +32,39 @@ def validate_rolling_update(rolling: Object, path: str) -> list[FieldError]:
     """Validate a Deployment's rolling update: ``maxUnavailable`` and ``maxSurge`` must be valid and not both zero."""
     unavailable = rolling.get("maxUnavailable")
     surge = rolling.get("maxSurge")
-    found = validate_int_or_percent(unavailable, f"{path}.maxUnavailable")
-    found += validate_int_or_percent(surge, f"{path}.maxSurge")
+    errors = validate_int_or_percent(unavailable, f"{path}.maxUnavailable")
+    errors += validate_int_or_percent(surge, f"{path}.maxSurge")
     if not amount(unavailable) and not amount(surge):
         detail = "may not be 0 when `maxSurge` is 0"
-        found.append(invalid_value(f"{path}.maxUnavailable", unavailable or 0, detail))
-    return found + at_most_all(unavailable, f"{path}.maxUnavailable")
+        errors.append(invalid_value(f"{path}.maxUnavailable", unavailable or 0, detail))
+    return errors + validate_at_most_100_percent(unavailable, f"{path}.maxUnavailable")
 
 
-def validate_rolling_daemons(rolling: Object, path: str) -> list[FieldError]:
+def validate_rolling_daemon_set(rolling: Object, path: str) -> list[FieldError]:
     """Validate a DaemonSet's rolling update: exactly one of ``maxUnavailable`` and ``maxSurge`` must be non-zero."""
     unavailable = rolling.get("maxUnavailable")
     surge = rolling.get("maxSurge")
-    found: list[FieldError] = []
-    for check in (validate_int_or_percent, at_most_all):
-        found += check(unavailable, f"{path}.maxUnavailable") + check(surge, f"{path}.maxSurge")
+    errors: list[FieldError] = []
+    for check in (validate_int_or_percent, validate_at_most_100_percent):
+        errors += check(unavailable, f"{path}.maxUnavailable") + check(surge, f"{path}.maxSurge")
     if amount(unavailable) and amount(surge):
         detail = "may not be set when maxUnavailable is non-zero"
-        found.append(invalid_value(f"{path}.maxSurge", surge, detail))
+        errors.append(invalid_value(f"{path}.maxSurge", surge, detail))
     elif not amount(unavailable) and not amount(surge):
-        found.append(required(f"{path}.maxUnavailable", "cannot be 0 when maxSurge is 0"))
-    return found
+        errors.append(required(f"{path}.maxUnavailable", "cannot be 0 when maxSurge is 0"))
+    return errors
 
 
-def validate_rolling_ordinals(rolling: Object, path: str) -> list[FieldError]:
+def validate_rolling_stateful_set(rolling: Object, path: str) -> list[FieldError]:
     """Validate the ``partition`` and ``maxUnavailable`` of a StatefulSet's rolling update."""
-    found = []
+    errors = []
     if rolling.get("partition", 0) < 0:
-        found.append(invalid_value(f"{path}.partition", rolling["partition"], NON_NEGATIVE))
+        errors.append(invalid_value(f"{path}.partition", rolling["partition"], NON_NEGATIVE))
     unavailable = rolling.get("maxUnavailable")
-    where = f"{path}.maxUnavailable"
+    field_path = f"{path}.maxUnavailable"
     if unavailable is None:
-        return found
-    found += validate_int_or_percent(unavailable, where)
+        return errors
+    errors += validate_int_or_percent(unavailable, field_path)
     if not amount(unavailable):
-        found.append(invalid_value(where, unavailable, "cannot be 0"))
-    return found + at_most_all(unavailable, where)
+        errors.append(invalid_value(field_path, unavailable, "cannot be 0"))
+    return errors + validate_at_most_100_percent(unavailable, field_path)

@@ -5,7 +5,7 @@ The ``allocators`` package assigns ClusterIPs and node ports, and ``service_rule
 needs. On an update, this module keeps those that the Service still needs.
 """
 
-from typing import Any
+from collections.abc import Callable
 
 from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import FieldError
@@ -23,7 +23,7 @@ from minik8s.apiserver.registry.kinds.service_rules import (
 from minik8s.apiserver.registry.kinds.templated import labels_cell
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
-_AFFINITY_SECONDS = 10800
+_DEFAULT_AFFINITY_SECONDS = 10800
 
 
 # --- strategy ---------------------------------------------------------------------------------------------------
@@ -36,14 +36,29 @@ class ServiceStrategy(Strategy):
     columns = (
         NAME,
         Column("Type", at("spec.type"), description="ClusterIP, NodePort, LoadBalancer or ExternalName."),
-        Column("Cluster-IP", at("spec", {}, lambda spec: (spec.get("clusterIPs") or [spec.get("clusterIP")])[0] or "<none>"),
-               description="The virtual address inside the cluster."),
-        Column("External-IP", lambda obj, now: _external_ip(obj), description="The addresses for traffic from outside."),
-        Column("Port(s)", at("spec.ports", (), lambda ports: _ports_cell(ports) or "<none>"),
-               description="The ports, with node ports and protocols."),
+        Column(
+            "Cluster-IP",
+            at("spec", {}, lambda spec: (spec.get("clusterIPs") or [spec.get("clusterIP")])[0] or "<none>"),
+            description="The virtual address inside the cluster.",
+        ),
+        Column(
+            "External-IP",
+            lambda obj, now: _external_ip_cell(obj),
+            description="The addresses for traffic from outside.",
+        ),
+        Column(
+            "Port(s)",
+            at("spec.ports", (), lambda ports: _ports_cell(ports) or "<none>"),
+            description="The ports, with node ports and protocols.",
+        ),
         AGE,
-        Column("Selector", at("spec.selector", None, labels_cell), description="The labels of the pods behind the Service.", priority=1),
-    )  # fmt: skip
+        Column(
+            "Selector",
+            at("spec.selector", None, labels_cell),
+            description="The labels of the pods behind the Service.",
+            priority=1,
+        ),
+    )
 
     def __init__(self, resource: Resource, families: tuple[str, ...] = ("IPv4",)) -> None:
         """Create the strategy for a cluster whose Services can use the IP ``families``, the primary first."""
@@ -61,7 +76,7 @@ class ServiceStrategy(Strategy):
             spec.pop("sessionAffinityConfig", None)
         elif spec["sessionAffinity"] == "ClientIP":
             config = spec.setdefault("sessionAffinityConfig", {}).setdefault("clientIP", {})
-            config.setdefault("timeoutSeconds", _AFFINITY_SECONDS)
+            config.setdefault("timeoutSeconds", _DEFAULT_AFFINITY_SECONDS)
         if not spec.get("type"):
             spec["type"] = "ClusterIP"
         for port in spec.get("ports") or ():
@@ -81,52 +96,51 @@ class ServiceStrategy(Strategy):
     def prepare_for_create(self, obj: Object) -> None:
         obj["status"] = {"loadBalancer": {}}
         _normalize_cluster_ips(obj["spec"], None)
-        self._settle_families(obj, None)
+        self._init_ip_families(obj, None)
 
     def prepare_for_update(self, new: Object, old: Object) -> None:
         new["status"] = old.get("status") or {"loadBalancer": {}}
         spec = new["spec"]
-        before = old["spec"]
+        old_spec = old["spec"]
         if spec["type"] != "LoadBalancer":
             new["status"] = {**new["status"], "loadBalancer": {}}
-        _normalize_cluster_ips(spec, before)
-        _drop_type_dependent(spec, before)
-        _keep_allocated(spec, before)
-        self._settle_families(new, before)
+        _normalize_cluster_ips(spec, old_spec)
+        _drop_type_dependent(spec, old_spec)
+        _keep_allocated(spec, old_spec)
+        self._init_ip_families(new, old_spec)
 
-    def _settle_families(self, obj: Object, before: Object | None) -> None:
+    def _init_ip_families(self, obj: Object, old_spec: Object | None) -> None:
         """Default the Service's IP families. As upstream, errors in them are raised before any other validation."""
-        if found := service_families.init_ip_families(obj["spec"], before, self.families):
-            self._raise_if_invalid(obj, found)
+        if errors := service_families.init_ip_families(obj["spec"], old_spec, self.families):
+            self._raise_if_invalid(obj, errors)
 
     def rules(self, obj: Object) -> list[FieldError]:
         return service_rules.validate_service(obj)
 
     def validate_update(self, new: Object, old: Object) -> list[FieldError]:
-        found = objectmeta.validate_update(new["metadata"], old["metadata"])
-        return found + service_rules.validate_update(new["spec"], old["spec"]) + self.rules(new)
+        errors = objectmeta.validate_update(new["metadata"], old["metadata"])
+        return errors + service_rules.validate_update(new["spec"], old["spec"]) + self.rules(new)
 
     def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
         spec = obj["spec"]
-        found = []
-        fields = {
-            f"{name}[{i}]": address
-            for name in ("clusterIPs", "externalIPs")
-            for i, address in enumerate(spec.get(name) or ())
-        }
-        for field, address in {**fields, "loadBalancerIP": spec.get("loadBalancerIP")}.items():
+        warnings = []
+        addresses: dict[str, str | None] = {}
+        for field in ("clusterIPs", "externalIPs"):
+            addresses |= {f"{field}[{i}]": address for i, address in enumerate(spec.get(field) or ())}
+        addresses["loadBalancerIP"] = spec.get("loadBalancerIP")
+        for field, address in addresses.items():
             if address and address != "None":
-                found += warn_of_ip(address, f"spec.{field}")
+                warnings += warn_of_ip(address, f"spec.{field}")
         for i, cidr in enumerate(spec.get("loadBalancerSourceRanges") or ()):
-            found += warn_of_cidr(cidr.strip(), f"spec.loadBalancerSourceRanges[{i}]")
+            warnings += warn_of_cidr(cidr.strip(), f"spec.loadBalancerSourceRanges[{i}]")
         if spec.get("clusterIP") == "None" and spec.get("sessionAffinity") == "ClientIP":
-            found.append("spec.SessionAffinity is ignored for headless services")
-        alias = spec["type"] == "ExternalName"
-        if alias and spec.get("externalIPs"):
-            found.append('spec.externalIPs is ignored when spec.type is "ExternalName"')
-        if not alias and spec.get("externalName"):
-            found.append('spec.externalName is ignored when spec.type is not "ExternalName"')
-        return found
+            warnings.append("spec.SessionAffinity is ignored for headless services")
+        is_external_name = spec["type"] == "ExternalName"
+        if is_external_name and spec.get("externalIPs"):
+            warnings.append('spec.externalIPs is ignored when spec.type is "ExternalName"')
+        if not is_external_name and spec.get("externalName"):
+            warnings.append('spec.externalName is ignored when spec.type is not "ExternalName"')
+        return warnings
 
     def status_rules(self, new: Object, old: Object) -> list[FieldError]:
         return service_rules.validate_balancer(new["status"].get("loadBalancer") or {}, new["spec"])
@@ -140,79 +154,80 @@ class ServiceStrategy(Strategy):
 # --- allocation on updates --------------------------------------------------------------------------------------
 
 
-def _normalize_cluster_ips(spec: Object, before: Object | None) -> None:
+def _normalize_cluster_ips(spec: Object, old_spec: Object | None) -> None:
     """Synchronise ``clusterIP`` with the first of ``clusterIPs``; old clients set only the former."""
-    single = spec.get("clusterIP")
-    many = spec.get("clusterIPs")
-    if before is None:
-        if single and not many:
-            spec["clusterIPs"] = [single]
+    cluster_ip = spec.get("clusterIP")
+    cluster_ips = spec.get("clusterIPs")
+    if old_spec is None:
+        if cluster_ip and not cluster_ips:
+            spec["clusterIPs"] = [cluster_ip]
         return
-    had = before.get("clusterIP")
-    had_many = before.get("clusterIPs")
-    if single != had and many == had_many:
-        if single:
-            spec["clusterIPs"] = [single]
-        elif had:
+    old_cluster_ip = old_spec.get("clusterIP")
+    old_cluster_ips = old_spec.get("clusterIPs")
+    if cluster_ip != old_cluster_ip and cluster_ips == old_cluster_ips:
+        if cluster_ip:
+            spec["clusterIPs"] = [cluster_ip]
+        elif old_cluster_ip:
             spec.pop("clusterIPs", None)
-    elif single and not many:
-        spec["clusterIPs"] = [single]
+    elif cluster_ip and not cluster_ips:
+        spec["clusterIPs"] = [cluster_ip]
 
 
-def _drop_type_dependent(spec: Object, before: Object) -> None:
-    """Clear the fields that only applied to the Service's old type, unless the client changed them in the same update."""
-    if _leaves(spec, before, lambda s: s.get("type") != "ExternalName") and _same(
-        spec, before, "clusterIP", "clusterIPs"
-    ):
-        for field in ("clusterIP", "clusterIPs"):
-            spec.pop(field, None)
-    for field in ("ipFamilies", "ipFamilyPolicy", "internalTrafficPolicy"):
-        if _leaves(spec, before, lambda s: s.get("type") != "ExternalName") and _same(spec, before, field):
-            spec.pop(field, None)
-    if _leaves(spec, before, wants_node_ports) and _node_ports(spec) <= _node_ports(before):
+def _drop_type_dependent(spec: Object, old_spec: Object) -> None:
+    """Clear the fields that only the Service's old type needed, unless the client changed them in this update."""
+
+    def no_longer(predicate: Callable[[Object], bool]) -> bool:
+        return predicate(old_spec) and not predicate(spec)
+
+    def drop_if_unchanged(*fields: str) -> None:
+        if all(spec.get(field) == old_spec.get(field) for field in fields):
+            for field in fields:
+                spec.pop(field, None)
+
+    if no_longer(lambda service: service.get("type") != "ExternalName"):
+        drop_if_unchanged("clusterIP", "clusterIPs")
+        drop_if_unchanged("ipFamilies")
+        drop_if_unchanged("ipFamilyPolicy")
+        drop_if_unchanged("internalTrafficPolicy")
+    if no_longer(wants_node_ports) and _node_ports(spec) <= _node_ports(old_spec):
         for port in spec.get("ports") or ():
             port.pop("nodePort", None)
-    if _leaves(spec, before, wants_health_check_port) and _same(spec, before, "healthCheckNodePort"):
-        spec.pop("healthCheckNodePort", None)
-    is_balancer = lambda s: s.get("type") == "LoadBalancer"  # noqa: E731
-    for field in ("allocateLoadBalancerNodePorts", "loadBalancerClass"):
-        if _leaves(spec, before, is_balancer) and _same(spec, before, field):
-            spec.pop(field, None)
-    if _leaves(spec, before, externally_accessible) and _same(spec, before, "externalTrafficPolicy"):
-        spec.pop("externalTrafficPolicy", None)
-
-
-def _leaves(spec: Object, before: Object, needs: Any) -> bool:
-    return bool(needs(before)) and not needs(spec)
-
-
-def _same(spec: Object, before: Object, *fields: str) -> bool:
-    return all(spec.get(f) == before.get(f) for f in fields)
+    if no_longer(wants_health_check_port):
+        drop_if_unchanged("healthCheckNodePort")
+    if no_longer(lambda service: service.get("type") == "LoadBalancer"):
+        drop_if_unchanged("allocateLoadBalancerNodePorts")
+        drop_if_unchanged("loadBalancerClass")
+    if no_longer(externally_accessible):
+        drop_if_unchanged("externalTrafficPolicy")
 
 
 def _node_ports(spec: Object) -> set[int]:
     return {p["nodePort"] for p in spec.get("ports") or () if p.get("nodePort")}
 
 
-def _keep_allocated(spec: Object, before: Object) -> None:
+def _keep_allocated(spec: Object, old_spec: Object) -> None:
     """Copy the allocated addresses and ports from the old spec where an update omits them."""
-    if "ExternalName" not in (spec.get("type"), before.get("type")):
-        if not spec.get("clusterIP") and before.get("clusterIP"):
-            spec["clusterIP"] = before["clusterIP"]
-        if not spec.get("clusterIPs") and spec.get("clusterIP") == before.get("clusterIP") and before.get("clusterIPs"):
-            spec["clusterIPs"] = list(before["clusterIPs"])
-    if wants_node_ports(spec) and wants_node_ports(before):
-        _keep_node_ports(spec, before)
-    checked = wants_health_check_port(spec) and wants_health_check_port(before)
-    if checked and not spec.get("healthCheckNodePort") and before.get("healthCheckNodePort"):
-        spec["healthCheckNodePort"] = before["healthCheckNodePort"]
+    if "ExternalName" not in (spec.get("type"), old_spec.get("type")):
+        if not spec.get("clusterIP") and old_spec.get("clusterIP"):
+            spec["clusterIP"] = old_spec["clusterIP"]
+        if (
+            not spec.get("clusterIPs")
+            and spec.get("clusterIP") == old_spec.get("clusterIP")
+            and old_spec.get("clusterIPs")
+        ):
+            spec["clusterIPs"] = list(old_spec["clusterIPs"])
+    if wants_node_ports(spec) and wants_node_ports(old_spec):
+        _keep_node_ports(spec, old_spec)
+    keeps_health_check = wants_health_check_port(spec) and wants_health_check_port(old_spec)
+    if keeps_health_check and not spec.get("healthCheckNodePort") and old_spec.get("healthCheckNodePort"):
+        spec["healthCheckNodePort"] = old_spec["healthCheckNodePort"]
 
 
-def _keep_node_ports(spec: Object, before: Object) -> None:
-    had = {p.get("name", ""): p.get("nodePort") for p in before.get("ports") or ()}
+def _keep_node_ports(spec: Object, old_spec: Object) -> None:
+    old_node_ports = {old_port.get("name", ""): old_port.get("nodePort") for old_port in old_spec.get("ports") or ()}
     used = _node_ports(spec)
     for port in spec.get("ports") or ():
-        number = had.get(port.get("name", ""))
+        number = old_node_ports.get(port.get("name", ""))
         if not port.get("nodePort") and number and number not in used:
             port["nodePort"] = number
 
@@ -220,7 +235,7 @@ def _keep_node_ports(spec: Object, before: Object) -> None:
 # --- printing ---------------------------------------------------------------------------------------------------
 
 
-def _external_ip(service: Object) -> str:
+def _external_ip_cell(service: Object) -> str:
     spec = service.get("spec") or {}
     kind = spec.get("type")
     external = spec.get("externalIPs") or []
@@ -233,13 +248,13 @@ def _external_ip(service: Object) -> str:
 
 def ingress_addresses(obj: Object) -> list[str]:
     """Return the addresses in ``status.loadBalancer`` of a Service or an Ingress."""
-    points = ((obj.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
-    return sorted({p.get("ip") or p.get("hostname") or "" for p in points} - {""})
+    entries = ((obj.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
+    return sorted({entry.get("ip") or entry.get("hostname") or "" for entry in entries} - {""})
 
 
 def _ports_cell(ports: list[Object]) -> str:
-    def one(port: Object) -> str:
+    def format_port(port: Object) -> str:
         node_port = f":{port['nodePort']}" if port.get("nodePort") else ""
         return f"{port.get('port', 0)}{node_port}/{port.get('protocol', '')}"
 
-    return ",".join(map(one, ports))
+    return ",".join(map(format_port, ports))

@@ -14,7 +14,7 @@ from minik8s.apimachinery.errors import (
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.registry.address_rules import validate_cidr, validate_ip
 from minik8s.apiserver.registry.kinds.containers import PROTOCOLS
-from minik8s.apiserver.registry.kinds.probes import port_or_name
+from minik8s.apiserver.registry.kinds.probes import validate_port_or_name
 from minik8s.apiserver.registry.objectmeta import validate_labels
 from minik8s.apiserver.registry.rules import Field, Items, Table, struct
 
@@ -23,7 +23,7 @@ _SOURCE_RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges"
 _BALANCER_ONLY = "may only be used when `type` is 'LoadBalancer'"
 NOT_AN_ADDRESS = "must be a DNS name, not an IP address"
 _SET_ONCE = "may not change once set"
-_DAY = 86400
+_MAX_AFFINITY_SECONDS = 86400
 
 
 # --- what a Service needs allocated -----------------------------------------------------------------------------
@@ -65,87 +65,91 @@ def validate_service(obj: Object) -> list[FieldError]:
     spec = obj["spec"]
     kind = spec.get("type", "")
     ports = spec.get("ports") or []
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if not ports and not is_headless(spec) and kind != "ExternalName":
-        found.append(required("spec.ports"))
-    found += _type_rules(kind, spec)
-    named: set[str] = set()
+        errors.append(required("spec.ports"))
+    errors += _validate_for_type(kind, spec)
+    seen_names: set[str] = set()
     for i, port in enumerate(ports):
-        found += _port(port, len(ports) > 1, named, f"spec.ports[{i}]")
-    found += validate_labels(spec.get("selector") or {}, "spec.selector")
-    found += _affinity(spec)
+        errors += _validate_port(port, len(ports) > 1, seen_names, f"spec.ports[{i}]")
+    errors += validate_labels(spec.get("selector") or {}, "spec.selector")
+    errors += _validate_affinity(spec)
     if kind != "ExternalName":
-        found += validate_cluster_ips(spec)
-    found += Items("externalIPs", rule=validate_external_ip)(spec, "spec")
+        errors += validate_cluster_ips(spec)
+    errors += Items("externalIPs", rule=validate_external_ip)(spec, "spec")
     if kind not in _TYPES:
-        found.append(not_supported("spec.type", kind, _TYPES) if kind else required("spec.type"))
-    found += _distinct_ports(kind, ports)
-    found += _source_ranges(kind, obj)
-    found += _balancer_fields(kind, spec)
-    found += _traffic_policies(kind, spec)
-    return found
+        errors.append(not_supported("spec.type", kind, _TYPES) if kind else required("spec.type"))
+    errors += _validate_distinct_ports(kind, ports)
+    errors += _validate_source_ranges(kind, obj)
+    errors += _validate_balancer_fields(kind, spec)
+    errors += _validate_traffic_policies(kind, spec)
+    return errors
 
 
-def _type_rules(kind: str, spec: Object) -> list[FieldError]:
-    found: list[FieldError] = []
+def _validate_for_type(kind: str, spec: Object) -> list[FieldError]:
+    errors: list[FieldError] = []
     if kind in ("LoadBalancer", "NodePort") and is_headless(spec):
-        found.append(invalid_value("spec.clusterIPs[0]", "None", f"may not be set to 'None' for {kind} services"))
+        errors.append(invalid_value("spec.clusterIPs[0]", "None", f"may not be set to 'None' for {kind} services"))
     if kind == "ExternalName":
         for field in ("clusterIPs", "ipFamilies", "ipFamilyPolicy"):
             if spec.get(field):
-                found.append(forbidden_field(f"spec.{field}", "may not be set for ExternalName services"))
-        alias = spec.get("externalName", "").removesuffix(".")
-        if not alias:
-            found.append(required("spec.externalName"))
-        found += [invalid_value("spec.externalName", alias, p) for p in names.dns1123_subdomain(alias) if alias]
-    return found
+                errors.append(forbidden_field(f"spec.{field}", "may not be set for ExternalName services"))
+        external_name = spec.get("externalName", "").removesuffix(".")
+        if not external_name:
+            errors.append(required("spec.externalName"))
+        for problem in names.dns1123_subdomain(external_name):
+            if external_name:
+                errors.append(invalid_value("spec.externalName", external_name, problem))
+    return errors
 
 
-def _distinct_ports(kind: str, ports: list[Object]) -> list[FieldError]:
-    found: list[FieldError] = []
+def _validate_distinct_ports(kind: str, ports: list[Object]) -> list[FieldError]:
+    errors: list[FieldError] = []
     if kind == "ClusterIP":
         for i, port in enumerate(ports):
             if port.get("nodePort"):
-                where = f"spec.ports[{i}].nodePort"
-                found.append(forbidden_field(where, "may not be used when `type` is 'ClusterIP'"))
+                node_port_path = f"spec.ports[{i}].nodePort"
+                errors.append(forbidden_field(node_port_path, "may not be used when `type` is 'ClusterIP'"))
     node_ports: set[tuple[str, int]] = set()
     for i, port in enumerate(ports):
-        pair = (port.get("protocol", ""), port.get("nodePort", 0))
-        if pair[1] and pair in node_ports:
-            found.append(duplicate(f"spec.ports[{i}].nodePort", pair[1]))
-        node_ports.add(pair)
+        protocol = port.get("protocol", "")
+        number = port.get("nodePort", 0)
+        if number and (protocol, number) in node_ports:
+            errors.append(duplicate(f"spec.ports[{i}].nodePort", number))
+        node_ports.add((protocol, number))
     seen: set[tuple[str, int]] = set()
     for i, port in enumerate(ports):
-        pair = (port.get("protocol", ""), port.get("port", 0))
-        if pair in seen:
-            shown = struct({}, name="", protocol=pair[0], appProtocol=None, port=pair[1], targetPort=0, nodePort=0)
-            found.append(duplicate(f"spec.ports[{i}]", shown))
-        seen.add(pair)
-    return found
+        protocol = port.get("protocol", "")
+        number = port.get("port", 0)
+        if (protocol, number) in seen:
+            bad_value = struct({}, name="", protocol=protocol, appProtocol=None, port=number, targetPort=0, nodePort=0)
+            errors.append(duplicate(f"spec.ports[{i}]", bad_value))
+        seen.add((protocol, number))
+    return errors
 
 
 _PORT = Table(
     Field("port", form=names.port_number, unset=0),
     Field("protocol", need=True, choices=PROTOCOLS),
-    Field("targetPort", rule=port_or_name, unset=0),
+    Field("targetPort", rule=validate_port_or_name, unset=0),
     Field("appProtocol", form=names.qualified_name),
 )
 
 
-def _port(port: Object, needs_name: bool, named: set[str], path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+def _validate_port(port: Object, needs_name: bool, seen_names: set[str], path: str) -> list[FieldError]:
+    errors: list[FieldError] = []
     name = port.get("name", "")
     if name:
-        found += [invalid_value(f"{path}.name", name, p) for p in names.dns1123_label(name)]
-        if name in named:
-            found.append(duplicate(f"{path}.name", name))
-        named.add(name)
+        errors += [invalid_value(f"{path}.name", name, problem) for problem in names.dns1123_label(name)]
+        if name in seen_names:
+            errors.append(duplicate(f"{path}.name", name))
+        seen_names.add(name)
     elif needs_name:
-        found.append(required(f"{path}.name"))
-    return found + _PORT(port, path)
+        errors.append(required(f"{path}.name"))
+    return errors + _PORT(port, path)
 
 
-def _affinity(spec: Object) -> list[FieldError]:
+def _validate_affinity(spec: Object) -> list[FieldError]:
     affinity = spec.get("sessionAffinity", "")
     config = spec.get("sessionAffinityConfig")
     if not affinity:
@@ -164,27 +168,31 @@ def _affinity(spec: Object) -> list[FieldError]:
     seconds = config["clientIP"].get("timeoutSeconds")
     if seconds is None:
         return [required(f"{path}.clientIP.timeoutSeconds", "when session affinity type is ClientIP")]
-    detail = f"must be greater than 0 and less than {_DAY}"
-    return [] if 0 < seconds <= _DAY else [invalid_value(f"{path}.clientIP.timeoutSeconds", seconds, detail)]
+    detail = f"must be greater than 0 and less than {_MAX_AFFINITY_SECONDS}"
+    return (
+        []
+        if 0 < seconds <= _MAX_AFFINITY_SECONDS
+        else [invalid_value(f"{path}.clientIP.timeoutSeconds", seconds, detail)]
+    )
 
 
 def validate_external_ip(address: str, path: str) -> list[FieldError]:
     """Validate an external IP, which must be an address reachable from other hosts."""
-    found = validate_ip(address, path)
-    if found:
-        return found
+    errors = validate_ip(address, path)
+    if errors:
+        return errors
     ip = ipaddress.ip_address(address)
     if ip.is_unspecified:
-        found.append(invalid_value(path, address, f"may not be unspecified ({address})"))
+        errors.append(invalid_value(path, address, f"may not be unspecified ({address})"))
     if ip.is_loopback:
-        found.append(invalid_value(path, address, "may not be in the loopback range (127.0.0.0/8, ::1/128)"))
+        errors.append(invalid_value(path, address, "may not be in the loopback range (127.0.0.0/8, ::1/128)"))
     if ip.is_link_local:
-        found.append(invalid_value(path, address, "may not be in the link-local range (169.254.0.0/16, fe80::/10)"))
+        errors.append(invalid_value(path, address, "may not be in the link-local range (169.254.0.0/16, fe80::/10)"))
     multicast = "224.0.0.0/24" if ip.version == 4 else "ff02::/16"
     if ip in ipaddress.ip_network(multicast):
         detail = "may not be in the link-local multicast range (224.0.0.0/24, ff02::/10)"
-        found.append(invalid_value(path, address, detail))
-    return found
+        errors.append(invalid_value(path, address, detail))
+    return errors
 
 
 _FAMILIES = Table(
@@ -195,145 +203,146 @@ _FAMILIES = Table(
 
 def validate_cluster_ips(spec: Object) -> list[FieldError]:
     """Validate ``clusterIPs``, ``ipFamilies`` and ``ipFamilyPolicy``, independently of the cluster's own families."""
-    single = spec.get("clusterIP", "")
-    many = spec.get("clusterIPs") or []
+    cluster_ip = spec.get("clusterIP", "")
+    cluster_ips = spec.get("clusterIPs") or []
     families = spec.get("ipFamilies") or []
-    found: list[FieldError] = []
-    if single and not many:
-        found.append(required("spec.clusterIPs"))
-    elif single and many[0] != single:
-        found.append(invalid_value("spec.clusterIPs", many, "first value must match `clusterIP`"))
-    elif many and not single:
-        found.append(invalid_value("spec.clusterIPs", many, "must be empty when `clusterIP` is not specified"))
-    found += _FAMILIES(spec, "spec")
-    bad: list[FieldError] = []
-    for i, address in enumerate(many):
+    errors: list[FieldError] = []
+    if cluster_ip and not cluster_ips:
+        errors.append(required("spec.clusterIPs"))
+    elif cluster_ip and cluster_ips[0] != cluster_ip:
+        errors.append(invalid_value("spec.clusterIPs", cluster_ips, "first value must match `clusterIP`"))
+    elif cluster_ips and not cluster_ip:
+        errors.append(invalid_value("spec.clusterIPs", cluster_ips, "must be empty when `clusterIP` is not specified"))
+    errors += _FAMILIES(spec, "spec")
+    address_errors: list[FieldError] = []
+    for i, address in enumerate(cluster_ips):
         if i or address != "None":
-            bad += validate_ip(address, f"spec.clusterIPs[{i}]")
-        elif len(many) > 1:
-            bad.append(invalid_value("spec.clusterIPs", many, "'None' must be the first and only value"))
-    found += bad
-    if len(many) > 2:
-        found.append(invalid_value("spec.clusterIPs", many, "may only hold up to 2 values"))
-    return found if bad or "None" in many else found + _stacks(many, families)
+            address_errors += validate_ip(address, f"spec.clusterIPs[{i}]")
+        elif len(cluster_ips) > 1:
+            detail = "'None' must be the first and only value"
+            address_errors.append(invalid_value("spec.clusterIPs", cluster_ips, detail))
+    errors += address_errors
+    if len(cluster_ips) > 2:
+        errors.append(invalid_value("spec.clusterIPs", cluster_ips, "may only hold up to 2 values"))
+    return errors if address_errors or "None" in cluster_ips else errors + _validate_ip_families(cluster_ips, families)
 
 
-def _stacks(addresses: list[str], families: list[str]) -> list[FieldError]:
+def _validate_ip_families(addresses: list[str], families: list[str]) -> list[FieldError]:
     """Validate that the ClusterIPs are well-formed, one per family, and in the order of ``ipFamilies``."""
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     versions = [f"IPv{ipaddress.ip_address(a).version}" for a in addresses]
     if len(versions) > 1 and len(set(versions)) < 2:
         detail = "may specify no more than one IP for each IP family"
-        found.append(invalid_value("spec.clusterIPs", addresses, detail))
+        errors.append(invalid_value("spec.clusterIPs", addresses, detail))
     for i, (version, family) in enumerate(zip(versions, families, strict=False)):
         if family in ("IPv4", "IPv6") and version != family:
             detail = f"expected an {family} value as indicated by `ipFamilies[{i}]`"
-            found.append(invalid_value(f"spec.clusterIPs[{i}]", addresses[i], detail))
-    return found
+            errors.append(invalid_value(f"spec.clusterIPs[{i}]", addresses[i], detail))
+    return errors
 
 
-def _source_ranges(kind: str, obj: Object) -> list[FieldError]:
+def _validate_source_ranges(kind: str, obj: Object) -> list[FieldError]:
     ranges = obj["spec"].get("loadBalancerSourceRanges")
     annotation = (obj["metadata"].get("annotations") or {}).get(_SOURCE_RANGES)
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if not ranges and annotation is None:
-        return found
+        return errors
     path = "spec.LoadBalancerSourceRanges" if ranges else f"metadata.annotations[{_SOURCE_RANGES}]"
     if kind != "LoadBalancer":
-        found.append(forbidden_field(path, _BALANCER_ONLY))
+        errors.append(forbidden_field(path, _BALANCER_ONLY))
     if ranges:
         for i, source in enumerate(ranges):
-            found += validate_cidr(source.strip(), f"{path}[{i}]")
+            errors += validate_cidr(source.strip(), f"{path}[{i}]")
     elif annotation and annotation.strip():
         for source in annotation.split(","):
-            found += validate_cidr(source.strip(), path)
-    return found
+            errors += validate_cidr(source.strip(), path)
+    return errors
 
 
-def _balancer_fields(kind: str, spec: Object) -> list[FieldError]:
-    found: list[FieldError] = []
-    balancer = kind == "LoadBalancer"
-    if balancer == ("allocateLoadBalancerNodePorts" not in spec):
-        if balancer:
-            found.append(required("allocateLoadBalancerNodePorts"))
-        else:
-            found.append(forbidden_field("spec.allocateLoadBalancerNodePorts", _BALANCER_ONLY))
+def _validate_balancer_fields(kind: str, spec: Object) -> list[FieldError]:
+    errors: list[FieldError] = []
+    is_balancer = kind == "LoadBalancer"
+    if is_balancer and "allocateLoadBalancerNodePorts" not in spec:
+        errors.append(required("allocateLoadBalancerNodePorts"))
+    if not is_balancer and "allocateLoadBalancerNodePorts" in spec:
+        errors.append(forbidden_field("spec.allocateLoadBalancerNodePorts", _BALANCER_ONLY))
     if "loadBalancerClass" in spec:
         name = spec["loadBalancerClass"]
-        if not balancer:
-            found.append(forbidden_field("spec.loadBalancerClass", _BALANCER_ONLY))
+        if not is_balancer:
+            errors.append(forbidden_field("spec.loadBalancerClass", _BALANCER_ONLY))
         else:
-            found += [invalid_value("spec.loadBalancerClass", name, p) for p in names.qualified_name(name)]
-    return found
+            errors += [invalid_value("spec.loadBalancerClass", name, problem) for problem in names.qualified_name(name)]
+    return errors
 
 
 _DISTRIBUTION = Table(Field("trafficDistribution", choices=("PreferClose", "PreferSameZone", "PreferSameNode")))
 
 
-def _traffic_policies(kind: str, spec: Object) -> list[FieldError]:
-    found: list[FieldError] = []
+def _validate_traffic_policies(kind: str, spec: Object) -> list[FieldError]:
+    errors: list[FieldError] = []
     policy = spec.get("externalTrafficPolicy", "")
     port = spec.get("healthCheckNodePort", 0)
     if externally_accessible(spec):
         if not policy:
-            found.append(required("spec.externalTrafficPolicy"))
+            errors.append(required("spec.externalTrafficPolicy"))
         elif policy not in ("Cluster", "Local"):
-            found.append(not_supported("spec.externalTrafficPolicy", policy, ("Cluster", "Local")))
+            errors.append(not_supported("spec.externalTrafficPolicy", policy, ("Cluster", "Local")))
     elif policy:
         detail = "may only be set for externally-accessible services"
-        found.append(invalid_value("spec.externalTrafficPolicy", policy, detail))
+        errors.append(invalid_value("spec.externalTrafficPolicy", policy, detail))
     if port and not wants_health_check_port(spec):
         detail = "may only be set when `type` is 'LoadBalancer' and `externalTrafficPolicy` is 'Local'"
-        found.append(invalid_value("spec.healthCheckNodePort", port, detail))
+        errors.append(invalid_value("spec.healthCheckNodePort", port, detail))
     elif port:  # otherwise it is allocated later
-        found += [invalid_value("spec.healthCheckNodePort", port, p) for p in names.port_number(port)]
-    inner = spec.get("internalTrafficPolicy")
-    if inner is None:
+        errors += [invalid_value("spec.healthCheckNodePort", port, problem) for problem in names.port_number(port)]
+    internal_policy = spec.get("internalTrafficPolicy")
+    if internal_policy is None:
         if kind in ("ClusterIP", "LoadBalancer", "NodePort"):
-            found.append(required("spec.internalTrafficPolicy"))
-    elif inner not in ("Cluster", "Local"):
-        found.append(not_supported("spec.internalTrafficPolicy", inner, ("Cluster", "Local")))
-    return found + _DISTRIBUTION(spec, "spec")
+            errors.append(required("spec.internalTrafficPolicy"))
+    elif internal_policy not in ("Cluster", "Local"):
+        errors.append(not_supported("spec.internalTrafficPolicy", internal_policy, ("Cluster", "Local")))
+    return errors + _DISTRIBUTION(spec, "spec")
 
 
 # --- updates ----------------------------------------------------------------------------------------------------
 
 
-def validate_update(spec: Object, before: Object) -> list[FieldError]:
+def validate_update(spec: Object, old_spec: Object) -> list[FieldError]:
     """Reject changes to a Service's allocated values, except when its type changes to or from ExternalName."""
-    found: list[FieldError] = []
-    if "ExternalName" not in (spec.get("type"), before.get("type")):
-        if not (is_headless(spec) and is_headless(before)):
-            found += _kept(spec, before, "clusterIPs", "clusterIP")
-        if not is_headless(spec) and not is_headless(before):
-            found += _kept(spec, before, "ipFamilies", "ipFamily")
-    if spec.get("type") == before.get("type") == "LoadBalancer":
-        wanted = spec.get("loadBalancerClass")
-        if wanted != before.get("loadBalancerClass"):
-            found.append(invalid_value("spec.loadBalancerClass", wanted, _SET_ONCE))
-    checked = wants_health_check_port(spec) and wants_health_check_port(before)
-    if checked and spec.get("healthCheckNodePort", 0) != before.get("healthCheckNodePort", 0):
-        found.append(forbidden_field("spec.healthCheckNodePort", "field is immutable"))
-    return found
+    errors: list[FieldError] = []
+    if "ExternalName" not in (spec.get("type"), old_spec.get("type")):
+        if not (is_headless(spec) and is_headless(old_spec)):
+            errors += _validate_set_once(spec, old_spec, "clusterIPs", "clusterIP")
+        if not is_headless(spec) and not is_headless(old_spec):
+            errors += _validate_set_once(spec, old_spec, "ipFamilies", "ipFamily")
+    if spec.get("type") == old_spec.get("type") == "LoadBalancer":
+        balancer_class = spec.get("loadBalancerClass")
+        if balancer_class != old_spec.get("loadBalancerClass"):
+            errors.append(invalid_value("spec.loadBalancerClass", balancer_class, _SET_ONCE))
+    keeps_health_check = wants_health_check_port(spec) and wants_health_check_port(old_spec)
+    if keeps_health_check and spec.get("healthCheckNodePort", 0) != old_spec.get("healthCheckNodePort", 0):
+        errors.append(forbidden_field("spec.healthCheckNodePort", "field is immutable"))
+    return errors
 
 
-def _kept(spec: Object, before: Object, field: str, one: str) -> list[FieldError]:
-    had = before.get(field) or []
-    many = spec.get(field) or []
+def _validate_set_once(spec: Object, old_spec: Object, field: str, singular: str) -> list[FieldError]:
+    """Validate an update of ``clusterIPs`` or ``ipFamilies``: only the second entry may be added or removed."""
+    old_values = old_spec.get(field) or []
+    values = spec.get(field) or []
     path = f"spec.{field}"
-    shown = many or None
-    if len(had) == len(many):
-        changed = [i for i, old in enumerate(had) if old != many[i]]
-        return [invalid_value(f"{path}[{i}]", shown, _SET_ONCE) for i in changed]
-    found: list[FieldError] = []
-    if had and not many:
-        found.append(invalid_value(f"{path}[0]", shown, f"primary {one} can not be unset"))
-    elif had and many[0] != had[0]:
-        found.append(invalid_value(f"{path}[0]", shown, _SET_ONCE))
-    if len(had) > len(many) == 1 and spec.get("ipFamilyPolicy") != "SingleStack":
-        detail = f"must be set to 'SingleStack' when releasing the secondary {one}"
-        found.append(invalid_value("spec.ipFamilyPolicy", spec.get("ipFamilyPolicy"), detail))
-    return found
+    bad_value = values or None
+    if len(old_values) == len(values):
+        changed = [i for i, old in enumerate(old_values) if old != values[i]]
+        return [invalid_value(f"{path}[{i}]", bad_value, _SET_ONCE) for i in changed]
+    errors: list[FieldError] = []
+    if old_values and not values:
+        errors.append(invalid_value(f"{path}[0]", bad_value, f"primary {singular} can not be unset"))
+    elif old_values and values[0] != old_values[0]:
+        errors.append(invalid_value(f"{path}[0]", bad_value, _SET_ONCE))
+    if len(old_values) > len(values) == 1 and spec.get("ipFamilyPolicy") != "SingleStack":
+        detail = f"must be set to 'SingleStack' when releasing the secondary {singular}"
+        errors.append(invalid_value("spec.ipFamilyPolicy", spec.get("ipFamilyPolicy"), detail))
+    return errors
 
 
 # --- status -----------------------------------------------------------------------------------------------------
@@ -341,30 +350,33 @@ def _kept(spec: Object, before: Object, field: str, one: str) -> list[FieldError
 
 def validate_balancer(status: Object, spec: Object) -> list[FieldError]:
     path = "status.loadBalancer.ingress"
-    points = status.get("ingress") or ()
-    if points and spec.get("type") != "LoadBalancer":
+    entries = status.get("ingress") or ()
+    if entries and spec.get("type") != "LoadBalancer":
         return [forbidden_field(path, "may only be used when `spec.type` is 'LoadBalancer'")]
-    found: list[FieldError] = []
-    for i, point in enumerate(points):
-        where = f"{path}[{i}]"
-        ip = point.get("ip")
-        mode = point.get("ipMode")
+    errors: list[FieldError] = []
+    for i, entry in enumerate(entries):
+        item_path = f"{path}[{i}]"
+        ip = entry.get("ip")
+        mode = entry.get("ipMode")
         if ip:
-            found += validate_ip(ip, f"{where}.ip")
+            errors += validate_ip(ip, f"{item_path}.ip")
         if mode is None:
             if ip:
-                found.append(required(f"{where}.ipMode", "must be specified when `ip` is set"))
+                errors.append(required(f"{item_path}.ipMode", "must be specified when `ip` is set"))
         elif not ip:
-            found.append(forbidden_field(f"{where}.ipMode", "may not be specified when `ip` is not set"))
+            errors.append(forbidden_field(f"{item_path}.ipMode", "may not be specified when `ip` is not set"))
         elif mode not in ("Proxy", "VIP"):
-            found.append(not_supported(f"{where}.ipMode", mode, ("Proxy", "VIP")))
-        found += validate_host(point.get("hostname", ""), f"{where}.hostname")
-    return found
+            errors.append(not_supported(f"{item_path}.ipMode", mode, ("Proxy", "VIP")))
+        errors += validate_host(entry.get("hostname", ""), f"{item_path}.hostname")
+    return errors
 
 
 def validate_host(host: str, path: str) -> list[FieldError]:
     """Validate a load balancer's host name, if it has one."""
     if not host:
         return []
-    found = [invalid_value(path, host, p) for p in names.dns1123_subdomain(host)]
-    return found if validate_ip(host, path) else [*found, invalid_value(path, host, NOT_AN_ADDRESS)]
+    errors = [invalid_value(path, host, problem) for problem in names.dns1123_subdomain(host)]
+    is_ip = not validate_ip(host, path)
+    if is_ip:
+        errors.append(invalid_value(path, host, NOT_AN_ADDRESS))
+    return errors

@@ -32,7 +32,13 @@ from minik8s.apiserver.registry.kinds.pvc_rules import (
 )
 from minik8s.apiserver.registry.kinds.scheduling_rules import validate_node_selector
 from minik8s.apiserver.registry.kinds.storage_class_rules import validate_parameters, validate_topologies
-from minik8s.apiserver.registry.kinds.volumes import ONE_TYPE, SOURCES, csi_driver_name, no_backsteps, validate_source
+from minik8s.apiserver.registry.kinds.volumes import (
+    ONE_TYPE,
+    SOURCES,
+    validate_csi_driver_name,
+    validate_no_backsteps,
+    validate_source,
+)
 from minik8s.apiserver.registry.objectmeta import IMMUTABLE, keep_for_status
 from minik8s.apiserver.registry.rules import Field, Table, unchanged
 from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
@@ -62,16 +68,16 @@ def _modes_cell(modes: Sequence[str]) -> str:
     return ",".join(short for mode, short in _SHORT_MODES if mode in modes)
 
 
-def _phase(obj: Object, now: float) -> str:
+def _phase_cell(obj: Object, now: float) -> str:
     return "Terminating" if obj["metadata"].get("deletionTimestamp") else (obj.get("status") or {}).get("phase", "")
 
 
-def _class(obj: Object, now: float) -> str:
+def _class_cell(obj: Object, now: float) -> str:
     annotated = (obj["metadata"].get("annotations") or {}).get(_CLASS_ANNOTATION)
     return annotated if annotated is not None else (obj.get("spec") or {}).get("storageClassName", "")
 
 
-def _claim(claim: Object) -> str:
+def _claim_cell(claim: Object) -> str:
     return f"{claim.get('namespace', '')}/{claim.get('name', '')}" if claim else ""
 
 
@@ -86,16 +92,19 @@ class PersistentVolumeClaimStrategy(Strategy):
     has_status = True
     columns = (
         NAME,
-        Column("Status", _phase, description="The claim's phase."),
+        Column("Status", _phase_cell, description="The claim's phase."),
         Column("Volume", at("spec.volumeName"), description="The bound PersistentVolume."),
         Column("Capacity", _if_bound(at("status.capacity.storage", "0")), description="The size of the bound volume."),
-        Column("Access Modes", _if_bound(at("status.accessModes", (), _modes_cell)),
-               description="The access modes of the bound volume."),
-        Column("StorageClass", _class, description="The name of the StorageClass."),
+        Column(
+            "Access Modes",
+            _if_bound(at("status.accessModes", (), _modes_cell)),
+            description="The access modes of the bound volume.",
+        ),
+        Column("StorageClass", _class_cell, description="The name of the StorageClass."),
         _ATTRIBUTES_CLASS,
         AGE,
         _VOLUME_MODE,
-    )  # fmt: skip
+    )
 
     def default(self, obj: Object) -> None:
         obj.setdefault("spec", {}).setdefault("volumeMode", "Filesystem")
@@ -124,44 +133,48 @@ class PersistentVolumeClaimStrategy(Strategy):
         - Once the claim is bound, its storage request and ``volumeAttributesClassName`` may change.
         """
         spec = dict(new["spec"])
-        before = dict(old["spec"])
-        if spec != before:
-            normalize_data_sources(before)  # an older server may have stored it without this defaulting
-        found = _class_annotation_is_kept(new, old)
-        if not before.get("volumeName") and "volumeName" in spec:
+        old_spec = dict(old["spec"])
+        if spec != old_spec:
+            normalize_data_sources(old_spec)  # an older server may have stored it without this defaulting
+        errors = _validate_class_annotation_update(new, old)
+        if not old_spec.get("volumeName") and "volumeName" in spec:
             spec.pop("volumeName")
-        if "storageClassName" not in before:
+        if "storageClassName" not in old_spec:
             spec.pop("storageClassName", None)
-        wanted = _storage(spec)
-        had = _storage(before)
+        size = _requested_storage(spec)
+        old_size = _requested_storage(old_spec)
         status = old.get("status") or {}
-        if status.get("phase") == "Bound" and wanted is not None:
-            spec["resources"] = _with_storage(spec["resources"], had)
-            for each in (spec, before):
-                each.pop("volumeAttributesClassName", None)
-        if spec != before:
-            detail = "spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims"
-            found.append(forbidden_field("spec", f"{detail}\n{diff(before, spec, 'spec')}"))
-        if had and quantity.compare(wanted or "0", had) < 0:
+        if status.get("phase") == "Bound" and size is not None:
+            spec["resources"] = _with_storage(spec["resources"], old_size)
+            spec.pop("volumeAttributesClassName", None)
+            old_spec.pop("volumeAttributesClassName", None)
+        if spec != old_spec:
+            detail = (
+                "spec is immutable after creation except resources.requests "
+                "and volumeAttributesClassName for bound claims"
+            )
+            errors.append(forbidden_field("spec", f"{detail}\n{diff(old_spec, spec, 'spec')}"))
+        if old_size and quantity.compare(size or "0", old_size) < 0:
             # A failed expansion may be reduced, down to the current capacity.
-            there = (status.get("capacity") or {}).get("storage", "0")
-            if quantity.compare(wanted or "0", there) <= 0:
+            capacity = (status.get("capacity") or {}).get("storage", "0")
+            if quantity.compare(size or "0", capacity) <= 0:
                 detail = "field can not be less than status.capacity"
-                found.append(forbidden_field("spec.resources.requests.storage", detail))
-        return found + unchanged(new["spec"], before, "", "volumeMode")
+                errors.append(forbidden_field("spec.resources.requests.storage", detail))
+        return errors + unchanged(new["spec"], old_spec, "", "volumeMode")
 
 
-def _storage(spec: Object) -> str | None:
+def _requested_storage(spec: Object) -> str | None:
     return ((spec.get("resources") or {}).get("requests") or {}).get("storage")
 
 
-def _class_annotation_is_kept(new: Object, old: Object) -> list[FieldError]:
-    """Reject changes to the legacy storage class annotation, except its replacement by an equal ``storageClassName``."""
-    now, before = ((o["metadata"].get("annotations") or {}).get(_CLASS_ANNOTATION, "") for o in (new, old))
-    moved = before and "storageClassName" not in old["spec"] and new["spec"].get("storageClassName") == before
-    if now == before or (moved and not now):
+def _validate_class_annotation_update(new: Object, old: Object) -> list[FieldError]:
+    """Reject changes to the legacy storage class annotation, unless an equal ``storageClassName`` replaces it."""
+    name = (new["metadata"].get("annotations") or {}).get(_CLASS_ANNOTATION, "")
+    old_name = (old["metadata"].get("annotations") or {}).get(_CLASS_ANNOTATION, "")
+    moved_to_spec = "storageClassName" not in old["spec"] and new["spec"].get("storageClassName") == old_name
+    if name == old_name or (moved_to_spec and not name):
         return []
-    return [invalid_value(f"metadata.annotations.{_CLASS_ANNOTATION}", now, IMMUTABLE)]
+    return [invalid_value(f"metadata.annotations.{_CLASS_ANNOTATION}", name, IMMUTABLE)]
 
 
 def _with_storage(resources: Object, amount: str | None) -> Object:
@@ -171,7 +184,7 @@ def _with_storage(resources: Object, amount: str | None) -> Object:
 # --- PersistentVolume -------------------------------------------------------------------------------------------
 
 _VOLUME_SOURCES = (*SOURCES, "local")
-_BOOKKEEPING = frozenset(
+_NON_SOURCE_FIELDS = frozenset(
     (
         "capacity", "accessModes", "claimRef", "persistentVolumeReclaimPolicy", "storageClassName", "mountOptions",
         "volumeMode", "nodeAffinity", "volumeAttributesClassName",
@@ -179,22 +192,22 @@ _BOOKKEEPING = frozenset(
 )  # fmt: skip
 
 
-def _volume_source(spec: Object) -> list[FieldError]:
-    given = [s for s in _VOLUME_SOURCES if s in spec]
-    if not given:
+def _validate_volume_source(spec: Object) -> list[FieldError]:
+    kinds = [other for other in _VOLUME_SOURCES if other in spec]
+    if not kinds:
         return [required("spec", "must specify a volume type")]
-    kind = given[0]
-    source = spec[given[0]]
+    kind = kinds[0]
+    source = spec[kind]
     if kind == "csi":
-        found = _CSI(source, "spec.csi")
+        errors = _CSI(source, "spec.csi")
     elif kind == "local":
         path = source.get("path", "")
-        found = no_backsteps(path, "spec.local.path") if path else [required("spec.local.path")]
+        errors = validate_no_backsteps(path, "spec.local.path") if path else [required("spec.local.path")]
         if "nodeAffinity" not in spec:
-            found.append(required("spec.nodeAffinity", "Local volume requires node affinity"))
+            errors.append(required("spec.nodeAffinity", "Local volume requires node affinity"))
     else:
-        found = validate_source(kind, source, "spec")
-    return found + [forbidden_field(f"spec.{s}", ONE_TYPE) for s in given[1:]]
+        errors = validate_source(kind, source, "spec")
+    return errors + [forbidden_field(f"spec.{other}", ONE_TYPE) for other in kinds[1:]]
 
 
 _SECRET = Table(
@@ -202,7 +215,7 @@ _SECRET = Table(
     Field("namespace", need=True, form=names.dns1123_label),
 )
 _CSI = Table(
-    Field("driver", rule=csi_driver_name, unset=""),
+    Field("driver", rule=validate_csi_driver_name, unset=""),
     Field("volumeHandle", need=True),
     *(
         Field(f"{verb}SecretRef", rule=_SECRET)
@@ -211,10 +224,10 @@ _CSI = Table(
 )
 
 
-def _without_late_secret(spec: Object, before: Object) -> Object:
+def _without_added_expand_secret(spec: Object, old_spec: Object) -> Object:
     """Return the spec without a newly added ``controllerExpandSecretRef``, which may be set after creation."""
     field = "controllerExpandSecretRef"
-    if field not in (spec.get("csi") or {}) or "csi" not in before or field in before["csi"]:
+    if field not in (spec.get("csi") or {}) or "csi" not in old_spec or field in old_spec["csi"]:
         return spec
     return {**spec, "csi": {k: v for k, v in spec["csi"].items() if k != field}}
 
@@ -230,16 +243,19 @@ class PersistentVolumeStrategy(Strategy):
         NAME,
         Column("Capacity", at("spec.capacity.storage", "0"), description="The size of the volume."),
         Column("Access Modes", at("spec.accessModes", (), _modes_cell), description="How the volume can be mounted."),
-        Column("Reclaim Policy", at("spec.persistentVolumeReclaimPolicy"),
-               description="What happens to the volume after its claim is deleted."),
-        Column("Status", _phase, description="The volume's phase."),
-        Column("Claim", at("spec.claimRef", {}, _claim), description="The bound claim."),
-        Column("StorageClass", _class, description="The name of the StorageClass."),
+        Column(
+            "Reclaim Policy",
+            at("spec.persistentVolumeReclaimPolicy"),
+            description="What happens to the volume after its claim is deleted.",
+        ),
+        Column("Status", _phase_cell, description="The volume's phase."),
+        Column("Claim", at("spec.claimRef", {}, _claim_cell), description="The bound claim."),
+        Column("StorageClass", _class_cell, description="The name of the StorageClass."),
         _ATTRIBUTES_CLASS,
         Column("Reason", at("status.reason"), description="A short code for a failure."),
         AGE,
         _VOLUME_MODE,
-    )  # fmt: skip
+    )
 
     def default(self, obj: Object) -> None:
         spec = obj.setdefault("spec", {})
@@ -259,57 +275,63 @@ class PersistentVolumeStrategy(Strategy):
         """Set ``lastPhaseTransitionTime`` when the phase changes, unless the client did."""
         super().prepare_for_status_update(new, old)
         status = new["status"]
-        before = old["status"]
+        old_status = old["status"]
         field = "lastPhaseTransitionTime"
-        if status["phase"] != before["phase"] and status.get(field) in (None, before.get(field)):
+        if status["phase"] != old_status["phase"] and status.get(field) in (None, old_status.get(field)):
             status[field] = now_rfc3339()
-        elif field in before:
-            status.setdefault(field, before[field])
+        elif field in old_status:
+            status.setdefault(field, old_status[field])
 
     def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
-        field = "persistentVolumeReclaimPolicy"
-        why = "The Recycle reclaim policy is deprecated. Instead, the recommended approach is to use dynamic provisioning."
-        return [f"spec.{field}: {why}"] if obj["spec"].get(field) == "Recycle" else []
+        if obj["spec"].get("persistentVolumeReclaimPolicy") != "Recycle":
+            return []
+        return [
+            "spec.persistentVolumeReclaimPolicy: The Recycle reclaim policy is deprecated. "
+            "Instead, the recommended approach is to use dynamic provisioning."
+        ]
 
     def rules(self, obj: Object) -> list[FieldError]:
         spec = obj["spec"]
-        found = [] if spec.get("accessModes") else [required("spec.accessModes")]
-        found += validate_access_modes(spec.get("accessModes"), "spec.accessModes")
+        errors = [] if spec.get("accessModes") else [required("spec.accessModes")]
+        errors += validate_access_modes(spec.get("accessModes"), "spec.accessModes")
         capacity = spec.get("capacity") or {}
         if not capacity:
-            found.append(required("spec.capacity"))
+            errors.append(required("spec.capacity"))
         if set(capacity) != {"storage"}:
-            found.append(not_supported("spec.capacity", capacity or None, ("storage",)))
+            errors.append(not_supported("spec.capacity", capacity or None, ("storage",)))
         for name, amount in capacity.items():
             if quantity.parse(amount).sign <= 0:
-                found.append(invalid_value(f"spec.capacity[{name}]", amount, "must be greater than zero"))
-        found += _RECLAIM(spec, "spec")
+                errors.append(invalid_value(f"spec.capacity[{name}]", amount, "must be greater than zero"))
+        errors += _RECLAIM(spec, "spec")
         if "nodeAffinity" in spec:
             if "required" in spec["nodeAffinity"]:
-                found += validate_node_selector(spec["nodeAffinity"]["required"], "spec.nodeAffinity.required")
+                errors += validate_node_selector(spec["nodeAffinity"]["required"], "spec.nodeAffinity.required")
             else:
-                found.append(required("spec.nodeAffinity.required", "must specify required node constraints"))
-        found += _volume_source(spec)
+                errors.append(required("spec.nodeAffinity.required", "must specify required node constraints"))
+        errors += _validate_volume_source(spec)
         if (spec.get("hostPath") or {}).get("path") == "/" and spec["persistentVolumeReclaimPolicy"] == "Recycle":
             detail = "may not be 'recycle' for a hostPath mount of '/'"
-            found.append(forbidden_field("spec.persistentVolumeReclaimPolicy", detail))
+            errors.append(forbidden_field("spec.persistentVolumeReclaimPolicy", detail))
         if name := spec.get("storageClassName"):
-            found += [invalid_value("spec.storageClassName", name, p) for p in names.dns1123_subdomain(name)]
+            for problem in names.dns1123_subdomain(name):
+                errors.append(invalid_value("spec.storageClassName", name, problem))
         if spec.get("volumeMode", "Filesystem") not in VOLUME_MODES:
-            found.append(not_supported("spec.volumeMode", spec["volumeMode"], VOLUME_MODES))
-        return found
+            errors.append(not_supported("spec.volumeMode", spec["volumeMode"], VOLUME_MODES))
+        return errors
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
         spec = new["spec"]
-        before = old["spec"]
-        found: list[FieldError] = []
-        sources = (spec.keys() | before.keys()) - _BOOKKEEPING
-        now, then = ({f: s[f] for f in sources if f in s} for s in (_without_late_secret(spec, before), before))
-        if now != then:
-            detail = f"spec.persistentvolumesource is immutable after creation\n{diff(then, now, 'spec')}"
-            found.append(forbidden_field("spec.persistentvolumesource", detail))
-        fields = ("volumeMode", "nodeAffinity") if "nodeAffinity" in before else ("volumeMode",)
-        return found + unchanged(spec, before, "", *fields)
+        old_spec = old["spec"]
+        errors: list[FieldError] = []
+        source_fields = (spec.keys() | old_spec.keys()) - _NON_SOURCE_FIELDS
+        comparable = _without_added_expand_secret(spec, old_spec)
+        source = {field: comparable[field] for field in source_fields if field in comparable}
+        old_source = {field: old_spec[field] for field in source_fields if field in old_spec}
+        if source != old_source:
+            detail = f"spec.persistentvolumesource is immutable after creation\n{diff(old_source, source, 'spec')}"
+            errors.append(forbidden_field("spec.persistentvolumesource", detail))
+        fields = ("volumeMode", "nodeAffinity") if "nodeAffinity" in old_spec else ("volumeMode",)
+        return errors + unchanged(spec, old_spec, "", *fields)
 
     def check_field_label(self, label: str) -> str:
         return "metadata.name" if label == "name" else super().check_field_label(label)
@@ -318,63 +340,68 @@ class PersistentVolumeStrategy(Strategy):
 # --- StorageClass and friends -----------------------------------------------------------------------------------
 
 
-def _provisioner(name: str) -> list[str]:
+def _provisioner_problems(name: str) -> list[str]:
     return names.qualified_name(name.lower())
 
 
-def _marked_name(obj: Object, now: float) -> str:
+def _name_cell(obj: Object, now: float) -> str:
     annotations = obj["metadata"].get("annotations") or {}
-    return obj["metadata"].get("name", "") + (
-        " (default)" if any(annotations.get(a) == "true" for a in _DEFAULT_CLASS) else ""
-    )
+    is_default = any(annotations.get(key) == "true" for key in _DEFAULT_CLASS)
+    return obj["metadata"].get("name", "") + (" (default)" if is_default else "")
 
 
 class StorageClassStrategy(Strategy):
     table = Table(
-        Field("provisioner", need=True, form=_provisioner),
+        Field("provisioner", need=True, form=_provisioner_problems),
         Field("parameters", rule=validate_parameters),
         Field("reclaimPolicy", choices=("Delete", "Retain")),
         Field("volumeBindingMode", choices=("Immediate", "WaitForFirstConsumer")),
         Field("allowedTopologies", rule=validate_topologies),
     )
     columns = (
-        NAME._replace(cell=_marked_name),
+        NAME._replace(cell=_name_cell),
         Column("Provisioner", at("provisioner"), description="The provisioner that creates volumes."),
-        Column("ReclaimPolicy", lambda obj, now: obj.get("reclaimPolicy", "Delete"),
-               description="The reclaim policy of new volumes."),
-        Column("VolumeBindingMode", lambda obj, now: obj.get("volumeBindingMode", "Immediate"),
-               description="Whether binding waits for a pod."),
+        Column(
+            "ReclaimPolicy",
+            lambda obj, now: obj.get("reclaimPolicy", "Delete"),
+            description="The reclaim policy of new volumes.",
+        ),
+        Column(
+            "VolumeBindingMode",
+            lambda obj, now: obj.get("volumeBindingMode", "Immediate"),
+            description="Whether binding waits for a pod.",
+        ),
         Column("AllowVolumeExpansion", at("allowVolumeExpansion", False), description="Whether claims can grow."),
         AGE,
-    )  # fmt: skip
+    )
 
     def default(self, obj: Object) -> None:
         obj.setdefault("reclaimPolicy", "Delete")
         obj.setdefault("volumeBindingMode", "Immediate")
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
-        found = [
+        errors = [
             forbidden_field(f, f"updates to {f} are forbidden.")
             for f in ("parameters", "provisioner", "reclaimPolicy")
             if new.get(f) != old.get(f)
         ]
-        return found + unchanged(new, old, "", "volumeBindingMode")
+        return errors + unchanged(new, old, "", "volumeBindingMode")
 
 
 class VolumeAttributesClassStrategy(Strategy):
     table = Table(
-        Field("driverName", need=True, form=_provisioner),
+        Field("driverName", need=True, form=_provisioner_problems),
         Field("parameters", need="must contain at least one key/value pair", rule=validate_parameters),
     )
     columns = (
         NAME,
         Column("DriverName", at("driverName"), description="The CSI driver that applies the attributes."),
         AGE,
-    )  # fmt: skip
+    )
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
         changed = (f for f in ("driverName", "parameters") if new.get(f) != old.get(f))
-        return [forbidden_field(f, f"updates to {f} are forbidden.") for f in changed]
+        return [forbidden_field(field, f"updates to {field} are forbidden.") for field in changed]
 
 
 class VolumeAttachmentStrategy(Strategy):
@@ -387,7 +414,7 @@ class VolumeAttachmentStrategy(Strategy):
         Column("Node", at("spec.nodeName"), description="The node to attach it to."),
         Column("Attached", at("status.attached", False), "boolean", description="Whether the volume is attached."),
         AGE,
-    )  # fmt: skip
+    )
 
     def prepare_for_create(self, obj: Object) -> None:
         obj["status"] = {"attached": False}
@@ -409,7 +436,7 @@ class VolumeAttachmentStrategy(Strategy):
         return validate_attachment(new)
 
 
-def _audiences(tokens: Sequence[Object]) -> str:
+def _audiences_cell(tokens: Sequence[Object]) -> str:
     return ",".join(t.get("audience", "") for t in tokens) or "<unset>"
 
 
@@ -417,18 +444,42 @@ class CSIDriverStrategy(Strategy):
     allow_unconditional_update = False
     columns = (
         NAME,
-        Column("AttachRequired", at("spec", {}, lambda spec: spec.get("attachRequired", True)), "boolean",
-               description="Whether volumes are attached before mounting."),
-        Column("PodInfoOnMount", at("spec.podInfoOnMount", False), "boolean",
-               description="Whether the driver gets pod details when mounting."),
-        Column("StorageCapacity", at("spec.storageCapacity", False), "boolean",
-               description="Whether the scheduler considers the driver's capacity."),
-        Column("TokenRequests", at("spec.tokenRequests", (), _audiences), description="The audiences of the tokens passed to the driver."),
-        Column("RequiresRepublish", at("spec.requiresRepublish", False), "boolean",
-               description="Whether mounted volumes are published again periodically."),
-        Column("Modes", at("spec.volumeLifecycleModes", ("<none>",), ",".join), description="The supported volume lifecycles."),
+        Column(
+            "AttachRequired",
+            at("spec", {}, lambda spec: spec.get("attachRequired", True)),
+            "boolean",
+            description="Whether volumes are attached before mounting.",
+        ),
+        Column(
+            "PodInfoOnMount",
+            at("spec.podInfoOnMount", False),
+            "boolean",
+            description="Whether the driver gets pod details when mounting.",
+        ),
+        Column(
+            "StorageCapacity",
+            at("spec.storageCapacity", False),
+            "boolean",
+            description="Whether the scheduler considers the driver's capacity.",
+        ),
+        Column(
+            "TokenRequests",
+            at("spec.tokenRequests", (), _audiences_cell),
+            description="The audiences of the tokens passed to the driver.",
+        ),
+        Column(
+            "RequiresRepublish",
+            at("spec.requiresRepublish", False),
+            "boolean",
+            description="Whether mounted volumes are published again periodically.",
+        ),
+        Column(
+            "Modes",
+            at("spec.volumeLifecycleModes", ("<none>",), ",".join),
+            description="The supported volume lifecycles.",
+        ),
         AGE,
-    )  # fmt: skip
+    )
 
     def default(self, obj: Object) -> None:
         spec = obj.setdefault("spec", {})
@@ -463,14 +514,15 @@ class CSINodeStrategy(Strategy):
         NAME,
         Column("Drivers", at("spec.drivers", (), len), "integer", description="The number of CSI drivers on the node."),
         AGE,
-    )  # fmt: skip
+    )
 
     def rules(self, obj: Object) -> list[FieldError]:
         return validate_csi_node((obj.get("spec") or {}).get("drivers") or [], "spec.drivers")
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
-        drivers, before = ((o.get("spec") or {}).get("drivers") or [] for o in (new, old))
-        return validate_csi_node_update(drivers, before, "spec.drivers")
+        drivers = (new.get("spec") or {}).get("drivers") or []
+        old_drivers = (old.get("spec") or {}).get("drivers") or []
+        return validate_csi_node_update(drivers, old_drivers, "spec.drivers")
 
 
 class StorageCapacityStrategy(Strategy):
@@ -479,7 +531,7 @@ class StorageCapacityStrategy(Strategy):
         NAME,
         Column("StorageClassName", at("storageClassName"), description="The StorageClass that the capacity is for."),
         Column("Capacity", at("capacity"), description="The free capacity."),
-    )  # fmt: skip
+    )
 
     def rules(self, obj: Object) -> list[FieldError]:
         return validate_capacity(obj)

@@ -12,32 +12,33 @@ _MAX_PARAMETERS_SIZE = 256 * 1024
 def validate_parameters(parameters: Object, path: str) -> list[FieldError]:
     if len(parameters) > _MAX_PARAMETERS:
         return [too_long(path, _MAX_PARAMETERS)]
-    found = [invalid_value(path, key, "field can not be empty.") for key in parameters if not key]
+    errors = [invalid_value(path, key, "field can not be empty.") for key in parameters if not key]
     if sum(len(k) + len(v) for k, v in parameters.items()) > _MAX_PARAMETERS_SIZE:
-        found.append(too_long(path, _MAX_PARAMETERS_SIZE))
-    return found
+        errors.append(too_long(path, _MAX_PARAMETERS_SIZE))
+    return errors
 
 
 def validate_topologies(terms: list[Object], path: str) -> list[FieldError]:
     """Validate ``allowedTopologies``, in which each expression is a label key with a list of values."""
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     seen: set[frozenset[tuple[str, frozenset[str]]]] = set()
     for i, term in enumerate(terms):
-        where = f"{path}[{i}].matchLabelExpressions"
-        chosen = dict[str, frozenset[str]]()
+        field_path = f"{path}[{i}].matchLabelExpressions"
+        values_by_key = dict[str, frozenset[str]]()
         for j, expression in enumerate(term.get("matchLabelExpressions") or ()):
             key = expression.get("key", "")
             values = expression.get("values") or []
             if not values:
-                found.append(required(f"{where}[{j}].values"))
-            again = [k for k, is_again in enumerate(repeated(values)) if is_again]
-            found += [duplicate(f"{where}[{j}].values[{k}]", values[k]) for k in again]
-            found += [invalid_value(f"{where}[{j}].key", key, p) for p in names.qualified_name(key)]
-            if key in chosen:
-                found.append(duplicate(f"{where}[{j}].key", key))
-            chosen[key] = frozenset(values)
-        whole = frozenset(chosen.items())
-        if whole in seen:
-            found.append(duplicate(where, ""))
-        seen.add(whole)
-    return found
+                errors.append(required(f"{field_path}[{j}].values"))
+            for k, is_duplicate in enumerate(repeated(values)):
+                if is_duplicate:
+                    errors.append(duplicate(f"{field_path}[{j}].values[{k}]", values[k]))
+            errors += [invalid_value(f"{field_path}[{j}].key", key, problem) for problem in names.qualified_name(key)]
+            if key in values_by_key:
+                errors.append(duplicate(f"{field_path}[{j}].key", key))
+            values_by_key[key] = frozenset(values)
+        requirements = frozenset(values_by_key.items())
+        if requirements in seen:
+            errors.append(duplicate(field_path, ""))
+        seen.add(requirements)
+    return errors

@@ -45,8 +45,10 @@ def labels_cell(labels: dict[str, str] | None) -> str:
 SELECTOR = Column("Selector", at("spec.selector", None, selector_cell), description=SELECTOR_DESCRIPTION, priority=1)
 
 
-def non_negative(spec: Object, path: str, *fields: str) -> list[FieldError]:
-    return [invalid_value(f"{path}.{f}", spec[f], NON_NEGATIVE) for f in fields if (spec.get(f) or 0) < 0]
+def validate_non_negative(spec: Object, path: str, *fields: str) -> list[FieldError]:
+    return [
+        invalid_value(f"{path}.{field}", spec[field], NON_NEGATIVE) for field in fields if (spec.get(field) or 0) < 0
+    ]
 
 
 def validate_selector(spec: Object, path: str, *, what: str) -> list[FieldError]:
@@ -54,12 +56,12 @@ def validate_selector(spec: Object, path: str, *, what: str) -> list[FieldError]
     selector = spec.get("selector")
     if selector is None:
         return [required(f"{path}.selector")]
-    found = validate_label_selector(selector, f"{path}.selector")
-    if found and what == "deployment":
-        found.append(invalid_value(f"{path}.selector", selector, "invalid label selector"))
+    errors = validate_label_selector(selector, f"{path}.selector")
+    if errors and what == "deployment":
+        errors.append(invalid_value(f"{path}.selector", selector, "invalid label selector"))
     if not selector.get("matchLabels") and not selector.get("matchExpressions"):
-        found.append(invalid_value(f"{path}.selector", selector, f"empty selector is invalid for {what}"))
-    return found
+        errors.append(invalid_value(f"{path}.selector", selector, f"empty selector is invalid for {what}"))
+    return errors
 
 
 def validate_workload_template(
@@ -69,11 +71,11 @@ def validate_workload_template(
     template = spec.get("template") or {}
     selector = spec.get("selector")
     labels = (template.get("metadata") or {}).get("labels") or {}
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if not selects(selector, labels):
-        found.append(mismatch(labels, f"{path}.template.metadata.labels"))
-    found += validate(template, f"{path}.template")
-    return found + validate_long_running(template, f"{path}.template.spec", kind)
+        errors.append(selector_mismatch_error(labels, f"{path}.template.metadata.labels"))
+    errors += validate(template, f"{path}.template")
+    return errors + validate_long_running(template, f"{path}.template.spec", kind)
 
 
 def selects(selector: Object | None, labels: dict[str, str]) -> bool:
@@ -86,17 +88,17 @@ def selects(selector: Object | None, labels: dict[str, str]) -> bool:
         return True
 
 
-def mismatch(labels: dict[str, str], path: str) -> FieldError:
+def selector_mismatch_error(labels: dict[str, str], path: str) -> FieldError:
     return invalid_value(path, labels or None, MISMATCH)
 
 
 def validate_long_running(template: Object, path: str, kind: str) -> list[FieldError]:
     """Validate that the pods of a long-running workload always restart and have no deadline."""
-    found = validate_restart_policy(template, f"{path}.restartPolicy", ("Always",))
+    errors = validate_restart_policy(template, f"{path}.restartPolicy", ("Always",))
     if "activeDeadlineSeconds" in (template.get("spec") or {}):
         detail = f"activeDeadlineSeconds in {kind} is not Supported"
-        found.append(forbidden_field(f"{path}.activeDeadlineSeconds", detail))
-    return found
+        errors.append(forbidden_field(f"{path}.activeDeadlineSeconds", detail))
+    return errors
 
 
 def validate_restart_policy(template: Object, path: str, allowed: tuple[str, ...]) -> list[FieldError]:
@@ -104,7 +106,7 @@ def validate_restart_policy(template: Object, path: str, allowed: tuple[str, ...
     return [] if policy in allowed else [not_supported(path, policy, allowed)]
 
 
-def selector_is_immutable(new: Object, old: Object) -> list[FieldError]:
-    wanted = (new.get("spec") or {}).get("selector")
-    had = (old.get("spec") or {}).get("selector")
-    return [] if wanted == had else [invalid_value("spec.selector", wanted, IMMUTABLE)]
+def validate_selector_unchanged(new: Object, old: Object) -> list[FieldError]:
+    selector_value = (new.get("spec") or {}).get("selector")
+    old_value = (old.get("spec") or {}).get("selector")
+    return [] if selector_value == old_value else [invalid_value("spec.selector", selector_value, IMMUTABLE)]

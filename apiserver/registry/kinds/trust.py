@@ -4,7 +4,11 @@ from minik8s.apimachinery.errors import FieldError, invalid_value
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.table import Column, at
 from minik8s.apiserver.registry import objectmeta
-from minik8s.apiserver.registry.kinds.certificate_rules import bundle_name, stamp_transition_times, validate_signer_name
+from minik8s.apiserver.registry.kinds.certificate_rules import (
+    bundle_name_problems,
+    stamp_transition_times,
+    validate_signer_name,
+)
 from minik8s.apiserver.registry.kinds.templated import labels_cell
 from minik8s.apiserver.registry.kinds.trust_rules import (
     validate_bundle,
@@ -26,8 +30,12 @@ class TrustBundleStrategy(Strategy):
     selectable = ("spec.signerName",)
     columns = (
         NAME,
-        Column("SignerName", lambda obj, now: _signer(obj) or "<none>", description="The signer that the bundle belongs to."),
-    )  # fmt: skip
+        Column(
+            "SignerName",
+            lambda obj, now: _signer(obj) or "<none>",
+            description="The signer that the bundle belongs to.",
+        ),
+    )
 
     def selectable_fields(self, obj: Object) -> dict[str, str]:
         return super().selectable_fields(obj) | {"spec.signerName": _signer(obj)}
@@ -39,22 +47,22 @@ class TrustBundleStrategy(Strategy):
     def rules(self, obj: Object) -> list[FieldError]:
         name = obj["metadata"].get("name", "")
         signer = _signer(obj)
-        found = [invalid_value("metadata.name", name, p) for p in bundle_name(name, signer)] if name else []
-        return found + (validate_signer_name(signer, "spec.signerName") if signer else [])
+        errors = [invalid_value("metadata.name", name, p) for p in bundle_name_problems(name, signer)] if name else []
+        return errors + (validate_signer_name(signer, "spec.signerName") if signer else [])
 
     def validate(self, obj: Object) -> list[FieldError]:
         return super().validate(obj) + validate_bundle(obj["spec"].get("trustBundle", ""), "spec.trustBundle")
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
         spec = new["spec"]
-        before = old["spec"]
-        found = unchanged(spec, before, "spec", "signerName")
-        if spec.get("trustBundle") != before.get("trustBundle"):
-            found += validate_bundle(spec.get("trustBundle", ""), "spec.trustBundle")
-        return found
+        old_spec = old["spec"]
+        errors = unchanged(spec, old_spec, "spec", "signerName")
+        if spec.get("trustBundle") != old_spec.get("trustBundle"):
+            errors += validate_bundle(spec.get("trustBundle", ""), "spec.trustBundle")
+        return errors
 
 
-def _state(request: Object, now: float) -> str:
+def _state_cell(request: Object, now: float) -> str:
     conditions = (request.get("status") or {}).get("conditions") or [{}]
     return str(conditions[-1].get("type", "Pending"))
 
@@ -69,16 +77,18 @@ class PodCertificateRequestStrategy(Strategy):
         Column("ServiceAccountName", at("spec.serviceAccountName"), description="The pod's service account."),
         Column("NodeName", at("spec.nodeName"), description="The pod's node."),
         Column("SignerName", at("spec.signerName"), description="The signer that is asked."),
-        Column("State", _state, description="Pending, Issued, Denied or Failed."),
-        Column("UnverifiedUserAnnotations",
-               lambda obj, now: labels_cell((obj.get("spec") or {}).get("unverifiedUserAnnotations")),
-               description="The annotations that the pod passes to the signer."),
-    )  # fmt: skip
+        Column("State", _state_cell, description="Pending, Issued, Denied or Failed."),
+        Column(
+            "UnverifiedUserAnnotations",
+            lambda obj, now: labels_cell((obj.get("spec") or {}).get("unverifiedUserAnnotations")),
+            description="The annotations that the pod passes to the signer.",
+        ),
+    )
 
     def selectable_fields(self, obj: Object) -> dict[str, str]:
         spec = obj.get("spec") or {}
-        own = {field: spec.get(field.removeprefix("spec."), "") for field in self.selectable}
-        return super().selectable_fields(obj) | own
+        spec_fields = {field: spec.get(field.removeprefix("spec."), "") for field in self.selectable}
+        return super().selectable_fields(obj) | spec_fields
 
     def default(self, obj: Object) -> None:
         obj.setdefault("spec", {}).setdefault("maxExpirationSeconds", _DAY)

@@ -26,11 +26,11 @@ _MAX_BUNDLE = 1024 * 1024
 _MAX_REQUEST = 10 * 1024
 _MAX_CHAIN = 100 * 1024
 _MAX_UID = 128
-_SHORTEST = 3600
-_REQUEST = "spec.stubPKCS10Request"
-_CHAIN = "status.certificateChain"
-_MARGIN = timedelta(minutes=10)
-_SKEW = timedelta(minutes=5)
+_MIN_LIFETIME_SECONDS = 3600
+_REQUEST_PATH = "spec.stubPKCS10Request"
+_CHAIN_PATH = "status.certificateChain"
+_REFRESH_MARGIN = timedelta(minutes=10)
+_MAX_CLOCK_SKEW = timedelta(minutes=5)
 
 
 # --- trust bundles ----------------------------------------------------------------------------------------------
@@ -40,17 +40,18 @@ def validate_bundle(text: str, path: str) -> list[FieldError]:
     """Validate that a trust bundle consists only of distinct PEM-encoded CA certificates."""
     if len(text) > _MAX_BUNDLE:
         return [too_long(path, _MAX_BUNDLE)]
-    places: dict[bytes, list[int]] = {}
+    indexes_by_anchor: dict[bytes, list[int]] = {}
     problems = []
     for i, block in enumerate(pem_blocks(text.encode())):
         if problem := _anchor_problem(block):
             problems.append(f"entry {i} {problem}")
         else:
-            places.setdefault(base64.b64decode(block.body), []).append(i)
+            indexes_by_anchor.setdefault(base64.b64decode(block.body), []).append(i)
     if not problems:
-        problems = [] if places else ["at least one trust anchor must be provided"]
-        twice = (" ".join(map(str, found)) for found in places.values() if len(found) > 1)
-        problems += [f"duplicate trust anchor (indices [{found}])" for found in twice]
+        problems = [] if indexes_by_anchor else ["at least one trust anchor must be provided"]
+        for indexes in indexes_by_anchor.values():
+            if len(indexes) > 1:
+                problems.append(f"duplicate trust anchor (indices [{' '.join(map(str, indexes))}])")
     return [invalid_value(path, "<value omitted>", problem) for problem in problems]
 
 
@@ -59,19 +60,19 @@ def _anchor_problem(block: Block) -> str:
         return f"has bad block type: {block.kind}"
     if b":" in block.body:
         return "has PEM block headers"
-    certificate = _certificate(block)
+    certificate = _parse_certificate(block)
     if certificate is None:
         return "does not parse as X.509"
     from cryptography import x509
 
     try:
-        authority = certificate.extensions.get_extension_for_class(x509.BasicConstraints).value.ca
+        is_ca = certificate.extensions.get_extension_for_class(x509.BasicConstraints).value.ca
     except (ValueError, x509.ExtensionNotFound):
-        authority = False
-    return "" if authority else "does not have the CA bit set"
+        is_ca = False
+    return "" if is_ca else "does not have the CA bit set"
 
 
-def _certificate(block: Block) -> "Certificate | None":
+def _parse_certificate(block: Block) -> "Certificate | None":
     from cryptography import x509  # imported lazily: it is large
 
     try:
@@ -85,32 +86,32 @@ def _certificate(block: Block) -> "Certificate | None":
 
 def validate_pod_request(spec: Object) -> list[FieldError]:
     signer = spec.get("signerName", "")
-    found = validate_signer_name(signer, "spec.signerName")
-    found += validate_user_annotations(spec.get("unverifiedUserAnnotations") or {}, "spec.unverifiedUserAnnotations")
-    for who in ("pod", "serviceAccount", "node"):
-        name = spec.get(f"{who}Name", "")
-        uid = spec.get(f"{who}UID", "")
-        found += [invalid_value(f"spec.{who}Name", name, p) for p in names.dns1123_subdomain(name)]
+    errors = validate_signer_name(signer, "spec.signerName")
+    errors += validate_user_annotations(spec.get("unverifiedUserAnnotations") or {}, "spec.unverifiedUserAnnotations")
+    for subject in ("pod", "serviceAccount", "node"):
+        name = spec.get(f"{subject}Name", "")
+        uid = spec.get(f"{subject}UID", "")
+        errors += [invalid_value(f"spec.{subject}Name", name, problem) for problem in names.dns1123_subdomain(name)]
         if not uid:
-            found.append(invalid_value(f"spec.{who}UID", uid, "must not be empty"))
+            errors.append(invalid_value(f"spec.{subject}UID", uid, "must not be empty"))
         elif len(uid) > _MAX_UID:
-            found.append(too_long(f"spec.{who}UID", _MAX_UID))
+            errors.append(too_long(f"spec.{subject}UID", _MAX_UID))
     seconds = spec.get("maxExpirationSeconds", 0)
-    longest = max_lifetime(signer)
-    if not _SHORTEST <= seconds <= longest:
-        detail = f"must be in the range [{_SHORTEST}, {longest}]"
-        found.append(invalid_value("spec.maxExpirationSeconds", seconds, detail))
-    return found + _stub(spec.get("stubPKCS10Request", ""))
+    max_seconds = max_lifetime(signer)
+    if not _MIN_LIFETIME_SECONDS <= seconds <= max_seconds:
+        detail = f"must be in the range [{_MIN_LIFETIME_SECONDS}, {max_seconds}]"
+        errors.append(invalid_value("spec.maxExpirationSeconds", seconds, detail))
+    return errors + _validate_stub_request(spec.get("stubPKCS10Request", ""))
 
 
-def _stub(encoded: str) -> list[FieldError]:
+def _validate_stub_request(encoded: str) -> list[FieldError]:
     """Validate a DER certificate request, which must be signed with a sufficiently strong key."""
     if not encoded:
         detail = "exactly one of (stubPKCS10Request) or (pkixPublicKey, proofOfPossession) must be set"
         return [invalid_value("spec", OMITTED, detail)]
     data = base64.b64decode(encoded)
     if len(data) > _MAX_REQUEST:
-        return [too_long(_REQUEST, _MAX_REQUEST)]
+        return [too_long(_REQUEST_PATH, _MAX_REQUEST)]
     from cryptography import x509
     from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 
@@ -119,15 +120,16 @@ def _stub(encoded: str) -> list[FieldError]:
         problem = _key_problem(request.public_key())
         valid = request.is_signature_valid
     except (ValueError, TypeError):
-        return [invalid_value(_REQUEST, OMITTED, "must be a valid PKCS#10 CSR")]
+        return [invalid_value(_REQUEST_PATH, OMITTED, "must be a valid PKCS#10 CSR")]
     except (InvalidSignature, UnsupportedAlgorithm):
         valid = False
     if problem is not None:
-        return [invalid_value(_REQUEST, *problem)]
-    return [] if valid else [invalid_value(_REQUEST, OMITTED, "invalid signature")]
+        return [invalid_value(_REQUEST_PATH, *problem)]
+    return [] if valid else [invalid_value(_REQUEST_PATH, OMITTED, "invalid signature")]
 
 
 def _key_problem(key: Any) -> tuple[str, str] | None:
+    """Return the bad value and the error's detail if a public key is too weak or of an unknown type."""
     from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 
     if isinstance(key, ed25519.Ed25519PublicKey):
@@ -147,73 +149,76 @@ def _key_problem(key: Any) -> tuple[str, str] | None:
 
 
 def validate_pod_request_status(new: Object, old: Object) -> list[FieldError]:
+    """Validate a status update, which may only issue, deny or fail a pending request."""
     status = new.get("status") or {}
-    before = old.get("status") or {}
+    old_status = old.get("status") or {}
     conditions = status.get("conditions") or []
-    found = list(_decision_problems(conditions)) + validate_conditions(conditions, "status.conditions")
-    if found:
-        return found
+    errors = list(_decision_problems(conditions)) + validate_conditions(conditions, "status.conditions")
+    if errors:
+        return errors
     decision = conditions[0]["type"] if conditions else ""
-    if before.get("conditions"):
-        same = status == before
+    if old_status.get("conditions"):
+        is_valid = status == old_status
         detail = "immutable after PodCertificateRequest is issued, denied, or failed"
     elif decision in ("Denied", "Failed"):
-        same = status.keys() <= {"conditions"}
+        is_valid = status.keys() <= {"conditions"}
         detail = "non-condition status fields must be empty when denying or failing the PodCertificateRequest"
     elif decision:
         problem = next(_issue_problems(status, old.get("spec") or {}), None)
         return [] if problem is None else [problem]
     else:
-        same = status == before
+        is_valid = status == old_status
         detail = 'status is immutable unless transitioning to "Issued", "Denied", or "Failed"'
-    return [] if same else [invalid_value("status", OMITTED, detail)]
+    return [] if is_valid else [invalid_value("status", OMITTED, detail)]
 
 
 def _decision_problems(conditions: list[Object]) -> Iterator[FieldError]:
     for i, condition in enumerate(conditions):
         kind = condition.get("type", "")
-        where = f"status.conditions.[{i}]"
+        item_path = f"status.conditions.[{i}]"
         if kind not in DECISIONS:
-            yield not_supported(f"{where}.type", kind, DECISIONS)
+            yield not_supported(f"{item_path}.type", kind, DECISIONS)
             continue
         if i:
             detail = 'There may be at most one condition with type "Issued", "Denied", or "Failed"'
-            yield invalid_value(f"{where}.type", kind, detail)
+            yield invalid_value(f"{item_path}.type", kind, detail)
         if condition.get("status") != "True":
-            yield not_supported(f"{where}.status", condition.get("status", ""), ("True",))
+            yield not_supported(f"{item_path}.status", condition.get("status", ""), ("True",))
 
 
 def _issue_problems(status: Object, spec: Object) -> Iterator[FieldError]:
     """Yield the errors in an issued certificate chain; only the first is reported to the signer."""
     chain = status.get("certificateChain", "")
     if len(chain) > _MAX_CHAIN:
-        yield too_long(_CHAIN, _MAX_CHAIN)
+        yield too_long(_CHAIN_PATH, _MAX_CHAIN)
         return
     blocks = list(pem_blocks(chain.encode()))
     if not blocks:
-        yield invalid_value(_CHAIN, chain, "issued certificate chain must contain at least one certificate")
+        yield invalid_value(_CHAIN_PATH, chain, "issued certificate chain must contain at least one certificate")
         return
     if any(block.kind != "CERTIFICATE" for block in blocks):
-        yield invalid_value(_CHAIN, chain, "issued certificate chain must consist entirely of CERTIFICATE PEM blocks")
-    leaf, *others = map(_certificate, blocks)
+        yield invalid_value(
+            _CHAIN_PATH, chain, "issued certificate chain must consist entirely of CERTIFICATE PEM blocks"
+        )
+    leaf, *intermediates = map(_parse_certificate, blocks)
     if leaf is None:
-        yield invalid_value(_CHAIN, chain, "leaf certificate does not parse as valid X.509")
+        yield invalid_value(_CHAIN_PATH, chain, "leaf certificate does not parse as valid X.509")
         return
     from cryptography import x509
 
-    wanted = x509.load_der_x509_csr(base64.b64decode(spec.get("stubPKCS10Request", ""))).public_key()
-    if leaf.public_key() != wanted:
-        yield invalid_value(_CHAIN, chain, "leaf certificate was not issued to the requested public key")
+    requested_key = x509.load_der_x509_csr(base64.b64decode(spec.get("stubPKCS10Request", ""))).public_key()
+    if leaf.public_key() != requested_key:
+        yield invalid_value(_CHAIN_PATH, chain, "leaf certificate was not issued to the requested public key")
     yield from _time_problems(status, leaf, spec["maxExpirationSeconds"])
-    if None in others:
-        yield invalid_value(_CHAIN, chain, "intermediate certificate does not parse as valid X.509")
+    if None in intermediates:
+        yield invalid_value(_CHAIN_PATH, chain, "intermediate certificate does not parse as valid X.509")
 
 
-def _time_problems(status: Object, leaf: "Certificate", longest: int) -> Iterator[FieldError]:
-    certified = "must be present and consistent with the issued certificate"
+def _time_problems(status: Object, leaf: "Certificate", max_seconds: int) -> Iterator[FieldError]:
+    must_match = "must be present and consistent with the issued certificate"
     for field, detail in (
-        ("notBefore", certified),
-        ("notAfter", certified),
+        ("notBefore", must_match),
+        ("notAfter", must_match),
         ("beginRefreshAt", "must be present and in the range [notbefore+10min, notafter-10min]"),
     ):
         if not status.get(field):
@@ -223,22 +228,22 @@ def _time_problems(status: Object, leaf: "Certificate", longest: int) -> Iterato
     if begin != leaf.not_valid_before_utc:
         detail = "must be set to the NotBefore time encoded in the leaf certificate"
         yield invalid_value("status.notBefore", status["notBefore"], detail)
-    if abs(begin - _parse_utc(meta.now_rfc3339())) > _SKEW:
+    if abs(begin - _parse_utc(meta.now_rfc3339())) > _MAX_CLOCK_SKEW:
         detail = "must be set to within 5 minutes of kube-apiserver's current time"
         yield invalid_value("status.notBefore", status["notBefore"], detail)
     if end != leaf.not_valid_after_utc:
         detail = "must be set to the NotAfter time encoded in the leaf certificate"
         yield invalid_value("status.notAfter", status["notAfter"], detail)
     seconds = int((end - begin).total_seconds())
-    if seconds < _SHORTEST:
-        yield invalid_value(_CHAIN, seconds, "leaf certificate lifetime must be >= 1 hour")
-    if seconds > longest:
-        detail = f"leaf certificate lifetime must be <= spec.maxExpirationSeconds ({longest})"
-        yield invalid_value(_CHAIN, seconds, detail)
-    if refresh < begin + _MARGIN:
+    if seconds < _MIN_LIFETIME_SECONDS:
+        yield invalid_value(_CHAIN_PATH, seconds, "leaf certificate lifetime must be >= 1 hour")
+    if seconds > max_seconds:
+        detail = f"leaf certificate lifetime must be <= spec.maxExpirationSeconds ({max_seconds})"
+        yield invalid_value(_CHAIN_PATH, seconds, detail)
+    if refresh < begin + _REFRESH_MARGIN:
         detail = "must be at least 10 minutes after status.notBefore"
         yield invalid_value("status.beginRefreshAt", status["beginRefreshAt"], detail)
-    if refresh > end - _MARGIN:
+    if refresh > end - _REFRESH_MARGIN:
         detail = "must be at least 10 minutes before status.notAfter"
         yield invalid_value("status.beginRefreshAt", status["beginRefreshAt"], detail)
 

@@ -4,24 +4,25 @@ from minik8s.apimachinery.errors import FieldError, invalid_value
 from minik8s.apimachinery.meta import Object
 
 
-def no_more_than_ready(status: Object, named: str) -> list[FieldError]:
+def validate_available_replicas(status: Object, ready_field: str) -> list[FieldError]:
     available = status.get("availableReplicas", 0)
     if available <= status.get("readyReplicas", 0):
         return []
-    return [invalid_value("status.availableReplicas", available, f"cannot be greater than {named}")]
+    return [invalid_value("status.availableReplicas", available, f"cannot be greater than {ready_field}")]
 
 
-def collisions_only_grow(new: Object, old: Object) -> list[FieldError]:
-    now, before = ((o.get("status") or {}).get("collisionCount") for o in (new, old))
-    if before is None or (now is not None and now >= before):
+def validate_collision_count(new: Object, old: Object) -> list[FieldError]:
+    count = (new.get("status") or {}).get("collisionCount")
+    old_count = (old.get("status") or {}).get("collisionCount")
+    if old_count is None or (count is not None and count >= old_count):
         return []
-    return [invalid_value("status.collisionCount", now or 0, "cannot be decremented")]
+    return [invalid_value("status.collisionCount", count or 0, "cannot be decremented")]
 
 
-def no_more_than_replicas(status: Object, *fields: str) -> list[FieldError]:
+def validate_at_most_replicas(status: Object, *fields: str) -> list[FieldError]:
     replicas = status.get("replicas", 0)
     return [
-        invalid_value(f"status.{f}", status.get(f, 0), "cannot be greater than status.replicas")
-        for f in fields
-        if status.get(f, 0) > replicas
+        invalid_value(f"status.{field}", status.get(field, 0), "cannot be greater than status.replicas")
+        for field in fields
+        if status.get(field, 0) > replicas
     ]

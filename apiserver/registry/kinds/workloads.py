@@ -17,8 +17,8 @@ from minik8s.apiserver.registry.kinds.pod_rules import validate_pod_spec, valida
 from minik8s.apiserver.registry.kinds.pod_warnings import name_warnings, pod_warnings
 from minik8s.apiserver.registry.kinds.pvc_rules import validate_claim_spec
 from minik8s.apiserver.registry.kinds.rolling import (
-    validate_rolling_daemons,
-    validate_rolling_ordinals,
+    validate_rolling_daemon_set,
+    validate_rolling_stateful_set,
     validate_rolling_update,
 )
 from minik8s.apiserver.registry.kinds.templated import (
@@ -27,17 +27,17 @@ from minik8s.apiserver.registry.kinds.templated import (
     SELECTOR,
     each_container,
     labels_cell,
-    mismatch,
-    non_negative,
-    selector_is_immutable,
+    selector_mismatch_error,
     validate_long_running,
+    validate_non_negative,
     validate_selector,
+    validate_selector_unchanged,
     validate_workload_template,
 )
 from minik8s.apiserver.registry.kinds.workload_status import (
-    collisions_only_grow,
-    no_more_than_ready,
-    no_more_than_replicas,
+    validate_at_most_replicas,
+    validate_available_replicas,
+    validate_collision_count,
 )
 from minik8s.apiserver.registry.objectmeta import NON_NEGATIVE
 from minik8s.apiserver.registry.rules import struct, unchanged
@@ -45,10 +45,11 @@ from minik8s.apiserver.registry.strategy import AGE, NAME, Strategy
 
 
 class Workload(Strategy):
-    """The base strategy of kinds with a pod template, a status subresource, and a generation that counts spec changes."""
+    """The base of kinds with a pod template, a status subresource, and a generation that counts spec changes."""
 
     has_status = True
     has_generation = True
+    counts_annotations = False
 
     def prepare_for_update(self, new: Object, old: Object) -> None:
         super().prepare_for_update(new, old)
@@ -56,18 +57,16 @@ class Workload(Strategy):
         if self.counts_annotations and new["metadata"].get("annotations") != old["metadata"].get("annotations"):
             new["metadata"]["generation"] = old["metadata"].get("generation", 0) + 1
 
-    counts_annotations = False
-
     def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
         if old is not None and old["metadata"].get("generation") == obj["metadata"].get("generation"):
             return []
-        named = old is None and self.resource.kind != "DaemonSet"
-        found = name_warnings(obj, "Pod names and hostnames") if named else []
+        check_name = old is None and self.resource.kind != "DaemonSet"
+        warnings = name_warnings(obj, "Pod names and hostnames") if check_name else []
         template = (obj.get("spec") or {}).get("template") or {}
-        return found + pod_warnings(template.get("spec") or {}, "spec.template.spec")
+        return warnings + pod_warnings(template.get("spec") or {}, "spec.template.spec")
 
 
-def _ready(obj: Object, now: float) -> str:
+def _ready_cell(obj: Object, now: float) -> str:
     return f"{(obj.get('status') or {}).get('readyReplicas', 0)}/{(obj.get('spec') or {}).get('replicas', 0)}"
 
 
@@ -78,14 +77,16 @@ class DeploymentStrategy(Workload):
     counts_annotations = True
     columns = (
         NAME,
-        Column("Ready", _ready, description="Ready and desired replicas."),
+        Column("Ready", _ready_cell, description="Ready and desired replicas."),
         Column("Up-to-date", at("status.updatedReplicas", 0), description="Replicas with the latest template."),
-        Column("Available", at("status.availableReplicas", 0), description="Replicas that have been ready long enough."),
+        Column(
+            "Available", at("status.availableReplicas", 0), description="Replicas that have been ready long enough."
+        ),
         AGE,
         CONTAINERS,
         IMAGES,
         SELECTOR,
-    )  # fmt: skip
+    )
 
     def default(self, obj: Object) -> None:
         spec = obj.setdefault("spec", {})
@@ -110,30 +111,31 @@ class DeploymentStrategy(Workload):
 
     def rules(self, obj: Object) -> list[FieldError]:
         spec = obj["spec"]
-        found = non_negative(spec, "spec", "replicas")
-        found += validate_selector(spec, "spec", what="deployment")
-        found += validate_workload_template(spec, "spec", "ReplicaSet")
-        found += _deployment_strategy(spec["strategy"])
-        found += non_negative(spec, "spec", "minReadySeconds", "revisionHistoryLimit", "progressDeadlineSeconds")
+        errors = validate_non_negative(spec, "spec", "replicas")
+        errors += validate_selector(spec, "spec", what="deployment")
+        errors += validate_workload_template(spec, "spec", "ReplicaSet")
+        errors += _validate_deployment_strategy(spec["strategy"])
+        errors += validate_non_negative(
+            spec, "spec", "minReadySeconds", "revisionHistoryLimit", "progressDeadlineSeconds"
+        )
         deadline = spec.get("progressDeadlineSeconds")
         if deadline is not None and deadline <= spec.get("minReadySeconds", 0):
-            found.append(
-                invalid_value("spec.progressDeadlineSeconds", deadline, "must be greater than minReadySeconds")
-            )
-        return found
+            detail = "must be greater than minReadySeconds"
+            errors.append(invalid_value("spec.progressDeadlineSeconds", deadline, detail))
+        return errors
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
-        return selector_is_immutable(new, old)
+        return validate_selector_unchanged(new, old)
 
     def status_rules(self, new: Object, old: Object) -> list[FieldError]:
         status = new.get("status") or {}
         fields = ("observedGeneration", "replicas", "updatedReplicas", "readyReplicas", "availableReplicas")
-        found = non_negative(status, "status", *fields, "unavailableReplicas", "collisionCount")
-        found += no_more_than_replicas(status, "updatedReplicas", "readyReplicas", "availableReplicas")
-        return found + no_more_than_ready(status, "readyReplicas") + collisions_only_grow(new, old)
+        errors = validate_non_negative(status, "status", *fields, "unavailableReplicas", "collisionCount")
+        errors += validate_at_most_replicas(status, "updatedReplicas", "readyReplicas", "availableReplicas")
+        return errors + validate_available_replicas(status, "readyReplicas") + validate_collision_count(new, old)
 
 
-def _deployment_strategy(strategy: Object) -> list[FieldError]:
+def _validate_deployment_strategy(strategy: Object) -> list[FieldError]:
     kind = strategy.get("type", "")
     if kind == "Recreate":
         if "rollingUpdate" in strategy:
@@ -144,8 +146,8 @@ def _deployment_strategy(strategy: Object) -> list[FieldError]:
         if "rollingUpdate" not in strategy:
             return [required("spec.strategy.rollingUpdate", "this should be defaulted and never be nil")]
         return validate_rolling_update(strategy["rollingUpdate"], "spec.strategy.rollingUpdate")
-    shown = struct(strategy, type="", rollingUpdate=None)
-    return [not_supported("spec.strategy", shown, ("Recreate", "RollingUpdate"))]
+    bad_value = struct(strategy, type="", rollingUpdate=None)
+    return [not_supported("spec.strategy", bad_value, ("Recreate", "RollingUpdate"))]
 
 
 # --- ReplicaSet -------------------------------------------------------------------------------------------------
@@ -159,7 +161,7 @@ _REPLICA_COLUMNS = (
     CONTAINERS,
     IMAGES,
     SELECTOR,
-)  # fmt: skip
+)
 
 
 class ReplicaSetStrategy(Workload):
@@ -175,19 +177,19 @@ class ReplicaSetStrategy(Workload):
 
     def rules(self, obj: Object) -> list[FieldError]:
         spec = obj["spec"]
-        found = non_negative(spec, "spec", "replicas", "minReadySeconds")
-        found += validate_selector(spec, "spec", what="deployment")
-        return found + validate_workload_template(spec, "spec", "ReplicaSet")
+        errors = validate_non_negative(spec, "spec", "replicas", "minReadySeconds")
+        errors += validate_selector(spec, "spec", what="deployment")
+        return errors + validate_workload_template(spec, "spec", "ReplicaSet")
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
-        return selector_is_immutable(new, old)
+        return validate_selector_unchanged(new, old)
 
     def status_rules(self, new: Object, old: Object) -> list[FieldError]:
         status = new.get("status") or {}
         fields = ("replicas", "fullyLabeledReplicas", "readyReplicas", "availableReplicas", "observedGeneration")
-        found = non_negative(status, "status", *fields)
-        found += no_more_than_replicas(status, "fullyLabeledReplicas", "readyReplicas", "availableReplicas")
-        return found + no_more_than_ready(status, "readyReplicas")
+        errors = validate_non_negative(status, "status", *fields)
+        errors += validate_at_most_replicas(status, "fullyLabeledReplicas", "readyReplicas", "availableReplicas")
+        return errors + validate_available_replicas(status, "readyReplicas")
 
     def selectable_fields(self, obj: Object) -> dict[str, str]:
         replicas = (obj.get("status") or {}).get("replicas", 0)
@@ -210,18 +212,18 @@ class ReplicationControllerStrategy(ReplicaSetStrategy):
 
     def rules(self, obj: Object) -> list[FieldError]:
         spec = obj["spec"]
-        found = non_negative(spec, "spec", "minReadySeconds", "replicas")
+        errors = validate_non_negative(spec, "spec", "minReadySeconds", "replicas")
         selector = spec.get("selector") or {}
         if not selector:
-            found.append(required("spec.selector"))
+            errors.append(required("spec.selector"))
         template = spec.get("template")
         if template is None:
-            return [*found, required("spec.template")]
+            return [*errors, required("spec.template")]
         labels = (template.get("metadata") or {}).get("labels") or {}
         if any(labels.get(k) != v for k, v in selector.items()):
-            found.append(mismatch(labels, "spec.template.metadata.labels"))
-        found += validate_template(template, "spec.template")
-        return found + validate_long_running(template, "spec.template.spec", "ReplicationController")
+            errors.append(selector_mismatch_error(labels, "spec.template.metadata.labels"))
+        errors += validate_template(template, "spec.template")
+        return errors + validate_long_running(template, "spec.template.spec", "ReplicationController")
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
         return []
@@ -240,7 +242,7 @@ _STATEFUL_IMMUTABLE = (
 
 
 class StatefulSetStrategy(Workload):
-    columns = (NAME, Column("Ready", _ready, description="Ready and desired replicas."), AGE, CONTAINERS, IMAGES)
+    columns = (NAME, Column("Ready", _ready_cell, description="Ready and desired replicas."), AGE, CONTAINERS, IMAGES)
 
     def validate_name(self, name: str, prefix: bool) -> list[str]:
         """Require a DNS label, because the pods' host names derive from the StatefulSet's name."""
@@ -250,10 +252,10 @@ class StatefulSetStrategy(Workload):
         # Checked only on creation: existing objects may have any service name.
         service = obj["spec"].get("serviceName", "")
         problems = names.dns1123_label(service) if service else []
-        found = super().validate(obj) + [invalid_value("spec.serviceName", service, p) for p in problems]
+        errors = super().validate(obj) + [invalid_value("spec.serviceName", service, problem) for problem in problems]
         for i, claim in enumerate(obj["spec"].get("volumeClaimTemplates") or ()):
-            found += validate_claim_spec(claim["spec"], f"spec.volumeClaimTemplates[{i}].spec")
-        return found + _stateful_pod(obj["spec"])
+            errors += validate_claim_spec(claim["spec"], f"spec.volumeClaimTemplates[{i}].spec")
+        return errors + _validate_stateful_set_pod(obj["spec"])
 
     def default(self, obj: Object) -> None:
         spec = obj.setdefault("spec", {})
@@ -279,40 +281,40 @@ class StatefulSetStrategy(Workload):
 
     def rules(self, obj: Object) -> list[FieldError]:
         spec = obj["spec"]
-        found: list[FieldError] = []
+        errors: list[FieldError] = []
         policy = spec.get("podManagementPolicy", "")
         if policy not in ("OrderedReady", "Parallel"):
             detail = "must be 'OrderedReady' or 'Parallel'"
-            found.append(invalid_value("spec.podManagementPolicy", policy, detail))
-        found += _stateful_update(spec["updateStrategy"])
+            errors.append(invalid_value("spec.podManagementPolicy", policy, detail))
+        errors += _validate_stateful_set_strategy(spec["updateStrategy"])
         for field in ("whenDeleted", "whenScaled"):
             value = spec["persistentVolumeClaimRetentionPolicy"][field]
             if value not in ("Retain", "Delete"):
-                where = f"spec.persistentVolumeClaimRetentionPolicy.{field}"
-                found.append(not_supported(where, value, ("Retain", "Delete")))
-        found += non_negative(spec, "spec", "replicas", "minReadySeconds")
-        found += non_negative(spec.get("ordinals") or {}, "spec.ordinals", "start")
-        found += validate_selector(spec, "spec", what="statefulset")
-        return found + validate_workload_template(spec, "spec", "StatefulSet", validate_template_metadata)
+                field_path = f"spec.persistentVolumeClaimRetentionPolicy.{field}"
+                errors.append(not_supported(field_path, value, ("Retain", "Delete")))
+        errors += validate_non_negative(spec, "spec", "replicas", "minReadySeconds")
+        errors += validate_non_negative(spec.get("ordinals") or {}, "spec.ordinals", "start")
+        errors += validate_selector(spec, "spec", what="statefulset")
+        return errors + validate_workload_template(spec, "spec", "StatefulSet", validate_template_metadata)
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
         fields = (new["spec"].keys() | old["spec"].keys()) - set(_STATEFUL_MUTABLE)
-        found = _stateful_pod(new["spec"])
-        if found and _stateful_pod(old["spec"]):
-            found = []  # stored before templates were validated: it can still be scaled and repaired
+        errors = _validate_stateful_set_pod(new["spec"])
+        if errors and _validate_stateful_set_pod(old["spec"]):
+            errors = []  # stored before templates were validated: it can still be scaled and repaired
         if any(new["spec"].get(f) != old["spec"].get(f) for f in fields):
-            found.append(forbidden_field("spec", _STATEFUL_IMMUTABLE))
-        return found
+            errors.append(forbidden_field("spec", _STATEFUL_IMMUTABLE))
+        return errors
 
     def status_rules(self, new: Object, old: Object) -> list[FieldError]:
         status = new.get("status") or {}
         counts = ("readyReplicas", "currentReplicas", "updatedReplicas", "availableReplicas")
-        found = non_negative(status, "status", "replicas", *counts, "observedGeneration", "collisionCount")
-        found += no_more_than_replicas(status, *counts)
-        return found + no_more_than_ready(status, "status.readyReplicas") + collisions_only_grow(new, old)
+        errors = validate_non_negative(status, "status", "replicas", *counts, "observedGeneration", "collisionCount")
+        errors += validate_at_most_replicas(status, *counts)
+        return errors + validate_available_replicas(status, "status.readyReplicas") + validate_collision_count(new, old)
 
 
-def _stateful_pod(spec: Object) -> list[FieldError]:
+def _validate_stateful_set_pod(spec: Object) -> list[FieldError]:
     """Validate a StatefulSet's pod template as the controller will use it: with a volume added for each
     ``volumeClaimTemplates`` entry, and without ``hostname`` and ``subdomain``, which the controller sets.
     """
@@ -323,19 +325,19 @@ def _stateful_pod(spec: Object) -> list[FieldError]:
     return validate_pod_spec({**pod, "volumes": volumes}, "spec.template.spec")
 
 
-def _stateful_update(strategy: Object) -> list[FieldError]:
+def _validate_stateful_set_strategy(strategy: Object) -> list[FieldError]:
     path = "spec.updateStrategy"
     kind = strategy.get("type", "")
     rolling = strategy.get("rollingUpdate")
     if kind == "OnDelete":
         if rolling is None:
             return []
-        shown = struct(rolling, partition=0, maxUnavailable=None)
-        return [invalid_value(f"{path}.rollingUpdate", shown, "only allowed for updateStrategy 'RollingUpdate'")]
+        bad_value = struct(rolling, partition=0, maxUnavailable=None)
+        return [invalid_value(f"{path}.rollingUpdate", bad_value, "only allowed for updateStrategy 'RollingUpdate'")]
     if kind == "RollingUpdate":
-        return validate_rolling_ordinals(rolling or {}, f"{path}.rollingUpdate")
-    shown = struct(strategy, type="", rollingUpdate=None)
-    return [invalid_value(path, shown, "must be 'RollingUpdate' or 'OnDelete'")]
+        return validate_rolling_stateful_set(rolling or {}, f"{path}.rollingUpdate")
+    bad_value = struct(strategy, type="", rollingUpdate=None)
+    return [invalid_value(path, bad_value, "must be 'RollingUpdate' or 'OnDelete'")]
 
 
 # --- DaemonSet --------------------------------------------------------------------------------------------------
@@ -349,23 +351,42 @@ _DAEMON_COUNTS = (
 
 #: Counts changes of the template; only the server sets it.
 _TEMPLATE_GENERATION = "deprecated.daemonset.template.generation"
+_INT64_DIGITS = 19
 
 
 class DaemonSetStrategy(Workload):
     columns = (
         NAME,
         Column("Desired", at("status.desiredNumberScheduled", 0), "integer", description="Nodes that need the pod."),
-        Column("Current", at("status.currentNumberScheduled", 0), "integer", description="Nodes that need the pod and have it."),
+        Column(
+            "Current",
+            at("status.currentNumberScheduled", 0),
+            "integer",
+            description="Nodes that need the pod and have it.",
+        ),
         Column("Ready", at("status.numberReady", 0), "integer", description="Nodes on which the pod is ready."),
-        Column("Up-to-date", at("status.updatedNumberScheduled", 0), "integer", description="Nodes with the latest template."),
-        Column("Available", at("status.numberAvailable", 0), "integer", description="Nodes on which the pod has been ready long enough."),
-        Column("Node Selector", at("spec.template.spec.nodeSelector", None, labels_cell),
-               description="The labels that a node needs to get the pod."),
+        Column(
+            "Up-to-date",
+            at("status.updatedNumberScheduled", 0),
+            "integer",
+            description="Nodes with the latest template.",
+        ),
+        Column(
+            "Available",
+            at("status.numberAvailable", 0),
+            "integer",
+            description="Nodes on which the pod has been ready long enough.",
+        ),
+        Column(
+            "Node Selector",
+            at("spec.template.spec.nodeSelector", None, labels_cell),
+            description="The labels that a node needs to get the pod.",
+        ),
         AGE,
         CONTAINERS,
         IMAGES,
         SELECTOR,
-    )  # fmt: skip
+    )
 
     def default(self, obj: Object) -> None:
         spec = obj.setdefault("spec", {})
@@ -386,9 +407,9 @@ class DaemonSetStrategy(Workload):
     def prepare_for_update(self, new: Object, old: Object) -> None:
         super().prepare_for_update(new, old)
         text = meta.annotations(old).get(_TEMPLATE_GENERATION, "")
-        before = int(text) if text.isdecimal() and len(text) < 19 else 1
+        old_generation = int(text) if text.isdecimal() and len(text) < _INT64_DIGITS else 1
         changed = new["spec"].get("template") != old["spec"].get("template")
-        new["metadata"].setdefault("annotations", {})[_TEMPLATE_GENERATION] = str(before + changed)
+        new["metadata"].setdefault("annotations", {})[_TEMPLATE_GENERATION] = str(old_generation + changed)
 
     def prepare_for_status_update(self, new: Object, old: Object) -> None:
         super().prepare_for_status_update(new, old)
@@ -398,36 +419,38 @@ class DaemonSetStrategy(Workload):
     def rules(self, obj: Object) -> list[FieldError]:
         spec = obj["spec"]
         # A missing selector is reported only as a mismatch with the template's labels.
-        found = validate_selector(spec, "spec", what="daemonset") if "selector" in spec else []
-        found += validate_workload_template(spec, "spec", "DaemonSet")
-        found += non_negative(spec, "spec", "minReadySeconds")
-        found += _daemon_update(spec["updateStrategy"])
-        return found + non_negative(spec, "spec", "revisionHistoryLimit")
+        errors = validate_selector(spec, "spec", what="daemonset") if "selector" in spec else []
+        errors += validate_workload_template(spec, "spec", "DaemonSet")
+        errors += validate_non_negative(spec, "spec", "minReadySeconds")
+        errors += _validate_daemon_set_strategy(spec["updateStrategy"])
+        return errors + validate_non_negative(spec, "spec", "revisionHistoryLimit")
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
-        return selector_is_immutable(new, old)
+        return validate_selector_unchanged(new, old)
 
     def status_rules(self, new: Object, old: Object) -> list[FieldError]:
-        return non_negative(new.get("status") or {}, "status", *_DAEMON_COUNTS) + collisions_only_grow(new, old)
+        return validate_non_negative(new.get("status") or {}, "status", *_DAEMON_COUNTS) + validate_collision_count(
+            new, old
+        )
 
 
-def _daemon_update(strategy: Object) -> list[FieldError]:
+def _validate_daemon_set_strategy(strategy: Object) -> list[FieldError]:
     path = "spec.updateStrategy"
     kind = strategy.get("type", "")
     if kind == "OnDelete":
         return []
     if kind != "RollingUpdate":
-        shown = struct(strategy, type="", rollingUpdate=None)
-        return [not_supported(path, shown, ("RollingUpdate", "OnDelete"))]
+        bad_value = struct(strategy, type="", rollingUpdate=None)
+        return [not_supported(path, bad_value, ("RollingUpdate", "OnDelete"))]
     if "rollingUpdate" not in strategy:
         return [required(f"{path}.rollingUpdate")]
-    return validate_rolling_daemons(strategy["rollingUpdate"], f"{path}.rollingUpdate")
+    return validate_rolling_daemon_set(strategy["rollingUpdate"], f"{path}.rollingUpdate")
 
 
 # --- ControllerRevision and PodTemplate -------------------------------------------------------------------------
 
 
-def _controller(obj: Object, now: float) -> str:
+def _controller_cell(obj: Object, now: float) -> str:
     owner = meta.controller_of(obj)
     if owner is None:
         return "<none>"
@@ -438,16 +461,16 @@ def _controller(obj: Object, now: float) -> str:
 class ControllerRevisionStrategy(Strategy):
     columns = (
         NAME,
-        Column("Controller", _controller, description="The workload that owns the revision."),
+        Column("Controller", _controller_cell, description="The workload that owns the revision."),
         Column("Revision", at("revision", 0), description="The revision number."),
         AGE,
-    )  # fmt: skip
+    )
 
     def rules(self, obj: Object) -> list[FieldError]:
-        found = [] if obj.get("data") is not None else [required("data", "data is mandatory")]
+        errors = [] if obj.get("data") is not None else [required("data", "data is mandatory")]
         if obj.get("revision", 0) < 0:
-            found.append(invalid_value("revision", obj["revision"], NON_NEGATIVE))
-        return found
+            errors.append(invalid_value("revision", obj["revision"], NON_NEGATIVE))
+        return errors
 
     def update_rules(self, new: Object, old: Object) -> list[FieldError]:
         return unchanged(new, old, "", "data")
@@ -460,7 +483,7 @@ class PodTemplateStrategy(Strategy):
         Column("Containers", each_container("name", "template"), description="The template's container names."),
         Column("Images", each_container("image", "template"), description="The template's container images."),
         Column("Pod Labels", at("template.metadata.labels", None, labels_cell), description="The template's labels."),
-    )  # fmt: skip
+    )
 
     def default(self, obj: Object) -> None:
         default_template(obj.setdefault("template", {}))
