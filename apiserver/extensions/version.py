@@ -10,7 +10,7 @@ import orjson
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.schema import DecodeError, decode, definition
+from minik8s.apimachinery.schema import DecodeError, UndecodableKindError, decode, definition
 from minik8s.apimachinery.schema.definitions import Schema
 from minik8s.apimachinery.versions import rank
 from minik8s.apiserver.extensions.schema import Structural
@@ -56,7 +56,7 @@ class Version:
             metadata, unknown = read_metadata(obj.pop("metadata", None))
             unknown += self.structural.prune(obj)
         except DecodeError as error:
-            raise errors.bad_request(self._decode_error_message(str(error))) from None
+            raise self._decode_error(str(error)) from None
         return {"apiVersion": obj.pop("apiVersion", ""), "kind": obj.pop("kind"), "metadata": metadata, **obj}, unknown
 
     def read(self, obj: Object) -> Object:
@@ -76,15 +76,13 @@ class Version:
         given = value.get("apiVersion") or ""
         kind = value.get("kind")
         if not isinstance(kind, str) or not kind:
-            raise errors.bad_request(
-                self._decode_error_message(f"Object 'Kind' is missing in '{orjson.dumps(value).decode()}'")
-            )
+            raise self._decode_error(f"Object 'Kind' is missing in '{orjson.dumps(value).decode()}'")
         if given != self.api_version:
             what = f"the API version in the data ({given})"
             raise errors.bad_request(f"{what} does not match the expected API version ({self.api_version})")
 
-    def _decode_error_message(self, why: str) -> str:
-        return f"{self.kind} in version {errors.quote(self.name)} cannot be handled as a {self.kind}: {why}"
+    def _decode_error(self, detail: str) -> UndecodableKindError:
+        return UndecodableKindError(self.kind, self.name, self.kind, detail)
 
 
 def read_metadata(value: Any) -> tuple[Object, list[str]]:

@@ -96,12 +96,12 @@ def _illegal(text: str) -> int:
 
 
 def _go_json_error(raw: bytes) -> str:
-    from minik8s.apimachinery.schema import DecodeError, parse_json
+    from minik8s.apimachinery.schema import JSONParseError, parse_json
 
     try:
         parse_json(raw)
-    except DecodeError as error:
-        return str(error).removeprefix("json parse error: ")
+    except JSONParseError as error:
+        return error.detail
     raise AssertionError("orjson has refused it")
 
 

@@ -8,7 +8,16 @@ from minik8s.apimachinery import errors, patch
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
-from minik8s.apimachinery.schema import DecodeError, Schema, decode_typed, not_an_object, parse_json, schema_for
+from minik8s.apimachinery.schema import (
+    DecodeError,
+    JSONParseError,
+    Schema,
+    UndecodableKindError,
+    decode_typed,
+    not_an_object,
+    parse_json,
+    schema_for,
+)
 from minik8s.apiserver.admission_chain import Chain
 from minik8s.apiserver.endpoint import Endpoint, copy_of
 from minik8s.apiserver.handlers import commit, decode
@@ -98,9 +107,10 @@ class Patch:
         except DecodeError as error:
             strategic = self._media == patch.STRATEGIC_MERGE_PATCH
             raise self._invalid_patch_error(current, document, error.converting if strategic else str(error)) from None
+        except UndecodableKindError as error:
+            raise self._invalid_patch_error(current, document, error.detail) from None
         except StatusError as error:
-            why = error.message.partition(" cannot be handled as a ")[2].partition(": ")[2] or error.message
-            raise self._invalid_patch_error(current, document, why) from None
+            raise self._invalid_patch_error(current, document, error.message) from None
         strict = self._strict + decoded.strict
         if strict and self._validation == "Strict":
             raise self._invalid_patch_error(current, document, "strict decoding error: " + ", ".join(strict))
@@ -144,8 +154,8 @@ async def read_patch(request: Request, schema: Schema, options: Options) -> Patc
     complaint = "" if media == patch.STRATEGIC_MERGE_PATCH else "error decoding patch: "
     try:
         document, twice = parse_json(await request.body())
-    except DecodeError as error:
-        raise errors.bad_request(complaint + str(error).removeprefix("json parse error: ")) from None
+    except JSONParseError as error:
+        raise errors.bad_request(complaint + error.detail) from None
     if media != patch.JSON_PATCH and not isinstance(document, dict):
         raise errors.bad_request(complaint + not_an_object(document, "map[string]interface {}"))
     prefix = "json patch " if media == patch.JSON_PATCH else ""

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from minik8s.apimachinery import names
 from minik8s.apimachinery.errors import FieldError, forbidden_field, invalid_value, required, too_long
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.schema import DecodeError, parse_json
+from minik8s.apimachinery.schema import JSONParseError, parse_json
 from minik8s.apimachinery.table import Column, at
 from minik8s.apiserver.registry.address_rules import validate_ip
 from minik8s.apiserver.registry.kinds.containers import PROTOCOLS
@@ -198,9 +198,8 @@ def _validate_secret_type(secret: Object, data: dict[str, str]) -> list[FieldErr
         elif key in _JSON_KEYS:
             try:
                 parse_json(base64.b64decode(data[key]))
-            except DecodeError as error:
-                why = str(error).removeprefix("json parse error: ")
-                errors.append(invalid_value(f"data[{key}]", "<secret contents redacted>", why))
+            except JSONParseError as error:
+                errors.append(invalid_value(f"data[{key}]", "<secret contents redacted>", error.detail))
     return errors
 
 

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.resources import Resource, by_kind
-from minik8s.apimachinery.schema.body import parse_json
+from minik8s.apimachinery.schema.body import JSONParseError, parse_json
 from minik8s.apimachinery.schema.decoding import DecodeError, decode, unknown_fields
 from minik8s.apimachinery.schema.definitions import Field, Schema, definition, schema_for, schema_of_kind
 from minik8s.apimachinery.schema.yaml_body import parse_yaml
@@ -19,7 +19,9 @@ __all__ = [
     "DecodeError",
     "Decoded",
     "Field",
+    "JSONParseError",
     "Schema",
+    "UndecodableKindError",
     "decode",
     "decode_object",
     "decode_typed",
@@ -38,6 +40,15 @@ _SCHEME = "pkg/api/legacyscheme/scheme.go:30"
 _TYPE = r'struct { APIVersion string "json:\"apiVersion,omitempty\""; Kind string "json:\"kind,omitempty\"" }'
 #: Versions that are no longer served but still accepted in request bodies, and the version they map to.
 _STILL_TAKEN = {("policy/v1beta1", "Eviction"): "policy/v1"}
+
+
+class UndecodableKindError(errors.StatusError):
+    """The 400 for an object that cannot be decoded as the ``expected`` kind. ``detail`` is the cause alone."""
+
+    def __init__(self, kind: str, version: str, expected: str, detail: str) -> None:
+        message = f"{kind} in version {quote(version)} cannot be handled as a {expected}: {detail}"
+        super().__init__(400, "BadRequest", message)
+        self.detail = detail
 
 
 class Decoded(NamedTuple):
@@ -99,7 +110,7 @@ def decode_object(value: dict[str, Any], resource: Resource, *, kind: tuple[str,
         return decode_typed(value, resource, kind=kind)
     except DecodeError as e:
         _, version, expected = kind or (resource.group, resource.version, resource.kind)
-        raise errors.bad_request(_cannot_be_handled(expected, version, expected, str(e))) from None
+        raise UndecodableKindError(expected, version, expected, str(e)) from None
 
 
 def decode_typed(value: dict[str, Any], resource: Resource, *, kind: tuple[str, str, str] | None = None) -> Decoded:
@@ -134,20 +145,16 @@ def _check_kind(given_version: Any, given_kind: Any, api_version: str, expected:
     short = given_version.rpartition("/")[2]
     if by_kind(given_version, given_kind) is None and (given_version, given_kind) != (api_version, expected):
         why = f"no kind {quote(given_kind)} is registered for version {quote(given_version)} in scheme {quote(_SCHEME)}"
-        raise errors.bad_request(_cannot_be_handled(given_kind, short, expected, why))
+        raise UndecodableKindError(given_kind, short, expected, why)
     if given_version != api_version:
         raise errors.bad_request(
             f"the API version in the data ({given_version}) does not match the expected API version ({api_version})"
         )
     why = f"converting (v1.{given_kind}) to ({api_version.partition('/')[0]}.{expected}): unknown conversion"
-    raise errors.bad_request(_cannot_be_handled(given_kind, short, expected, why))
-
-
-def _cannot_be_handled(kind: str, version: str, expected: str, why: str) -> str:
-    return f"{kind} in version {quote(version)} cannot be handled as a {expected}: {why}"
+    raise UndecodableKindError(given_kind, short, expected, why)
 
 
 def strict_error(decoded: Decoded, kind: str, version: str) -> errors.StatusError:
     """Return the ``fieldValidation=Strict`` error for an object with unknown or duplicate fields."""
     why = "strict decoding error: " + ", ".join(decoded.strict)
-    return errors.bad_request(_cannot_be_handled(kind, version, kind, why))
+    return UndecodableKindError(kind, version, kind, why)

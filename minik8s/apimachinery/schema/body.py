@@ -10,16 +10,24 @@ from minik8s.apimachinery.schema.depth import TOO_DEEP, TOO_MANY, too_deep, too_
 from minik8s.apimachinery.schema.path import Path, format_paths
 
 
+class JSONParseError(DecodeError):
+    """A body is not valid JSON. ``detail`` is the message of Go's parser alone."""
+
+    def __init__(self, detail: str) -> None:
+        super().__init__(f"json parse error: {detail}")
+        self.detail = detail
+
+
 def parse_json(body: bytes) -> tuple[Any, list[str]]:
-    """Parse JSON and return the value and the paths of duplicate fields. Raises DecodeError with Go's message."""
+    """Parse JSON and return the value and the paths of duplicate fields. Raises JSONParseError."""
     try:
         value = orjson.loads(body)
     except orjson.JSONDecodeError as e:
-        raise DecodeError(f"json parse error: {_error_message(body, e)}") from None
+        raise JSONParseError(_error_message(body, e)) from None
     if too_deep(value, body):
-        raise DecodeError(f"json parse error: {TOO_DEEP}")
+        raise JSONParseError(TOO_DEEP)
     if too_many(value, body):
-        raise DecodeError(f"json parse error: {TOO_MANY}")
+        raise JSONParseError(TOO_MANY)
     return value, duplicate_fields(body)
 
 
