@@ -164,7 +164,9 @@ class Strategy:
         self._carry_over(new, old)
         self.prepare_for_update(new, old)
         field_errors = self._prefix_errors(new["metadata"], old["metadata"]) + self.validate_update(new, old)
-        self._raise_if_invalid(new, address_rules.without_existing_errors(field_errors, lambda: self.rules(old)))
+        if field_errors:
+            field_errors = address_rules.without_existing_errors(field_errors, lambda: self.rules(old))
+        self._raise_if_invalid(new, field_errors)
 
     def _prefix_errors(self, new: Object, old: Object) -> list[FieldError]:
         prefix = new.get("generateName")
@@ -178,8 +180,9 @@ class Strategy:
         field_errors = self.validate_status_update(new, old)
         if self.resource.group_resource == "volumeattachments.storage.k8s.io":  # upstream reuses the update's checks
             field_errors += self._prefix_errors(new["metadata"], old["metadata"])
-        new_errors = address_rules.without_existing_errors(field_errors, lambda: self.status_rules(old, old))
-        self._raise_if_invalid(new, new_errors)
+        if field_errors:
+            field_errors = address_rules.without_existing_errors(field_errors, lambda: self.status_rules(old, old))
+        self._raise_if_invalid(new, field_errors)
 
     def _carry_over(self, new: Object, old: Object) -> None:
         objectmeta.carry_over(new["metadata"], old["metadata"])

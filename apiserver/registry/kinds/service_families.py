@@ -21,21 +21,21 @@ def family_of(address: str) -> str:
     return "IPv6" if ":" in address else "IPv4"
 
 
-def init_ip_families(spec: Object, old_spec: Object | None, cluster: Sequence[str]) -> list[FieldError]:
+def init_ip_families(spec: Object, before: Object | None, cluster: Sequence[str]) -> list[FieldError]:
     """Fill in ``ipFamilyPolicy`` and ``ipFamilies``, and drop the second address of a single-stack Service.
 
     ``cluster`` lists the available families, the primary first. Return the errors; if there are any, fields may
     remain unset.
     """
-    if spec.get("type") == "ExternalName" or (old_spec is not None and _still_prefers_both(spec, old_spec)):
+    if spec.get("type") == "ExternalName" or (before is not None and _still_prefers_both(spec, before)):
         return []
     # The endpoints of a headless Service without a selector are managed externally.
     allows_any_family = spec.get("clusterIP") == "None" and not spec.get("selector")
     if not spec.get("ipFamilyPolicy"):
-        spec["ipFamilyPolicy"] = (old_spec or {}).get("ipFamilyPolicy") or (_REQUIRE if allows_any_family else _SINGLE)
+        spec["ipFamilyPolicy"] = (before or {}).get("ipFamilyPolicy") or (_REQUIRE if allows_any_family else _SINGLE)
     if errors := validate_cluster_ips(spec):
         return errors
-    errors = _validate_against_policy(spec, old_spec) + _validate_infer_families(spec, cluster)
+    errors = _validate_against_policy(spec, before) + _validate_infer_families(spec, cluster)
     if not errors and not allows_any_family:
         errors = _validate_configured(spec, cluster)
     if errors:

@@ -307,20 +307,20 @@ def _validate_traffic_policies(kind: str, spec: Object) -> list[FieldError]:
 # --- updates ----------------------------------------------------------------------------------------------------
 
 
-def validate_update(spec: Object, old_spec: Object) -> list[FieldError]:
+def validate_update(spec: Object, before: Object) -> list[FieldError]:
     """Reject changes to a Service's allocated values, except when its type changes to or from ExternalName."""
     errors: list[FieldError] = []
-    if "ExternalName" not in (spec.get("type"), old_spec.get("type")):
-        if not (is_headless(spec) and is_headless(old_spec)):
-            errors += _validate_set_once(spec, old_spec, "clusterIPs", "clusterIP")
-        if not is_headless(spec) and not is_headless(old_spec):
-            errors += _validate_set_once(spec, old_spec, "ipFamilies", "ipFamily")
-    if spec.get("type") == old_spec.get("type") == "LoadBalancer":
+    if "ExternalName" not in (spec.get("type"), before.get("type")):
+        if not (is_headless(spec) and is_headless(before)):
+            errors += _validate_set_once(spec, before, "clusterIPs", "clusterIP")
+        if not is_headless(spec) and not is_headless(before):
+            errors += _validate_set_once(spec, before, "ipFamilies", "ipFamily")
+    if spec.get("type") == before.get("type") == "LoadBalancer":
         balancer_class = spec.get("loadBalancerClass")
-        if balancer_class != old_spec.get("loadBalancerClass"):
+        if balancer_class != before.get("loadBalancerClass"):
             errors.append(invalid_value("spec.loadBalancerClass", balancer_class, _SET_ONCE))
-    keeps_health_check = wants_health_check_port(spec) and wants_health_check_port(old_spec)
-    if keeps_health_check and spec.get("healthCheckNodePort", 0) != old_spec.get("healthCheckNodePort", 0):
+    keeps_health_check = wants_health_check_port(spec) and wants_health_check_port(before)
+    if keeps_health_check and spec.get("healthCheckNodePort", 0) != before.get("healthCheckNodePort", 0):
         errors.append(forbidden_field("spec.healthCheckNodePort", "field is immutable"))
     return errors
 

@@ -105,20 +105,20 @@ def validate_source(kind: str, source: Object, path: str) -> list[FieldError]:
 # --- paths and modes --------------------------------------------------------------------------------------------
 
 
-def has_backsteps(target: str) -> bool:
-    return ".." in target.split("/")
+def has_backsteps(where: str) -> bool:
+    return ".." in where.split("/")
 
 
-def validate_local_path(target: str, path: str) -> list[FieldError]:
-    """Validate a path inside a volume: it must be relative and contain no ``..`` segment."""
-    errors = validate_no_backsteps(target, path) if ".." in target else []
-    if target.startswith("/"):
-        errors.insert(0, invalid_value(path, target, "must be a relative path"))
+def validate_local_path(where: str, path: str) -> list[FieldError]:
+    """Validate ``where``, a path inside a volume: it must be relative and contain no ``..`` segment."""
+    errors = validate_no_backsteps(where, path) if ".." in where else []
+    if where.startswith("/"):
+        errors.insert(0, invalid_value(path, where, "must be a relative path"))
     return errors
 
 
-def validate_no_backsteps(target: str, path: str) -> list[FieldError]:
-    return [invalid_value(path, target, "must not contain '..'")] if has_backsteps(target) else []
+def validate_no_backsteps(where: str, path: str) -> list[FieldError]:
+    return [invalid_value(path, where, "must not contain '..'")] if has_backsteps(where) else []
 
 
 def _validate_unreserved_path(target: str, path: str) -> list[FieldError]:

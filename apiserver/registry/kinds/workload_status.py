@@ -4,11 +4,12 @@ from minik8s.apimachinery.errors import FieldError, invalid_value
 from minik8s.apimachinery.meta import Object
 
 
-def validate_available_replicas(status: Object, ready_field: str) -> list[FieldError]:
+def validate_available_replicas(status: Object, named: str) -> list[FieldError]:
+    """Reject more available than ready replicas. ``named`` is the latter field's name in the message."""
     available = status.get("availableReplicas", 0)
     if available <= status.get("readyReplicas", 0):
         return []
-    return [invalid_value("status.availableReplicas", available, f"cannot be greater than {ready_field}")]
+    return [invalid_value("status.availableReplicas", available, f"cannot be greater than {named}")]
 
 
 def validate_collision_count(new: Object, old: Object) -> list[FieldError]:
