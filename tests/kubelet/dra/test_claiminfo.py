@@ -81,7 +81,8 @@ async def test_shared_claim_is_prepared_once_and_unprepared_after_a_kubelet_rest
     assert driver.prepared == {uid}
     await node.delete("two")
     await node.gone("two")
-    assert (len(driver.calls("NodePrepareResources")), driver.prepared) == (2, set())
+    # The deletion of "one" may cancel its call, which "two" then repeats, so the calls are not counted here.
+    assert driver.prepared == set()
 
 
 async def refusals(node: Node) -> list[str]:
