@@ -18,9 +18,17 @@ from types import ModuleType
 from typing import Any, Union, cast
 
 #: Module -> the names that its library imports from it. A proxy cannot be compared or caught, so list no exception, and
-#: no constant that is used elsewhere. A module that takes under 5 ms, or is in the standard library, is not worth a row.
+#: no constant that is used elsewhere. A row should save 5 ms or 200 kB.
 _UNUSED = {
     "uvicorn.main": "Server main run",  # take Server from uvicorn.server
+    "logging.config": "",  # uvicorn's; it brings pickle and socketserver
+    "configparser": "RawConfigParser",
+    "html": "escape",  # for HTML pages, which hardly anybody asks for
+    "http.client": "",  # for Starlette's status phrases; it brings most of email
+    # Starlette imports it wherever it happens to be installed, and no component reads a form.
+    "python_multipart.multipart": """
+        BaseParser FormParser MultipartParser OctetStreamParser QuerystringParser create_form_parser parse_form
+        parse_options_header""",
     "fastapi.encoders": "jsonable_encoder",
     "fastapi.openapi.models": "Example SecurityBase APIKey APIKeyIn HTTPBase HTTPBearer OpenIdConnect",
     "fastapi.openapi.utils": "get_openapi",

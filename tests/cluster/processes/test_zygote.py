@@ -27,6 +27,7 @@ NOWHERE = {
     "click", "multiprocessing", "http.server", "urllib.request", "httpx",
     "grpc", "yaml", "re2", "wsproto", "pydantic.v1", "pydantic.networks", "fastapi.openapi.models",
     "opentelemetry.metrics", "opentelemetry.trace", "google.protobuf.text_format", "cryptography",
+    "python_multipart.multipart", "html.entities", "logging.handlers",
 }  # fmt: skip
 
 
