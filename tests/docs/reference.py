@@ -6,6 +6,7 @@ import io
 import os
 import re
 import textwrap
+from collections import Counter
 from unittest import mock
 
 from minik8s.checkout import ROOT
@@ -26,10 +27,14 @@ COMPONENTS = (
     "addons.ingress",
     "addons.federation",
 )
+#: A flag that this many commands describe in the same words is described only once.
+MIN_COMMANDS_TO_SHARE = 8
+FLAG_LINE = re.compile(r"(?m)^  (?:-\w, )?(--[\w-]+).*\n?")
+GLOBAL_FLAGS_HINT = 'Run "mk8s options" to see the flags that all API commands share.'
 
 
 def printed(function, *arguments):
-    """What a help function prints, in a form that does not depend on the terminal or on Python's version."""
+    """Return what a help function prints, in a form that does not depend on the terminal or on Python's version."""
     plain = mock.patch.dict(os.environ, COLUMNS="10000", NO_COLOR="1")
     with plain, contextlib.redirect_stdout(io.StringIO()) as out, contextlib.suppress(SystemExit):
         function(*arguments)
@@ -49,9 +54,42 @@ def fenced(text):
     return f"```text\n{textwrap.dedent(text)}\n```"
 
 
+def shared_flags(help_texts):
+    """Return flag -> its help line, for the flags that many commands describe alike."""
+    counts = Counter((match[1], match[0].strip()) for text in help_texts for match in FLAG_LINE.finditer(text))
+    shared = {}
+    for (flag, line), count in counts.most_common():
+        if count >= MIN_COMMANDS_TO_SHARE:
+            shared.setdefault(flag, line)
+    return shared
+
+
+def command_section(help_text, shared):
+    """Return a command's help, with the shared flags named below it instead of described."""
+    names = []
+    for match in FLAG_LINE.finditer(help_text):
+        if shared.get(match[1]) == match[0].strip():
+            help_text = help_text.replace(match[0], "")
+            names.append(f"`{match[1]}`")
+    names = [name for name in dict.fromkeys(names) if name != "`--help`"]
+    if GLOBAL_FLAGS_HINT in help_text:
+        help_text = help_text.replace(GLOBAL_FLAGS_HINT, "")
+        names.append("[global flags](#global-flags)")
+
+    without_empty_headings = re.sub(r"(?mi)^options:\n(\n|\Z)", "", help_text)
+    section = fenced(without_empty_headings.strip())
+    return f"{section}\n\n[Also takes](#shared-flags): {', '.join(names)}" if names else section
+
+
 def commands():
-    sections = {"Global flags": fenced(printed(run, "", ["options"]))}
-    sections |= {f"mk8s {name}": fenced(printed(run, name, ["--help"])) for name in sorted(COMMANDS)}
+    help_texts = {name: printed(run, name, ["--help"]) for name in sorted(COMMANDS)}
+    shared = shared_flags(help_texts.values())
+    shared_lines = "\n".join(shared[flag] for flag in sorted(shared))
+    sections = {
+        "Global flags": fenced(printed(run, "", ["options"])),
+        "Shared flags": f"Each command below names the ones that it takes. All take `--help`.\n\n{fenced(shared_lines)}",
+    }
+    sections |= {f"mk8s {name}": command_section(text, shared) for name, text in help_texts.items()}
     return page("Commands", "`source <(mk8s completion bash)` completes them, also in zsh and fish.", sections)
 
 
