@@ -10,6 +10,7 @@ from minik8s.checkout import ROOT, source_path
 from minik8s.cluster import ClusterError
 from minik8s.cluster.config import loader
 from tests.docs import reference
+from tests.test_week import week_modules
 
 PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")])
 EACH_PAGE = pytest.mark.parametrize("page", PAGES, ids=[page.name for page in PAGES])
@@ -83,6 +84,14 @@ def test_cluster_file_errors_are_quoted_as_printed(tmp_path):
     quoted = re.search(r"(?s)```text\n(cluster.yaml:.*?)\n```", page)[1]
     printed = str(raised.value).replace(str(file), file.name)
     assert doctest.OutputChecker().check_output(quoted, printed, doctest.ELLIPSIS), printed
+
+
+def test_readme_gives_the_size_of_the_core():
+    readme = (ROOT / "README.md").read_text()
+    modules, lines = re.search(r"is (\d+) modules of about ([\d,]+) lines", readme).groups()
+    sources = [source_path(module).read_text() for module in week_modules()]
+    assert int(modules) == len(sources)
+    assert int(lines.replace(",", "")) == pytest.approx(sum(source.count("\n") for source in sources), rel=0.05)
 
 
 def test_controller_example_quotes_the_source():
