@@ -6,7 +6,10 @@ import re
 import pytest
 
 from minik8s.apimachinery.resources import RESOURCES
+from minik8s.apiserver.registry import unsupported
 from minik8s.checkout import ROOT, source_path
+from minik8s.cli.resource import manifests
+from minik8s.cli.util.errors import CliError
 from minik8s.cluster import ClusterError
 from minik8s.cluster.config import loader
 from tests.docs import reference
@@ -84,6 +87,19 @@ def test_cluster_file_errors_are_quoted_as_printed(tmp_path):
     quoted = re.search(r"(?s)```text\n(cluster.yaml:.*?)\n```", page)[1]
     printed = str(raised.value).replace(str(file), file.name)
     assert doctest.OutputChecker().check_output(quoted, printed, doctest.ELLIPSIS), printed
+
+
+def test_manifest_error_is_quoted_as_printed():
+    with pytest.raises(CliError) as raised:
+        list(manifests.parse(b"apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: 123", "web.yaml"))
+    assert f"{raised.value}\n```" in (ROOT / "docs/reference/files.md").read_text()
+
+
+def test_unsupported_field_warning_is_quoted_as_printed():
+    deployments = next(resource for resource in RESOURCES if resource.kind == "Deployment")
+    pod_spec = {"securityContext": {"seLinuxOptions": {"level": "s0"}}}
+    [warning] = unsupported.warnings(deployments, {"spec": {"template": {"spec": pod_spec}}})
+    assert f"\nWarning: {warning}\n" in (ROOT / "docs/reference/kinds.md").read_text()
 
 
 def test_readme_gives_the_size_of_the_core():
