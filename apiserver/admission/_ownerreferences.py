@@ -21,17 +21,17 @@ class OwnerReferencesPermissionEnforcement(Plugin):
 
     async def validate(self, attributes: Attributes) -> None:
         owners = _owners(attributes.obj)
-        before = _owners(attributes.old)
-        if owners == before or attributes.resource_path == "pods/status":
+        old_owners = _owners(attributes.old)
+        if owners == old_owners or attributes.resource_path == "pods/status":
             return
         if attributes.operation != "CREATE":
             resource = attributes.resource
-            deleting = Action(
+            delete_action = Action(
                 "delete", resource.group, resource.plural, attributes.subresource, attributes.namespace, attributes.name
             )
-            if not await self._authorizer.permits(attributes.user, deleting):
+            if not await self._authorizer.permits(attributes.user, delete_action):
                 raise attributes.forbidden("cannot set an ownerRef on a resource you can't delete: , <nil>")
-        blocking_already = {owner.get("uid") for owner in before if owner.get("blockOwnerDeletion")}
+        blocking_already = {owner.get("uid") for owner in old_owners if owner.get("blockOwnerDeletion")}
         for owner in owners:
             if owner.get("blockOwnerDeletion") and owner.get("uid") not in blocking_already:
                 await self._authorize_blocking(attributes, owner)
@@ -48,8 +48,10 @@ class OwnerReferencesPermissionEnforcement(Plugin):
                 f'APIVersion {api_version} Kind {kind}: no matches for kind "{kind}" in version "{api_version}"'
             )
         namespace = attributes.namespace if resource.namespaced else ""
-        finalizing = Action("update", resource.group, resource.plural, "finalizers", namespace, owner.get("name", ""))
-        if not await self._authorizer.permits(attributes.user, finalizing):
+        finalize_action = Action(
+            "update", resource.group, resource.plural, "finalizers", namespace, owner.get("name", "")
+        )
+        if not await self._authorizer.permits(attributes.user, finalize_action):
             raise attributes.forbidden(
                 "cannot set blockOwnerDeletion if an ownerReference refers to a resource you can't set finalizers on: "
                 ", <nil>"

@@ -21,11 +21,11 @@ async def check_request(context: Context, node: str, attributes: Attributes) -> 
         return f"unexpected operation {attributes.operation}"
     spec = attributes.obj.get("spec") or {}
     if spec.get("nodeName") != node:
-        named = quote(spec.get("nodeName", ""))
-        return f"PodCertificateRequest.Spec.NodeName={named}, which is not the requesting node {quote(node)}"
-    _get(context, "nodes", "", node, spec.get("nodeUID", ""))
+        requested_node = quote(spec.get("nodeName", ""))
+        return f"PodCertificateRequest.Spec.NodeName={requested_node}, which is not the requesting node {quote(node)}"
+    _get_with_uid(context, "nodes", "", node, spec.get("nodeUID", ""))
 
-    pod = _get(context, "pods", attributes.namespace, spec.get("podName", ""), spec.get("podUID", ""))
+    pod = _get_with_uid(context, "pods", attributes.namespace, spec.get("podName", ""), spec.get("podUID", ""))
     pod_name = quote(f"{attributes.namespace}/{spec['podName']}")
     if pod["spec"].get("nodeName") != node:
         return f"pod {pod_name} is not running on node {quote(node)} named in the PodCertificateRequest"
@@ -38,7 +38,7 @@ async def check_request(context: Context, node: str, attributes: Attributes) -> 
             f"PodCertificateRequest for pod {pod_name} contains serviceAccountName "
             f"({quote(spec.get('serviceAccountName', ''))}) that differs from running pod ({quote(account)})"
         )
-    _get(context, "serviceaccounts", attributes.namespace, account, spec.get("serviceAccountUID", ""))
+    _get_with_uid(context, "serviceaccounts", attributes.namespace, account, spec.get("serviceAccountUID", ""))
 
     signer = spec.get("signerName", "")
     if signer in _signers(pod) or await _is_granted(context, attributes, signer, account):
@@ -46,16 +46,16 @@ async def check_request(context: Context, node: str, attributes: Attributes) -> 
     return f"pod {pod_name} does not mount a podCertificate projected volume for signer {quote(signer)}"
 
 
-def _get(context: Context, plural: str, namespace: str, name: str, uid: str) -> Object:
+def _get_with_uid(context: Context, plural: str, namespace: str, name: str, uid: str) -> Object:
     """Return the cached object that the request names, if it has the UID that the request states."""
     endpoint = context.endpoint("", plural)
     entry = endpoint.cache.get(endpoint.key(namespace, name))
     if entry is None:
         raise errors.internal(f"{plural} {quote(name)} named in the PodCertificateRequest not found")
-    found = endpoint.decode_entry(entry)
-    if found["metadata"]["uid"] != uid:
+    cached = endpoint.decode_entry(entry)
+    if cached["metadata"]["uid"] != uid:
         raise errors.internal(f"PodCertificateRequest names UID {quote(uid)}, which {plural} {quote(name)} lacks")
-    return found
+    return cached
 
 
 def _signers(pod: Object) -> set[str]:

@@ -10,9 +10,9 @@ class AlwaysPullImages(Plugin):
     async def admit(self, attributes: Attributes) -> None:
         if attributes.resource_path != "pods" or attributes.obj is None:
             return
-        known = {container.get("image") for container in containers_of((attributes.old or {}).get("spec") or {})}
-        wanted = list(containers_of(attributes.obj["spec"]))
-        if all(container.get("image") in known for container in wanted):
+        old_images = {container.get("image") for container in containers_of((attributes.old or {}).get("spec") or {})}
+        containers = list(containers_of(attributes.obj["spec"]))
+        if all(container.get("image") in old_images for container in containers):
             return
-        for container in wanted:
+        for container in containers:
             container["imagePullPolicy"] = "Always"

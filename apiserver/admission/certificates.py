@@ -66,12 +66,16 @@ class _SignerAuthorization(Plugin):
 
 
 class CertificateApproval(_SignerAuthorization):
+    """Requires the ``approve`` permission on the signer to approve or deny a request."""
+
     verb = "approve"
     refusal = "approve"
     subresource = "approval"
 
 
 class CertificateSigning(_SignerAuthorization):
+    """Requires the ``sign`` permission on the signer to issue a certificate."""
+
     verb = "sign"
     refusal = "sign"
     subresource = "status"
@@ -80,7 +84,8 @@ class CertificateSigning(_SignerAuthorization):
         """Return whether the certificate or the conditions changed; other status fields need no permission on the
         signer.
         """
-        new, old = (((o or {}).get("status") or {}) for o in (attributes.obj, attributes.old))
+        new = (attributes.obj or {}).get("status") or {}
+        old = (attributes.old or {}).get("status") or {}
         return any(new.get(field) != old.get(field) for field in ("certificate", "conditions"))
 
 
@@ -124,9 +129,10 @@ class PodCertificateSigning(Plugin):
             return
         new = attributes.obj or {}
         old = attributes.old or {}
-        issued, before = ((o.get("status") or {}).get("certificateChain", "") for o in (new, old))
+        chain = (new.get("status") or {}).get("certificateChain", "")
+        old_chain = (old.get("status") or {}).get("certificateChain", "")
         signer = (old.get("spec") or {}).get("signerName", "")
-        if issued != before and not await _is_authorized_for_signer(self._authorizer, attributes, "sign", signer):
+        if chain != old_chain and not await _is_authorized_for_signer(self._authorizer, attributes, "sign", signer):
             why = f'User {quote(attributes.user.name)} is not permitted to "sign" for signer {quote(signer)}'
             raise invalid(attributes.resource, attributes.name or "", [forbidden_field("spec.signerName", why)])
 

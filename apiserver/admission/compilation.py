@@ -13,36 +13,36 @@ from minik8s.apiserver.admission.expressions import Expression, Scope, patch_exp
 def compile_errors_of_policy(spec: Object, path: str) -> list[FieldError]:
     """Return the CEL compile errors in the ``spec`` of an otherwise valid ValidatingAdmissionPolicy."""
     scope = scope_of(spec)
-    found = _common_errors(spec, path, scope)
-    for place, validation in enumerate(spec.get("validations") or ()):
-        where = f"{path}.validations[{place}]"
-        found += _compile_error(Expression(validation["expression"], scope, "bool"), f"{where}.expression")
+    errors = _common_errors(spec, path, scope)
+    for index, validation in enumerate(spec.get("validations") or ()):
+        item_path = f"{path}.validations[{index}]"
+        errors += _compile_error(Expression(validation["expression"], scope, "bool"), f"{item_path}.expression")
         if message := validation.get("messageExpression"):
-            computed = Expression(message, scope, "string", authorizer=False)
-            found += _compile_error(computed, f"{where}.messageExpression")
-    for place, annotation in enumerate(spec.get("auditAnnotations") or ()):
+            message_expression = Expression(message, scope, "string", authorizer=False)
+            errors += _compile_error(message_expression, f"{item_path}.messageExpression")
+    for index, annotation in enumerate(spec.get("auditAnnotations") or ()):
         expression = Expression(annotation["valueExpression"], scope, "string", "null_type")
-        found += _compile_error(expression, f"{path}.auditAnnotations[{place}].valueExpression")
-    return found
+        errors += _compile_error(expression, f"{path}.auditAnnotations[{index}].valueExpression")
+    return errors
 
 
 def compile_errors_of_mutating_policy(spec: Object, path: str) -> list[FieldError]:
     """Return the CEL compile errors in the ``spec`` of an otherwise valid MutatingAdmissionPolicy."""
     scope = scope_of(spec)
-    found = _common_errors(spec, path, scope)
-    for place, mutation in enumerate(spec["mutations"]):
+    errors = _common_errors(spec, path, scope)
+    for index, mutation in enumerate(spec["mutations"]):
         field, expression = patch_expression(mutation, scope)
-        found += _compile_error(expression, f"{path}.mutations[{place}].{field}.expression")
-    return found
+        errors += _compile_error(expression, f"{path}.mutations[{index}].{field}.expression")
+    return errors
 
 
 def _common_errors(spec: Object, path: str, scope: Scope) -> list[FieldError]:
     """Return the compile errors in a policy's match conditions and variables."""
-    found = list(compile_errors_of_conditions(spec.get("matchConditions") or (), f"{path}.matchConditions", scope))
-    for place, variable in enumerate(spec.get("variables") or ()):
-        expression = Expression(variable["expression"], scope, before=place)
-        found += _compile_error(expression, f"{path}.variables[{place}].expression")
-    return found
+    errors = list(compile_errors_of_conditions(spec.get("matchConditions") or (), f"{path}.matchConditions", scope))
+    for index, variable in enumerate(spec.get("variables") or ()):
+        expression = Expression(variable["expression"], scope, before=index)
+        errors += _compile_error(expression, f"{path}.variables[{index}].expression")
+    return errors
 
 
 def compile_errors_of_conditions(
@@ -50,8 +50,8 @@ def compile_errors_of_conditions(
 ) -> Iterator[FieldError]:
     """Yield the CEL compile errors in a list of ``matchConditions``."""
     scope = scope or Scope()
-    for place, condition in enumerate(conditions):
-        yield from _compile_error(Expression(condition["expression"], scope, "bool"), f"{path}[{place}].expression")
+    for index, condition in enumerate(conditions):
+        yield from _compile_error(Expression(condition["expression"], scope, "bool"), f"{path}[{index}].expression")
 
 
 def _compile_error(expression: Expression, path: str) -> list[FieldError]:

@@ -13,8 +13,8 @@ from minik8s.apiserver.authorization.action import Action, forbidden
 from minik8s.apiserver.authorization.authorizer import Authorizer
 from minik8s.apiserver.user import User
 
-_ADMINS = "resource.kubernetes.io/admin-access"
-_NODE = "authentication.kubernetes.io/node-name"
+_ADMIN_LABEL = "resource.kubernetes.io/admin-access"
+_NODE_NAME_EXTRA = "authentication.kubernetes.io/node-name"
 _GROUP = "resource.k8s.io"
 _CLAIMS = "resourceclaims"
 _TEMPLATES = "resourceclaimtemplates"
@@ -34,20 +34,20 @@ class AdminAccess(Plugin):
         if attributes.resource_path == f"{_CLAIMS}/status":
             path = "status.allocation.devices.results"
             granted = _allocated_admin_access(attributes.old)
-            asked = [] if any(granted) else _allocated_admin_access(attributes.obj)
+            wants_admin = [] if any(granted) else _allocated_admin_access(attributes.obj)
         elif attributes.operation == "CREATE" and attributes.resource_path in (_CLAIMS, _TEMPLATES):
             path = "spec.devices.requests"
             spec = attributes.obj["spec"]
-            asked = _requests_admin_access(spec if attributes.resource_path == _CLAIMS else spec["spec"])
+            wants_admin = _requests_admin_access(spec if attributes.resource_path == _CLAIMS else spec["spec"])
         else:
             return
-        if True not in asked:
+        if True not in wants_admin:
             return
         labels = ((self._namespaces.get(attributes.namespace) or {}).get("metadata") or {}).get("labels") or {}
-        if labels.get(_ADMINS) != "true":
-            why = f"admin access to devices requires the `{_ADMINS}: true` label on the containing namespace"
-            where = f"{path}[{asked.index(True)}].adminAccess"
-            raise invalid(attributes.resource, attributes.name, [forbidden_field(where, why)])
+        if labels.get(_ADMIN_LABEL) != "true":
+            why = f"admin access to devices requires the `{_ADMIN_LABEL}: true` label on the containing namespace"
+            field_path = f"{path}[{wants_admin.index(True)}].adminAccess"
+            raise invalid(attributes.resource, attributes.name, [forbidden_field(field_path, why)])
 
 
 def _requests_admin_access(spec: Object) -> list[bool]:
@@ -75,23 +75,24 @@ class ClaimStatus(Plugin):
     async def validate(self, attributes: Attributes) -> None:
         if attributes.resource_path != f"{_CLAIMS}/status" or attributes.resource.group != _GROUP:
             return
-        new, old = (((o or {}).get("status") or {}) for o in (attributes.obj, attributes.old))
-        found: list[FieldError] = []
+        new = (attributes.obj or {}).get("status") or {}
+        old = (attributes.old or {}).get("status") or {}
+        errors: list[FieldError] = []
         if any(new.get(field) != old.get(field) for field in ("allocation", "reservedFor")):
-            found += await self._authorizer.resolve(lambda: list(self._binding(attributes)))
+            errors += await self._authorizer.resolve(lambda: list(self._binding_errors(attributes)))
         if new.get("allocation"):
-            found += await self._authorizer.resolve(lambda: list(self._devices(attributes, new, old)))
-        if found:
-            raise invalid(attributes.resource, attributes.name, found)
+            errors += await self._authorizer.resolve(lambda: list(self._device_errors(attributes, new, old)))
+        if errors:
+            raise invalid(attributes.resource, attributes.name, errors)
 
-    def _binding(self, attributes: Attributes) -> Iterator[FieldError]:
+    def _binding_errors(self, attributes: Attributes) -> Iterator[FieldError]:
         action = Action(attributes.verb, _GROUP, _CLAIMS, "binding")
         if not self._authorizer.allows(attributes.user, action):
             needed = f'resource="{_CLAIMS}/binding", verb="{action.verb}" permission'
             why = f"changing status.allocation or status.reservedFor requires {needed}"
             yield forbidden_field("status.allocation", f"{why}: {forbidden(attributes.user, action).message}")
 
-    def _devices(self, attributes: Attributes, new: Object, old: Object) -> Iterator[FieldError]:
+    def _device_errors(self, attributes: Attributes, new: Object, old: Object) -> Iterator[FieldError]:
         """Yield an error for each driver whose entries in ``status.devices`` the user changed without permission.
 
         The user needs the verb ``arbitrary-node:VERB`` on the driver. ``associated-node:VERB`` is enough for a pod
@@ -100,10 +101,12 @@ class ClaimStatus(Plugin):
         verbs = [f"arbitrary-node:{attributes.verb}"]
         if _runs_on_allocated_node(attributes.user, new["allocation"]):
             verbs.insert(0, f"associated-node:{attributes.verb}")
-        said = new.get("devices") or []
-        before = old.get("devices") or []
-        changed = [one for one in said if one not in before] + [one for one in before if one not in said]
-        for driver in sorted({one["driver"] for one in changed}):
+        devices = new.get("devices") or []
+        old_devices = old.get("devices") or []
+        changed = [device for device in devices if device not in old_devices] + [
+            device for device in old_devices if device not in devices
+        ]
+        for driver in sorted({device["driver"] for device in changed}):
             actions = [Action(verb, _GROUP, _CLAIMS, "driver", attributes.namespace, driver) for verb in verbs]
             if not any(self._authorizer.allows(attributes.user, action) for action in actions):
                 needed = f'resource="{_CLAIMS}/driver", verb="[{" ".join(verbs)}]" permission'
@@ -112,9 +115,9 @@ class ClaimStatus(Plugin):
 
 
 def _runs_on_allocated_node(user: User, allocation: Object) -> bool:
-    """Return whether the user is the service account of a pod on the single node that the devices are allocated from."""
-    nodes = user.extra.get(_NODE) or ()
+    """Return whether the user is a pod's service account on the one node that has the allocated devices."""
+    nodes = user.extra.get(_NODE_NAME_EXTRA) or ()
     if len(nodes) != 1 or not user.name.startswith("system:serviceaccount:"):
         return False
-    only = {"key": "metadata.name", "operator": "In", "values": list(nodes)}
-    return bool((allocation.get("nodeSelector") or {}).get("nodeSelectorTerms") == [{"matchFields": [only]}])
+    requirement = {"key": "metadata.name", "operator": "In", "values": list(nodes)}
+    return bool((allocation.get("nodeSelector") or {}).get("nodeSelectorTerms") == [{"matchFields": [requirement]}])

@@ -17,38 +17,38 @@ from minik8s.apiserver.authorization.action import Action
 from minik8s.apiserver.authorization.authorizer import Authorizer
 from minik8s.apiserver.user import User
 
-_CHECKS = "kubernetes.authorization."
+_AUTHZ_TYPES = "kubernetes.authorization."
 
 
 def _object(**fields: Object) -> Object:
     return {"type": "object", "properties": fields}
 
 
-_TEXT: Final[Object] = {"type": "string"}
+_STRING: Final[Object] = {"type": "string"}
 _ANY: Final[Object] = {"x-kubernetes-int-or-string": True}
-_TEXTS: Final[Object] = {"type": "array", "items": _TEXT}
-_KIND = _object(group=_TEXT, version=_TEXT, kind=_TEXT)
-_RESOURCE = _object(group=_TEXT, version=_TEXT, resource=_TEXT)
+_STRINGS: Final[Object] = {"type": "array", "items": _STRING}
+_KIND = _object(group=_STRING, version=_STRING, kind=_STRING)
+_RESOURCE = _object(group=_STRING, version=_STRING, resource=_STRING)
 _USER = _object(
-    username=_TEXT, uid=_TEXT, groups=_TEXTS, extra={"type": "object", "additionalProperties": _TEXTS}
+    username=_STRING, uid=_STRING, groups=_STRINGS, extra={"type": "object", "additionalProperties": _STRINGS}
 )  # fmt: skip
 #: ``AdmissionRequest`` without the objects.
 _REQUEST = _object(
-    kind=_KIND, resource=_RESOURCE, subResource=_TEXT, requestKind=_KIND, requestResource=_RESOURCE,
-    requestSubResource=_TEXT, name=_TEXT, namespace=_TEXT, operation=_TEXT, userInfo=_USER, dryRun={"type": "boolean"},
-    options=_ANY,
+    kind=_KIND, resource=_RESOURCE, subResource=_STRING, requestKind=_KIND, requestResource=_RESOURCE,
+    requestSubResource=_STRING, name=_STRING, namespace=_STRING, operation=_STRING, userInfo=_USER,
+    dryRun={"type": "boolean"}, options=_ANY,
 )  # fmt: skip
-_TEXT_MAP: Final[Object] = {"type": "object", "additionalProperties": _TEXT}
+_STRING_MAP: Final[Object] = {"type": "object", "additionalProperties": _STRING}
 _TIME: Final[Object] = {"type": "string", "format": "date-time"}
 #: The fields of a Namespace that expressions can read.
 _NAMESPACE = _object(
     metadata=_object(
-        name=_TEXT, generateName=_TEXT, namespace=_TEXT, labels=_TEXT_MAP, annotations=_TEXT_MAP, UID=_TEXT,
-        creationTimestamp=_TIME, deletionGracePeriodSeconds={"type": "integer"}, deletionTimestamp=_TIME,
-        generation={"type": "integer"}, resourceVersion=_TEXT, finalizers=_TEXTS,
+        name=_STRING, generateName=_STRING, namespace=_STRING, labels=_STRING_MAP, annotations=_STRING_MAP,
+        UID=_STRING, creationTimestamp=_TIME, deletionGracePeriodSeconds={"type": "integer"}, deletionTimestamp=_TIME,
+        generation={"type": "integer"}, resourceVersion=_STRING, finalizers=_STRINGS,
     ),
-    spec=_object(finalizers=_TEXTS),
-    status=_object(phase=_TEXT),
+    spec=_object(finalizers=_STRINGS),
+    status=_object(phase=_STRING),
 )  # fmt: skip
 
 
@@ -61,13 +61,13 @@ class Scope:
         """Declare the variables. Pass the objects' ``schema`` to type-check expressions against it."""
         types = Types()
         kind = types.of(schema) if schema else "dyn"
-        self._known = {"object": kind, "oldObject": kind, "request": types.of(_REQUEST)}
-        self._known["namespaceObject"] = types.of(_NAMESPACE)
+        self._declarations = {"object": kind, "oldObject": kind, "request": types.of(_REQUEST)}
+        self._declarations["namespaceObject"] = types.of(_NAMESPACE)
         if params:
-            self._known["params"] = "dyn"
+            self._declarations["params"] = "dyn"
         # A variable can refer to the variables declared before it.
-        seen = [types.of(_object(**dict.fromkeys(variables[:end], _ANY))) for end in range(len(variables) + 1)]
-        self._variables = seen if variables else [""]
+        visible = [types.of(_object(**dict.fromkeys(variables[:end], _ANY))) for end in range(len(variables) + 1)]
+        self._variables = visible if variables else [""]
         self._types = types
 
     def program(
@@ -79,16 +79,19 @@ class Scope:
         - ``authorizer``: whether the expression may use the ``authorizer`` variable.
         - ``makes``: whether the expression may construct objects, as a mutation does.
         """
-        known = dict(self._known)
+        declarations = dict(self._declarations)
         if variables := self._variables[-1 if before is None else before]:
-            known["variables"] = variables
+            declarations["variables"] = variables
         if authorizer:
-            known |= {"authorizer": f"{_CHECKS}Authorizer", "authorizer.requestResource": f"{_CHECKS}ResourceCheck"}
+            declarations |= {
+                "authorizer": f"{_AUTHZ_TYPES}Authorizer",
+                "authorizer.requestResource": f"{_AUTHZ_TYPES}ResourceCheck",
+            }
         if not makes:
-            return Program(expression, known, self._types.pool)
+            return Program(expression, declarations, self._types.pool)
         from minik8s.apimachinery.cel.mutation import pool_for
 
-        return Program(expression, known, pool_for(expression, self._types))
+        return Program(expression, declarations, pool_for(expression, self._types))
 
 
 def scope_of(spec: Object) -> Scope:
@@ -105,26 +108,30 @@ def values_of(
     ``row`` is the API resource that the webhook or policy matched; ``obj`` and ``old`` must already be converted to
     its version. ``params`` and ``namespaceObject`` are None, for the caller to fill in.
     """
-    own = attributes.resource
-    about = {"group": own.group, "resource": own.plural, "subresource": attributes.subresource}
-    about |= {"namespace": attributes.namespace, "name": attributes.name}
+    resource_type = attributes.resource
+    request_fields = {
+        "group": resource_type.group,
+        "resource": resource_type.plural,
+        "subresource": attributes.subresource,
+    }
+    request_fields |= {"namespace": attributes.namespace, "name": attributes.name}
 
     def decide(account: tuple[str, str] | None, action: Mapping[str, str]) -> tuple[bool, str]:
-        return authorizer.decide(_account(*account) if account else attributes.user, Action(**action))
+        return authorizer.decide(_service_account(*account) if account else attributes.user, Action(**action))
 
-    asked = Asked(decide, about)
+    cel_authorizer = Asked(decide, request_fields)
     return {
         "object": obj,
         "oldObject": old,
         "request": request(attributes, row),
         "namespaceObject": None,
         "params": None,
-        "authorizer": asked,
-        "authorizer.requestResource": asked["requestResource"],
+        "authorizer": cel_authorizer,
+        "authorizer.requestResource": cel_authorizer["requestResource"],
     }
 
 
-def _account(namespace: str, name: str) -> User:
+def _service_account(namespace: str, name: str) -> User:
     groups = ("system:serviceaccounts", f"system:serviceaccounts:{namespace}")
     return User(f"system:serviceaccount:{namespace}:{name}", groups)
 
@@ -213,8 +220,8 @@ def _result_type_error(program: Program, kinds: tuple[str, ...]) -> str:
     """
     if not kinds or program.type in kinds or (program.type == "dyn" and "variables" in program.used):
         return ""
-    wanted = kinds[0] if len(kinds) == 1 else f"one of [{' '.join(kinds)}]"
-    return f"must evaluate to {wanted} but got {program.type}".translate(_AS_IN_GO)
+    expected = kinds[0] if len(kinds) == 1 else f"one of [{' '.join(kinds)}]"
+    return f"must evaluate to {expected} but got {program.type}".translate(_AS_IN_GO)
 
 
 _AS_IN_GO: Final = str.maketrans({"<": "(", ">": ")"})

@@ -1,7 +1,7 @@
 """The DenyServiceExternalIPs plugin: rejects new ``externalIPs`` on a Service, and lets existing ones stay.
 
-A Service with an external IP intercepts all traffic from nodes and pods to that address. Upstream's plugin is off or
-refuses everybody. In a cluster whose admission flags do not name it, ours refuses all but the administrators.
+A Service with an external IP intercepts all traffic from nodes and pods to that address. Upstream's plugin is either
+off or rejects every user. Unless the admission flags name it, a minik8s cluster exempts its administrators.
 """
 
 from typing import Any

@@ -1,12 +1,17 @@
 """The DefaultIngressClass plugin: sets the default IngressClass on an Ingress that names none."""
 
 from minik8s.apimachinery.classes import newest
+from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.admission.lister import Lister
 from minik8s.apiserver.admission_chain import Attributes, Plugin
 
-_DEFAULT = "ingressclass.kubernetes.io/is-default-class"
+_DEFAULT_ANNOTATION = "ingressclass.kubernetes.io/is-default-class"
 #: The annotation that named an Ingress's class before the field existed.
-_OLD = "kubernetes.io/ingress.class"
+_LEGACY_ANNOTATION = "kubernetes.io/ingress.class"
+
+
+def _is_default(ingress_class: Object) -> bool:
+    return (ingress_class["metadata"].get("annotations") or {}).get(_DEFAULT_ANNOTATION) == "true"
 
 
 class DefaultIngressClass(Plugin):
@@ -21,8 +26,8 @@ class DefaultIngressClass(Plugin):
         if (resource.group, attributes.resource_path) != ("networking.k8s.io", "ingresses") or attributes.obj is None:
             return
         spec = attributes.obj.setdefault("spec", {})
-        if "ingressClassName" in spec or _OLD in (attributes.obj["metadata"].get("annotations") or {}):
+        if "ingressClassName" in spec or _LEGACY_ANNOTATION in (attributes.obj["metadata"].get("annotations") or {}):
             return
-        defaults = [c for c in self._classes.list() if (c["metadata"].get("annotations") or {}).get(_DEFAULT) == "true"]
+        defaults = list(filter(_is_default, self._classes.list()))
         if defaults:
             spec["ingressClassName"] = newest(defaults)["metadata"]["name"]

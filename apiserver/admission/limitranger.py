@@ -34,9 +34,9 @@ class LimitRanger(Plugin):
         for limit_range in self._limit_ranges.list(attributes.namespace):
             assert attributes.obj is not None, "an object is created or updated"
             find_violations = violations_of_pod if attributes.resource.plural == "pods" else violations_of_claim
-            found = find_violations(attributes.obj, limit_range)
-            if found:
-                raise attributes.forbidden(errors.aggregate(found))
+            violations = find_violations(attributes.obj, limit_range)
+            if violations:
+                raise attributes.forbidden(errors.aggregate(violations))
 
 
 def _applies(attributes: Attributes) -> bool:
@@ -64,22 +64,25 @@ def apply_defaults(pod: Object, limit_range: Object) -> None:
     notes: list[str] = []
     for field, kind in (("containers", "container"), ("initContainers", "init container")):
         for container in pod["spec"].get(field) or ():
-            for amounts, which in ((requests, "requests"), (limits, "limits")):
-                added = _fill(container, which, amounts)
+            for amounts, section in ((requests, "requests"), (limits, "limits")):
+                added = _add_missing(container, section, amounts)
                 if added:
-                    notes.append(f"{', '.join(sorted(added))} {which[:-1]} for {kind} {container.get('name', '')}")
+                    notes.append(
+                        f"{', '.join(sorted(added))} {section.removesuffix('s')} for {kind} {container.get('name', '')}"
+                    )
     if notes:
         annotations = pod["metadata"].setdefault("annotations", {})
         annotations[ANNOTATION] = "LimitRanger plugin set: " + "; ".join(notes)
 
 
-def _fill(container: Object, which: str, amounts: Amounts) -> list[str]:
+def _add_missing(container: Object, section: str, amounts: Amounts) -> list[str]:
+    """Add the amounts that a container's ``requests`` or ``limits`` lack, and return their names."""
     if not amounts:
         return []
-    given = container.setdefault("resources", {}).setdefault(which, {})
-    added = [name for name in amounts if name not in given]
+    existing = container.setdefault("resources", {}).setdefault(section, {})
+    added = [name for name in amounts if name not in existing]
     for name in added:
-        given[name] = amounts[name]
+        existing[name] = amounts[name]
     return added
 
 
@@ -89,25 +92,27 @@ def _fill(container: Object, which: str, amounts: Amounts) -> list[str]:
 def violations_of_pod(pod: Object, limit_range: Object) -> list[str]:
     """Return a message for each bound of the LimitRange that the pod violates."""
     spec = pod["spec"]
-    found: list[str] = []
+    violations: list[str] = []
     for item in _items(limit_range):
         if item.get("type") == "Container":
             for container in (*(spec.get("containers") or ()), *(spec.get("initContainers") or ())):
                 resources = container.get("resources") or {}
-                found += _bounds(item, _parsed(resources.get("requests")), _parsed(resources.get("limits")))
+                violations += _bound_violations(
+                    item, _parse_amounts(resources.get("requests")), _parse_amounts(resources.get("limits"))
+                )
         elif item.get("type") == "Pod":
-            found += _bounds(item, pod_requests(pod), pod_limits(pod))
-    return found
+            violations += _bound_violations(item, pod_requests(pod), pod_limits(pod))
+    return violations
 
 
 def violations_of_claim(claim: Object, limit_range: Object) -> list[str]:
-    requests = _parsed(((claim.get("spec") or {}).get("resources") or {}).get("requests"))
-    found: list[str | None] = []
+    requests = _parse_amounts(((claim.get("spec") or {}).get("resources") or {}).get("requests"))
+    violations: list[str | None] = []
     for item in _items(limit_range):
         if item.get("type") == "PersistentVolumeClaim":
-            found += [_minimum(item, name, Quantities(requests, {})) for name in item.get("min") or ()]
-            found += [_maximum_request(item, name, requests) for name in item.get("max") or ()]
-    return [text for text in found if text]
+            violations += [_check_minimum(item, name, Quantities(requests, {})) for name in item.get("min") or ()]
+            violations += [_check_maximum_request(item, name, requests) for name in item.get("max") or ()]
+    return [text for text in violations if text]
 
 
 class Quantities:
@@ -124,23 +129,23 @@ def _items(limit_range: Object) -> list[Object]:
     return (limit_range.get("spec") or {}).get("limits") or []
 
 
-def _parsed(amounts: Amounts | None) -> dict[str, Quantity]:
+def _parse_amounts(amounts: Amounts | None) -> dict[str, Quantity]:
     return {name: quantity.parse(amount) for name, amount in (amounts or {}).items()}
 
 
-def _bounds(item: Object, requests: dict[str, Quantity], limits: dict[str, Quantity]) -> list[str]:
-    asked = Quantities(requests, limits)
-    found = [_minimum(item, name, asked) for name in item.get("min") or ()]
-    found += [_maximum(item, name, asked) for name in item.get("max") or ()]
-    found += [_ratio(item, name, asked) for name in item.get("maxLimitRequestRatio") or ()]
-    return [text for text in found if text]
+def _bound_violations(item: Object, requests: dict[str, Quantity], limits: dict[str, Quantity]) -> list[str]:
+    usage = Quantities(requests, limits)
+    violations = [_check_minimum(item, name, usage) for name in item.get("min") or ()]
+    violations += [_check_maximum(item, name, usage) for name in item.get("max") or ()]
+    violations += [_check_ratio(item, name, usage) for name in item.get("maxLimitRequestRatio") or ()]
+    return [text for text in violations if text]
 
 
-def _minimum(item: Object, name: str, asked: Quantities) -> str | None:
+def _check_minimum(item: Object, name: str, usage: Quantities) -> str | None:
     enforced = quantity.parse(item["min"][name])
     rule = f"minimum {name} usage per {item['type']} is {enforced}"
-    request = asked.requests.get(name)
-    limit = asked.limits.get(name)
+    request = usage.requests.get(name)
+    limit = usage.limits.get(name)
     if request is None:
         return f"{rule}.  No request is specified"
     if request < enforced:
@@ -150,11 +155,11 @@ def _minimum(item: Object, name: str, asked: Quantities) -> str | None:
     return None
 
 
-def _maximum(item: Object, name: str, asked: Quantities) -> str | None:
+def _check_maximum(item: Object, name: str, usage: Quantities) -> str | None:
     enforced = quantity.parse(item["max"][name])
     rule = f"maximum {name} usage per {item['type']} is {enforced}"
-    request = asked.requests.get(name)
-    limit = asked.limits.get(name)
+    request = usage.requests.get(name)
+    limit = usage.limits.get(name)
     if limit is None:
         return f"{rule}.  No limit is specified"
     if limit > enforced:
@@ -164,7 +169,7 @@ def _maximum(item: Object, name: str, asked: Quantities) -> str | None:
     return None
 
 
-def _maximum_request(item: Object, name: str, requests: dict[str, Quantity]) -> str | None:
+def _check_maximum_request(item: Object, name: str, requests: dict[str, Quantity]) -> str | None:
     """Check a claim's request against the maximum; claims have no limits to check."""
     enforced = quantity.parse(item["max"][name])
     rule = f"maximum {name} usage per {item['type']} is {enforced}"
@@ -174,11 +179,11 @@ def _maximum_request(item: Object, name: str, requests: dict[str, Quantity]) -> 
     return f"{rule}, but request is {request}" if request > enforced else None
 
 
-def _ratio(item: Object, name: str, asked: Quantities) -> str | None:
+def _check_ratio(item: Object, name: str, usage: Quantities) -> str | None:
     enforced = quantity.parse(item["maxLimitRequestRatio"][name])
     rule = f"{name} max limit to request ratio per {item['type']} is {enforced}"
-    request = asked.requests.get(name)
-    limit = asked.limits.get(name)
+    request = usage.requests.get(name)
+    limit = usage.limits.get(name)
     if request is None or not request.unscaled:
         return f"{rule}, but no request is specified or request is 0"
     if limit is None or not limit.unscaled:

@@ -31,9 +31,9 @@ class Lister:
         return [self._decode(entry) for entry in self._cache.entries(f"{namespace}/" if namespace else "")]
 
     def _decode(self, entry: Entry) -> Object:
-        known = self._decoded.get(entry.key)
-        if known is not None and known[0] is entry:
-            return known[1]
+        cached = self._decoded.get(entry.key)
+        if cached is not None and cached[0] is entry:
+            return cached[1]
         obj = self._cache.codec.decode_body(entry.body)
         self._decoded[entry.key] = (entry, obj)
         return obj

@@ -14,10 +14,10 @@ from minik8s.apiserver.admission_chain import Attributes
 #: Returns the labels of the named namespace, or raises 404.
 LabelsOf = Callable[[str], Awaitable[Mapping[str, str]]]
 
-_CONFIGURATION = frozenset(
-    f"{mode}{what}"
+_ADMISSION_KINDS = frozenset(
+    f"{mode}{suffix}"
     for mode in ("Mutating", "Validating")
-    for what in ("WebhookConfiguration", "AdmissionPolicy", "AdmissionPolicyBinding")
+    for suffix in ("WebhookConfiguration", "AdmissionPolicy", "AdmissionPolicyBinding")
 )
 
 
@@ -51,18 +51,20 @@ class Criteria:
         """Match a request against the rules alone, ignoring selectors. Return the API resource that matched, which is
         the requested one or an equivalent version from ``rows``, or None.
         """
-        if self._excluded and self._ruled(self._excluded, attributes, rows) is not None:
+        if self._excluded and self._match_rules(self._excluded, attributes, rows) is not None:
             return None
-        return attributes.resource if self._every else self._ruled(self._rules, attributes, rows)
+        return attributes.resource if self._every else self._match_rules(self._rules, attributes, rows)
 
-    def _ruled(self, rules: Sequence[Object], attributes: Attributes, rows: Iterable[Resource]) -> Resource | None:
-        own = attributes.resource
-        if any(_applies(rule, attributes, own) for rule in rules):
-            return own
+    def _match_rules(
+        self, rules: Sequence[Object], attributes: Attributes, rows: Iterable[Resource]
+    ) -> Resource | None:
+        requested = attributes.resource
+        if any(_rule_matches(rule, attributes, requested) for rule in rules):
+            return requested
         if not self._equivalent:
             return None
-        others = [row for row in rows if _equivalent(row, own, attributes.subresource)]
-        return next((row for rule in rules for row in others if _applies(rule, attributes, row)), None)
+        others = [row for row in rows if _equivalent(row, requested, attributes.subresource)]
+        return next((row for rule in rules for row in others if _rule_matches(rule, attributes, row)), None)
 
     def _selects_object(self, attributes: Attributes) -> bool:
         """Return whether the object selector matches the new or the old object. Objects without metadata match only an
@@ -70,8 +72,8 @@ class Criteria:
         """
         if self._objects.empty:
             return True
-        shown = [obj for obj in (attributes.obj, attributes.old) if obj is not None and "metadata" in obj]
-        return any(self._objects.matches(obj["metadata"].get("labels") or {}) for obj in shown)
+        with_metadata = [obj for obj in (attributes.obj, attributes.old) if obj is not None and "metadata" in obj]
+        return any(self._objects.matches(obj["metadata"].get("labels") or {}) for obj in with_metadata)
 
     async def _selects_namespace(self, attributes: Attributes, labels_of: LabelsOf) -> bool:
         """Return whether the namespace selector matches. A Namespace is matched by its own new labels; cluster-scoped
@@ -80,9 +82,9 @@ class Criteria:
         name = namespace_of(attributes)
         if self._namespaces.empty or not name:
             return True
-        written = attributes.operation in ("CREATE", "UPDATE") and not attributes.subresource
-        if written and _is_namespace(attributes.resource):
-            assert attributes.obj is not None, "what is written is there"
+        is_write = attributes.operation in ("CREATE", "UPDATE") and not attributes.subresource
+        if is_write and _is_namespace(attributes.resource):
+            assert attributes.obj is not None, "a create or update has an object"
             return self._namespaces.matches(attributes.obj["metadata"].get("labels") or {})
         return self._namespaces.matches(await labels_of(name))
 
@@ -106,7 +108,7 @@ def is_exempt(resource: Resource) -> bool:
     """Return whether the resource configures admission itself. Such resources bypass webhooks and policies so that they
     can be repaired.
     """
-    return resource.group == "admissionregistration.k8s.io" and resource.kind in _CONFIGURATION
+    return resource.group == "admissionregistration.k8s.io" and resource.kind in _ADMISSION_KINDS
 
 
 def namespace_of(attributes: Attributes) -> str:
@@ -121,34 +123,36 @@ def _is_namespace(resource: Resource) -> bool:
     return resource.plural == "namespaces" and not resource.group
 
 
-def _equivalent(row: Resource, own: Resource, subresource: str) -> bool:
+def _equivalent(row: Resource, requested: Resource, subresource: str) -> bool:
     """Return whether two resources serve the same stored objects and both have the subresource."""
-    if row is own or not own.stored or row.storage_prefix != own.storage_prefix:
+    if row is requested or not requested.stored or row.storage_prefix != requested.storage_prefix:
         return False
     return not subresource or subresource in row.subresources
 
 
-def _applies(rule: Object, attributes: Attributes, row: Resource) -> bool:
+def _rule_matches(rule: Object, attributes: Attributes, row: Resource) -> bool:
     return (
-        _has(rule.get("operations"), attributes.operation)
-        and _has(rule.get("apiGroups"), row.group)
-        and _has(rule.get("apiVersions"), row.version)
-        and any(_names(resource, row.plural, attributes.subresource) for resource in rule.get("resources") or ())
+        _contains(rule.get("operations"), attributes.operation)
+        and _contains(rule.get("apiGroups"), row.group)
+        and _contains(rule.get("apiVersions"), row.version)
+        and any(
+            _matches_resource(resource, row.plural, attributes.subresource) for resource in rule.get("resources") or ()
+        )
         and _is_in_scope(rule.get("scope", "*"), attributes)
         and (not rule.get("resourceNames") or attributes.name in rule["resourceNames"])
     )
 
 
-def _has(values: Sequence[str] | None, wanted: str) -> bool:
-    return values is not None and (wanted in values or "*" in values)
+def _contains(values: Sequence[str] | None, value: str) -> bool:
+    return values is not None and (value in values or "*" in values)
 
 
-def _names(text: str, plural: str, subresource: str) -> bool:
+def _matches_resource(pattern: str, plural: str, subresource: str) -> bool:
     """Return whether a rule's pattern (``pods``, ``pods/*``, ``*/scale`` ...) matches. A pattern without a slash
     matches no subresource.
     """
-    owner, _, part = text.partition("/")
-    return owner in ("*", plural) and part in ("*", subresource)
+    pattern_resource, _, pattern_subresource = pattern.partition("/")
+    return pattern_resource in ("*", plural) and pattern_subresource in ("*", subresource)
 
 
 def _is_in_scope(scope: str, attributes: Attributes) -> bool:

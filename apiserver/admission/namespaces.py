@@ -37,7 +37,7 @@ class NamespaceLifecycle(Plugin):
         # An access review refers to a namespace but is not stored in it.
         if not attributes.resource.stored and attributes.resource.kind != "Binding":
             return
-        await self._require(attributes)
+        await self._require_active_namespace(attributes)
 
     def _reject_protected_namespace(self, attributes: Attributes) -> None:
         if attributes.name in IMMORTAL:
@@ -53,16 +53,16 @@ class NamespaceLifecycle(Plugin):
         self._deleted = {other: until for other, until in self._deleted.items() if until > now}
         return False
 
-    async def _require(self, attributes: Attributes) -> None:
+    async def _require_active_namespace(self, attributes: Attributes) -> None:
         name = attributes.namespace
         entry = self._cache.get(name)
         if entry is None or self._was_recently_deleted(name):
             # It may just have been created through another API server, or the cache may lag.
-            found = await self._store.get(self._cache.prefix + name)
-            if found is None:
+            stored = await self._store.get(self._cache.prefix + name)
+            if stored is None:
                 assert self._namespaces is not None
                 raise errors.not_found(self._namespaces, name)
-            namespace = self._cache.codec.decode(found.value, found.revision)
+            namespace = self._cache.codec.decode(stored.value, stored.revision)
         elif b'"Terminating"' not in entry.body:
             return  # the common case, without decoding
         else:

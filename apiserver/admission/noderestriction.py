@@ -8,7 +8,7 @@ the node authorizer. Upstream: ``plugin/pkg/admission/noderestriction``.
 from typing import Any
 
 from minik8s.apimachinery import errors
-from minik8s.apimachinery.errors import StatusError, quote
+from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apiserver.admission_chain import Attributes, Plugin
@@ -29,6 +29,8 @@ _LABEL_DOMAINS = ("kubelet.kubernetes.io", "node.kubernetes.io")
 
 
 class NodeRestriction(Plugin):
+    """Each check returns the reason for denying a node's request, or None to allow it."""
+
     handles = frozenset({"CREATE", "UPDATE", "DELETE"})
 
     def __init__(self, context: Context) -> None:
@@ -38,31 +40,31 @@ class NodeRestriction(Plugin):
         node = node_name(attributes.user)
         if node is None:
             return
-        what = attributes.resource_path
+        path = attributes.resource_path
         group = attributes.resource.group
-        wrong: str | None = None
-        if (group, what) == ("", "pods"):
-            wrong = self._pod(node, attributes)
-        elif (group, what) == ("", "pods/status"):
-            wrong = _pod_status(node, attributes)
-        elif (group, what) == ("", "pods/eviction"):
-            wrong = self._eviction(node, attributes)
-        elif group == "" and what in ("nodes", "nodes/status"):
-            wrong = _node(node, attributes)
-        elif (group, what) == ("coordination.k8s.io", "leases"):
-            wrong = _lease(node, attributes)
-        elif (group, what) == ("storage.k8s.io", "csinodes"):
-            wrong = _csi_node(node, attributes)
-        elif (group, what) == ("resource.k8s.io", "resourceslices"):
-            wrong = _slice(node, attributes)
-        elif (group, what) == ("certificates.k8s.io", "podcertificaterequests"):
+        denial: str | None = None
+        if (group, path) == ("", "pods"):
+            denial = self._check_pod(node, attributes)
+        elif (group, path) == ("", "pods/status"):
+            denial = _check_pod_status(node, attributes)
+        elif (group, path) == ("", "pods/eviction"):
+            denial = self._check_eviction(node, attributes)
+        elif group == "" and path in ("nodes", "nodes/status"):
+            denial = _check_node(node, attributes)
+        elif (group, path) == ("coordination.k8s.io", "leases"):
+            denial = _check_lease(node, attributes)
+        elif (group, path) == ("storage.k8s.io", "csinodes"):
+            denial = _check_csi_node(node, attributes)
+        elif (group, path) == ("resource.k8s.io", "resourceslices"):
+            denial = _check_slice(node, attributes)
+        elif (group, path) == ("certificates.k8s.io", "podcertificaterequests"):
             from minik8s.apiserver.admission._podcertificates import check_request
 
-            wrong = await check_request(self._context, node, attributes)
-        if wrong is not None:
-            raise errors.forbidden(attributes.resource, _name(attributes), wrong)
+            denial = await check_request(self._context, node, attributes)
+        if denial is not None:
+            raise errors.forbidden(attributes.resource, _name(attributes), denial)
 
-    def _pod(self, node: str, attributes: Attributes) -> str | None:
+    def _check_pod(self, node: str, attributes: Attributes) -> str | None:
         if attributes.operation == "DELETE":
             if _bound_to(attributes.old) != node:
                 return f"node {quote(node)} can only delete pods with spec.nodeName set to itself"
@@ -72,9 +74,9 @@ class NodeRestriction(Plugin):
                 f"unexpected operation {quote(attributes.operation)}, node {quote(node)} can only create and "
                 "delete mirror pods"
             )
-        return _mirror_pod(node, attributes.obj) or self._owner(node, attributes.obj)
+        return _check_mirror_pod(node, attributes.obj) or self._check_owner(node, attributes.obj)
 
-    def _eviction(self, node: str, attributes: Attributes) -> str | None:
+    def _check_eviction(self, node: str, attributes: Attributes) -> str | None:
         pods = self._context.endpoint("", "pods")
         entry = pods.cache.get(pods.key(attributes.namespace, attributes.name))
         if entry is None:
@@ -83,28 +85,27 @@ class NodeRestriction(Plugin):
             return f"node {node} can only evict pods with spec.nodeName set to itself"
         return None
 
-    def _owner(self, node: str, pod: Object) -> str | None:
+    def _check_owner(self, node: str, pod: Object) -> str | None:
         """Return an error message unless the mirror pod is owned by the Node, which ensures that it is deleted with the
         Node.
         """
         owners = pod["metadata"].get("ownerReferences") or []
         if len(owners) > 1:
             return f"node {quote(node)} can only create pods with a single owner reference set to itself"
-        if not owners or (owners[0].get("apiVersion"), owners[0].get("kind"), owners[0].get("name")) != (
-            "v1", "Node", node,
-        ):  # fmt: skip
+        owner = owners[0] if owners else {}
+        if (owner.get("apiVersion"), owner.get("kind"), owner.get("name")) != ("v1", "Node", node):
             return f"node {quote(node)} can only create pods with an owner reference set to itself"
-        if not owners[0].get("controller"):
+        if not owner.get("controller"):
             return f"node {quote(node)} can only create pods with a controller owner reference set to itself"
-        if owners[0].get("blockOwnerDeletion"):
+        if owner.get("blockOwnerDeletion"):
             return f"node {quote(node)} must not set blockOwnerDeletion on an owner reference"
         endpoint = self._context.endpoint("", "nodes")
         entry = endpoint.cache.get(node)
         if entry is None:
             raise endpoint.not_found(node)
         uid = endpoint.decode_entry(entry)["metadata"]["uid"]
-        if owners[0].get("uid") != uid:
-            return f"node {node} UID mismatch: expected {owners[0].get('uid')} got {uid}"
+        if owner.get("uid") != uid:
+            return f"node {node} UID mismatch: expected {owner.get('uid')} got {uid}"
         return None
 
 
@@ -116,36 +117,32 @@ def check_token(user: User, resource: Resource, name: str, reference: Object | N
     if node is None:
         return
     if not reference or bound is None or bound.get("kind") != "Pod":
-        raise _forbidden(resource, name, "node requested token not bound to a pod")
+        raise errors.forbidden(resource, name, "node requested token not bound to a pod")
     if not reference.get("uid"):
-        raise _forbidden(resource, name, "node requested token with a pod binding without a uid")
+        raise errors.forbidden(resource, name, "node requested token with a pod binding without a uid")
     if _bound_to(bound) != node:
-        raise _forbidden(resource, name, "node requested token bound to a pod scheduled on a different node")
+        raise errors.forbidden(resource, name, "node requested token bound to a pod scheduled on a different node")
 
 
-def _forbidden(resource: Resource, name: str, why: str) -> StatusError:
-    return errors.forbidden(resource, name, why)
-
-
-def _mirror_pod(node: str, pod: Object) -> str | None:
+def _check_mirror_pod(node: str, pod: Object) -> str | None:
     if _MIRROR not in (pod["metadata"].get("annotations") or {}):
         return f"pod does not have {quote(_MIRROR)} annotation, node {quote(node)} can only create mirror pods"
     if _bound_to(pod) != node:
         return f"node {quote(node)} can only create pods with spec.nodeName set to itself"
-    named = {what for what, _ in references(pod, mirror_too=True)}
-    for plural, words in (
+    referenced = {referenced_plural for referenced_plural, _ in references(pod, mirror_too=True)}
+    for plural, description in (
         ("serviceaccounts", "a service account"),
         ("secrets", "secrets"),
         ("configmaps", "configmaps"),
         ("persistentvolumeclaims", "persistentvolumeclaims"),
         ("resourceclaims", "resourceclaims"),
     ):
-        if plural in named:
-            return f"node {quote(node)} can not create pods that reference {words}"
+        if plural in referenced:
+            return f"node {quote(node)} can not create pods that reference {description}"
     return None
 
 
-def _pod_status(node: str, attributes: Attributes) -> str | None:
+def _check_pod_status(node: str, attributes: Attributes) -> str | None:
     old = attributes.old or {}
     new = attributes.obj or {}
     if _bound_to(old) != node:
@@ -162,7 +159,7 @@ def _claims(pod: Object) -> Any:
     return status.get("resourceClaimStatuses") or [], status.get("extendedResourceClaimStatus")
 
 
-def _node(node: str, attributes: Attributes) -> str | None:
+def _check_node(node: str, attributes: Attributes) -> str | None:
     name = _name(attributes)
     if name != node:
         return f"node {quote(node)} is not allowed to modify node {quote(name)}"
@@ -175,8 +172,10 @@ def _node(node: str, attributes: Attributes) -> str | None:
         # With a missing owner the Node would be garbage collected, and could register again without its taints.
         return f"node {quote(node)} is not allowed to modify ownerReferences"
     labels = _labels(attributes.obj)
-    before = _labels(old)
-    changed = sorted(key for key in {*labels, *before} if labels.get(key) != before.get(key) and not _may_set(key))
+    old_labels = _labels(old)
+    changed = sorted(
+        key for key in {*labels, *old_labels} if labels.get(key) != old_labels.get(key) and not _kubelet_may_set(key)
+    )
     if not changed:
         return None
     if attributes.operation == "CREATE":
@@ -196,22 +195,22 @@ def _labels(node: Object) -> dict[str, str]:
     return (node.get("metadata") or {}).get("labels") or {}
 
 
-def _may_set(label: str) -> bool:
+def _kubelet_may_set(label: str) -> bool:
     domain, slash, _ = label.partition("/")
     if not slash:
         return True
-    if _within(domain, _RESTRICTED):
+    if _is_in_domain(domain, _RESTRICTED):
         return False
-    if not _within(domain, "kubernetes.io") and not _within(domain, "k8s.io"):
+    if not _is_in_domain(domain, "kubernetes.io") and not _is_in_domain(domain, "k8s.io"):
         return True
-    return label in _LABELS or any(_within(domain, known) for known in _LABEL_DOMAINS)
+    return label in _LABELS or any(_is_in_domain(domain, allowed) for allowed in _LABEL_DOMAINS)
 
 
-def _within(domain: str, parent: str) -> bool:
+def _is_in_domain(domain: str, parent: str) -> bool:
     return domain == parent or domain.endswith("." + parent)
 
 
-def _lease(node: str, attributes: Attributes) -> str | None:
+def _check_lease(node: str, attributes: Attributes) -> str | None:
     if attributes.namespace != LEASE_NAMESPACE:
         return f'can only access leases in the "{LEASE_NAMESPACE}" system namespace'
     if _name(attributes) != node:
@@ -219,19 +218,19 @@ def _lease(node: str, attributes: Attributes) -> str | None:
     return None
 
 
-def _csi_node(node: str, attributes: Attributes) -> str | None:
+def _check_csi_node(node: str, attributes: Attributes) -> str | None:
     return None if _name(attributes) == node else "can only access CSINode with the same name as the requesting node"
 
 
-def _slice(node: str, attributes: Attributes) -> str | None:
+def _check_slice(node: str, attributes: Attributes) -> str | None:
     """Return an error message if a node creates or deletes another node's ResourceSlice, else None.
 
     The node authorizer checks updates. A ``deletecollection`` is admitted one object at a time, so it is checked
     here too.
     """
     verb = {"CREATE": "create", "DELETE": "delete"}.get(attributes.operation)
-    found = (attributes.obj if verb == "create" else attributes.old) or {}
-    if verb and (found.get("spec") or {}).get("nodeName") != node:
+    resource_slice = (attributes.obj if verb == "create" else attributes.old) or {}
+    if verb and (resource_slice.get("spec") or {}).get("nodeName") != node:
         return f"can only {verb} ResourceSlice with the same NodeName as the requesting node"
     return None
 

@@ -73,8 +73,8 @@ class PersistentVolumeClaimResize(Plugin):
         if (old.get("status") or {}).get("phase") != "Bound":
             raise attributes.forbidden("Only bound persistent volume claims can be expanded")
         name = class_of(new)
-        found = self._classes.get(name) if name and name == class_of(old) else None
-        if found is None or not found.get("allowVolumeExpansion"):
+        storage_class = self._classes.get(name) if name and name == class_of(old) else None
+        if storage_class is None or not storage_class.get("allowVolumeExpansion"):
             raise attributes.forbidden(
                 "only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must "
                 "support resize"

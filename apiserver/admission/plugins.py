@@ -44,12 +44,13 @@ from minik8s.componentbase.formats.shapes import mismatch
 
 #: Upstream's names in upstream's order. Few of the plugins that upstream disables by default are implemented.
 ORDER = (
-    "NamespaceLifecycle", "LimitRanger", "ServiceAccount", "NodeRestriction", "TaintNodesByCondition", "AlwaysPullImages",
-    "PodSecurity", "Priority", "DefaultTolerationSeconds", "DefaultStorageClass", "StorageObjectInUseProtection",
-    "OwnerReferencesPermissionEnforcement",
-    "PersistentVolumeClaimResize", "RuntimeClass", "CertificateApproval", "CertificateSigning", "ClusterTrustBundleAttest",
+    "NamespaceLifecycle", "LimitRanger", "ServiceAccount", "NodeRestriction", "TaintNodesByCondition",
+    "AlwaysPullImages", "PodSecurity", "Priority", "DefaultTolerationSeconds", "DefaultStorageClass",
+    "StorageObjectInUseProtection", "OwnerReferencesPermissionEnforcement", "PersistentVolumeClaimResize",
+    "RuntimeClass", "CertificateApproval", "CertificateSigning", "ClusterTrustBundleAttest",
     "CertificateSubjectRestriction", "DefaultIngressClass", "DenyServiceExternalIPs", "PodTopologyLabels",
-    "MutatingAdmissionPolicy", "MutatingAdmissionWebhook", "ValidatingAdmissionPolicy", "ValidatingAdmissionWebhook", "ResourceQuota",
+    "MutatingAdmissionPolicy", "MutatingAdmissionWebhook", "ValidatingAdmissionPolicy", "ValidatingAdmissionWebhook",
+    "ResourceQuota",
 )  # fmt: skip
 #: Enabled by default.
 DEFAULT = frozenset(ORDER) - {
@@ -65,21 +66,21 @@ _IN_CLUSTERS = frozenset({"NodeRestriction", "DenyServiceExternalIPs"})
 def plugins(context: Context) -> list[Plugin]:
     """Build the enabled plugins in order. Raise ValueError for an unknown plugin name or an invalid configuration."""
     configured = configurations(context.options.admission_control_config_file)
-    made = _factories(context, configured)
-    on = enabled(
+    factories = _factories(context, configured)
+    names = enabled(
         context.options.enabled_admission_plugins,
         context.options.disabled_admission_plugins,
         DEFAULT | _IN_CLUSTERS if context.authorizer.restricts_nodes else DEFAULT,
     )
+    chain: list[Plugin] = [factories[name]() for name in names]
     # These cannot be disabled: upstream implements them in the kinds' strategies.
-    found: list[Plugin] = [made[name]() for name in on]
-    found += [CertificateRequestor(), PodCertificateSigning(context.authorizer)]
-    found += [AdminAccess(Lister(context.endpoint("", "namespaces").cache)), ClaimStatus(context.authorizer)]
+    chain += [CertificateRequestor(), PodCertificateSigning(context.authorizer)]
+    chain += [AdminAccess(Lister(context.endpoint("", "namespaces").cache)), ClaimStatus(context.authorizer)]
     if context.authorizer.uses_roles:
         from minik8s.apiserver.authorization.escalation import Escalation
 
-        found.append(Escalation(context.authorizer))
-    return [*found, ParamAuthorization(context)]
+        chain.append(Escalation(context.authorizer))
+    return [*chain, ParamAuthorization(context)]
 
 
 def enabled(wanted: tuple[str, ...], unwanted: tuple[str, ...], default: frozenset[str] = DEFAULT) -> list[str]:
@@ -170,17 +171,17 @@ def configurations(path: str) -> dict[str, Object]:
     document = _yaml(Path(path))
     if document.get("kind") != "AdmissionConfiguration":
         raise ValueError(f"--admission-control-config-file: {path} is not an AdmissionConfiguration")
-    if wrong := mismatch(document, {"plugins": [{"name": str, "path": str, "configuration": dict}]}):
-        raise ValueError(f"--admission-control-config-file: {path}: {wrong}")
-    found: dict[str, Object] = {}
+    if problem := mismatch(document, {"plugins": [{"name": str, "path": str, "configuration": dict}]}):
+        raise ValueError(f"--admission-control-config-file: {path}: {problem}")
+    by_plugin: dict[str, Object] = {}
     for plugin in document.get("plugins") or ():
         inline = plugin.get("configuration")
         if inline is None and plugin.get("path"):
             inline = _yaml(Path(path).parent / plugin["path"])
-        found[plugin.get("name", "")] = inline or {}
+        by_plugin[plugin.get("name", "")] = inline or {}
         if "kubeConfigFile" in (inline or {}):
             raise ValueError(f"--admission-control-config-file: {plugin.get('name')} does not support kubeConfigFile")
-    return found
+    return by_plugin
 
 
 def _yaml(path: Path) -> Object:

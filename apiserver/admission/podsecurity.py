@@ -47,7 +47,8 @@ class Standard(NamedTuple):
     minor: int | None
 
     def __str__(self) -> str:
-        return f"{self.level}:{'latest' if self.minor is None else f'v1.{self.minor}'}"
+        version = "latest" if self.minor is None else f"v1.{self.minor}"
+        return f"{self.level}:{version}"
 
 
 class Policy(NamedTuple):
@@ -74,14 +75,14 @@ def settings(configuration: Object) -> Settings:
     """Parse a ``PodSecurityConfiguration``, or raise ValueError."""
     defaults = configuration.get("defaults") or {}
     exemptions = configuration.get("exemptions") or {}
-    unknown = set(defaults) - {m + s for m in _MODES for s in ("", "-version")}
+    unknown = set(defaults) - {mode + suffix for mode in _MODES for suffix in ("", "-version")}
     if unknown:
         raise ValueError(f"PodSecurityConfiguration: defaults has no field {', '.join(sorted(unknown))}")
     labels = {_PREFIX + field: str(value) for field, value in defaults.items() if value}
     labels.setdefault(_PREFIX + "warn", PRIVILEGED)  # here the warn level does not default to the enforce level
-    policy, found = policy_of(labels, Policy())
-    if found:
-        raise ValueError("PodSecurityConfiguration: " + errors.aggregate(map(str, found)))
+    policy, label_errors = policy_of(labels, Policy())
+    if label_errors:
+        raise ValueError("PodSecurityConfiguration: " + errors.aggregate(map(str, label_errors)))
     return Settings(
         policy,
         frozenset(exemptions.get("usernames") or ()),
@@ -95,35 +96,35 @@ def policy_of(labels: dict[str, str], defaults: Policy) -> tuple[Policy, list[Fi
 
     ``defaults`` applies where a label is absent. An invalid ``enforce`` label selects the strictest level.
     """
-    found: list[FieldError] = []
+    label_errors: list[FieldError] = []
     if not labels:
-        return defaults, found
-    chosen: dict[str, Standard] = {}
+        return defaults, label_errors
+    standards: dict[str, Standard] = {}
     valid_level: set[str] = set()
     for mode in _MODES:
         level, minor = getattr(defaults, mode)
-        wanted = labels.get(_PREFIX + mode)
-        if wanted is not None:
-            if wanted in LEVELS:
-                level = wanted
+        label_level = labels.get(_PREFIX + mode)
+        if label_level is not None:
+            if label_level in LEVELS:
+                level = label_level
                 valid_level.add(mode)
             else:
                 level = RESTRICTED if mode == "enforce" else PRIVILEGED
-                found.append(_invalid_label(mode, wanted, f"must be one of {', '.join(LEVELS)}"))
+                label_errors.append(_invalid_label(mode, label_level, f"must be one of {', '.join(LEVELS)}"))
         version = labels.get(f"{_PREFIX}{mode}-version")
         if version is not None:
             match = _VERSION.fullmatch(version)
             minor = int(match[1]) if match else None
             if not match and version != "latest":
-                found.append(_invalid_label(f"{mode}-version", version, 'must be "latest" or "v1.x"'))
-        chosen[mode] = Standard(level, minor)
-    enforce = chosen["enforce"]
-    warn = chosen["warn"]
-    unsaid = _PREFIX + "warn" not in labels and "enforce" in valid_level
-    if unsaid and LEVELS.index(enforce.level) > LEVELS.index(warn.level):
+                label_errors.append(_invalid_label(f"{mode}-version", version, 'must be "latest" or "v1.x"'))
+        standards[mode] = Standard(level, minor)
+    enforce = standards["enforce"]
+    warn = standards["warn"]
+    warn_follows_enforce = _PREFIX + "warn" not in labels and "enforce" in valid_level
+    if warn_follows_enforce and LEVELS.index(enforce.level) > LEVELS.index(warn.level):
         minor = warn.minor if f"{_PREFIX}warn-version" in labels else enforce.minor
-        chosen["warn"] = Standard(enforce.level, minor)
-    return Policy(**chosen), found
+        standards["warn"] = Standard(enforce.level, minor)
+    return Policy(**standards), label_errors
 
 
 def _invalid_label(label: str, value: str, why: str) -> FieldError:
@@ -149,7 +150,7 @@ class PodSecurity(Plugin):
         resource = attributes.resource
         if (resource.group, resource.plural) == ("", "namespaces"):
             if not attributes.subresource:
-                self._namespace(attributes)
+                self._validate_namespace(attributes)
             return
         path = _TEMPLATES.get((resource.group, resource.plural))
         if path is None or attributes.namespace in self._settings.namespaces:
@@ -169,12 +170,12 @@ class PodSecurity(Plugin):
         body = self._namespaces.body(namespace)
         if body is None:
             live = await self._endpoint.read_from_store(namespace)  # it may just have been created, with its labels
-            found = live[0] if live is not None else None
+            namespace_object = live[0] if live is not None else None
         else:
-            found = self._namespaces.get(namespace) if _PREFIX.encode() in body else None
-        labels = (found["metadata"].get("labels") or {}) if found else {}
-        policy, wrong = policy_of(labels, self._settings.defaults)
-        return policy if wrong or policy.levels != {PRIVILEGED} else None
+            namespace_object = self._namespaces.get(namespace) if _PREFIX.encode() in body else None
+        labels = (namespace_object["metadata"].get("labels") or {}) if namespace_object else {}
+        policy, label_errors = policy_of(labels, self._settings.defaults)
+        return policy if label_errors or policy.levels != {PRIVILEGED} else None
 
     def _evaluate(self, attributes: Attributes, policy: Policy, path: tuple[str, ...]) -> None:
         pod: Object | None = attributes.obj
@@ -189,30 +190,32 @@ class PodSecurity(Plugin):
         spec = pod.get("spec") or {}
         if spec.get("runtimeClassName") in self._settings.runtime_classes:
             return
-        if enforced and (found := violations(*policy.enforce, metadata, spec)):
-            why = f"violates PodSecurity {quote(str(policy.enforce))}: {_listed(found)}"
+        if enforced and (violated := violations(*policy.enforce, metadata, spec)):
+            why = f"violates PodSecurity {quote(str(policy.enforce))}: {_format_violations(violated)}"
             raise attributes.forbidden(why)
-        if found := violations(*policy.warn, metadata, spec):
-            attributes.warnings.append(f"would violate PodSecurity {quote(str(policy.warn))}: {_listed(found)}")
+        if violated := violations(*policy.warn, metadata, spec):
+            attributes.warnings.append(
+                f"would violate PodSecurity {quote(str(policy.warn))}: {_format_violations(violated)}"
+            )
 
     # --- namespaces
 
-    def _namespace(self, attributes: Attributes) -> None:
+    def _validate_namespace(self, attributes: Attributes) -> None:
         assert attributes.obj is not None, "an object is created or updated"
         labels = attributes.obj["metadata"].get("labels") or {}
-        policy, wrong = policy_of(labels, self._settings.defaults)
+        policy, label_errors = policy_of(labels, self._settings.defaults)
         name = attributes.obj["metadata"]["name"]
         if attributes.operation == "CREATE":
-            if wrong:
-                raise errors.invalid(attributes.resource, name, wrong)
+            if label_errors:
+                raise errors.invalid(attributes.resource, name, label_errors)
             self._warn_of_exemption(attributes, name, policy, labels)
             return
-        before = (attributes.old or {}).get("metadata", {}).get("labels") or {}
-        if before == labels:
+        old_labels = (attributes.old or {}).get("metadata", {}).get("labels") or {}
+        if old_labels == labels:
             return
-        old_policy, old_wrong = policy_of(before, self._settings.defaults)
-        if wrong and wrong != old_wrong:
-            raise errors.invalid(attributes.resource, name, wrong)
+        old_policy, old_label_errors = policy_of(old_labels, self._settings.defaults)
+        if label_errors and label_errors != old_label_errors:
+            raise errors.invalid(attributes.resource, name, label_errors)
         new = policy.enforce
         old = old_policy.enforce
         if new == old or new.level == PRIVILEGED:
@@ -227,26 +230,27 @@ class PodSecurity(Plugin):
     def _warn_of_exemption(self, attributes: Attributes, name: str, policy: Policy, labels: dict[str, str]) -> None:
         if name not in self._settings.namespaces or policy.levels == {PRIVILEGED} or policy == self._settings.defaults:
             return
-        said = [
+        ignored = [
             f"{mode}={getattr(policy, mode)}"
             for mode in _MODES
             if getattr(policy, mode).level != PRIVILEGED
             and (_PREFIX + mode in labels or f"{_PREFIX}{mode}-version" in labels)
         ]
         attributes.warnings.append(
-            f"namespace {quote(name)} is exempt from Pod Security, and the policy ({', '.join(said)}) will be ignored"
+            f"namespace {quote(name)} is exempt from Pod Security, "
+            f"and the policy ({', '.join(ignored)}) will be ignored"
         )
 
     def _warnings_of_pods(self, namespace: str, standard: Standard) -> list[str]:
         """Return warnings for existing pods that violate a namespace's new standard, checking one pod of each owner
         first.
         """
-        pods = self._one_of_each_owner_first(self._pods(namespace))
+        pods = self._distinct_owners_first(self._pods(namespace))
         by_reason: dict[str, list[str]] = {}
         for pod in pods[:_MAX_PODS]:
-            found = violations(*standard, pod["metadata"], pod["spec"])
-            if found:
-                by_reason.setdefault(", ".join(v.reason for v in found), []).append(pod["metadata"]["name"])
+            violated = violations(*standard, pod["metadata"], pod["spec"])
+            if violated:
+                by_reason.setdefault(", ".join(v.reason for v in violated), []).append(pod["metadata"]["name"])
         warnings = []
         if len(pods) > _MAX_PODS:
             checked = f"the first {_MAX_PODS} of {len(pods)} existing pods"
@@ -258,7 +262,7 @@ class PodSecurity(Plugin):
             )
         return warnings + sorted(f"{_and_others(names)}: {reason}" for reason, names in by_reason.items())
 
-    def _one_of_each_owner_first(self, pods: Iterable[Object]) -> list[Object]:
+    def _distinct_owners_first(self, pods: Iterable[Object]) -> list[Object]:
         first: list[Object] = []
         later: list[Object] = []
         owners: set[str] = set()
@@ -267,33 +271,35 @@ class PodSecurity(Plugin):
                 continue
             owner = meta.controller_of(pod)
             uid = owner["uid"] if owner is not None else ""
-            (later if uid and uid in owners else first).append(pod)
+            if uid and uid in owners:
+                later.append(pod)
+            else:
+                first.append(pod)
             owners.add(uid)
         return first + later
 
 
-def _listed(found: list[Violation]) -> str:
-    return ", ".join(map(str, found))
+def _format_violations(violated: list[Violation]) -> str:
+    return ", ".join(map(str, violated))
 
 
 def _and_others(names: list[str]) -> str:
-    more = len(names) - 1
-    shown = min(names)
-    return shown if not more else f"{shown} (and {more} other pod{'s' if more > 1 else ''})"
+    """Abbreviate a list of pods, as in ``web-0 (and 2 other pods)``."""
+    others = len(names) - 1
+    if not others:
+        return names[0]
+    noun = "pod" if others == 1 else "pods"
+    return f"{min(names)} (and {others} other {noun})"
 
 
 def _is_significant_update(new: Object, old: Object) -> bool:
-    """Return whether a pod update needs checking again, that is, whether its images changed; other container fields are
-    immutable.
-    """
+    """Return whether a pod update changes an image, and so needs checking. Other container fields are immutable."""
     spec = new.get("spec") or {}
-    before = old.get("spec") or {}
+    old_spec = old.get("spec") or {}
     for kind in ("containers", "initContainers"):
-        images, had = ([c.get("image") for c in s.get(kind) or ()] for s in (spec, before))
-        if images != had:
+        images = [container.get("image") for container in spec.get(kind) or ()]
+        old_images = [container.get("image") for container in old_spec.get(kind) or ()]
+        if images != old_images:
             return True
-    known = {c.get("name"): c.get("image") for c in before.get("ephemeralContainers") or ()}
-    return any(
-        c.get("name") not in known or known[c.get("name")] != c.get("image")
-        for c in spec.get("ephemeralContainers") or ()
-    )
+    old_ephemeral = {(c.get("name"), c.get("image")) for c in old_spec.get("ephemeralContainers") or ()}
+    return any((c.get("name"), c.get("image")) not in old_ephemeral for c in spec.get("ephemeralContainers") or ())

@@ -25,7 +25,7 @@ CheckPod = Callable[[Object, Object], Violation | None]
 
 
 class Version(NamedTuple):
-    """The implementation of a check from a minor version on; ``overrides`` names the baseline checks that it replaces."""
+    """A check's implementation from a minor version on. ``overrides`` names the baseline checks that it replaces."""
 
     minor: int
     check: CheckPod
@@ -46,33 +46,43 @@ def _containers(spec: Object) -> Iterator[Object]:
         yield from spec.get(field) or ()
 
 
-def _context(holder: Object) -> Object:
+def _security_context(holder: Object) -> Object:
     return holder.get("securityContext") or {}
 
 
 def _plural(singular: str, items: Iterable[str], plural: str = "") -> str:
-    return singular if len(list(items)) == 1 else plural or singular + "s"
+    if len(list(items)) == 1:
+        return singular
+    return plural or f"{singular}s"
 
 
 def _quoted(items: Iterable[str]) -> str:
     return ", ".join(f'"{item}"' for item in items)
 
 
-def _names(bad: list[str]) -> str:
-    return f"{_plural('container', bad)} {_quoted(bad)}"
+def _name_containers(offenders: list[str]) -> str:
+    return f"{_plural('container', offenders)} {_quoted(offenders)}"
 
 
 def _setters(pod: bool, containers: list[str]) -> str:
     """Name the parts of a pod that set a forbidden field, as in ``pod and containers "a", "b"``."""
-    return " and ".join([*(["pod"] if pod else []), *([_names(containers)] if containers else [])])
+    setters = ["pod"] if pod else []
+    if containers:
+        setters.append(_name_containers(containers))
+    return " and ".join(setters)
 
 
-def _windows(spec: Object) -> bool:
+def _distinct(by_container: dict[str, list[str]]) -> list[str]:
+    """Return the values of all containers, sorted and without duplicates."""
+    return sorted(set().union(*by_container.values()))
+
+
+def _is_windows(spec: Object) -> bool:
     return (spec.get("os") or {}).get("name") == "windows"
 
 
 def _not_on_windows(check: CheckPod) -> CheckPod:
-    return lambda metadata, spec: None if _windows(spec) else check(metadata, spec)
+    return lambda metadata, spec: None if _is_windows(spec) else check(metadata, spec)
 
 
 def _not_in_user_namespace(check: CheckPod) -> CheckPod:
@@ -85,50 +95,58 @@ _APPARMOR_ANNOTATION = "container.apparmor.security.beta.kubernetes.io/"
 
 
 def _apparmor(metadata: Object, spec: Object) -> Violation | None:
-    def bad(holder: Object) -> str | None:
-        profile = _context(holder).get("appArmorProfile")
-        kind = (profile or {}).get("type", "")
-        return None if profile is None or kind in ("RuntimeDefault", "Localhost") else kind
-
-    found = {c.get("name", ""): bad(c) for c in _containers(spec)}
-    containers = [name for name, kind in found.items() if kind is not None]
-    values = sorted({kind for kind in (bad(spec), *found.values()) if kind is not None})
+    pod_type = _forbidden_apparmor_type(spec)
+    by_container = {c.get("name", ""): _forbidden_apparmor_type(c) for c in _containers(spec)}
+    containers = [name for name, kind in by_container.items() if kind is not None]
     annotations = sorted(
         f"{key}={quote(value)}"
         for key, value in (metadata.get("annotations") or {}).items()
-        if key.startswith(_APPARMOR_ANNOTATION)
-        and value not in ("", "runtime/default")
-        and not value.startswith("localhost/")
+        if key.startswith(_APPARMOR_ANNOTATION) and not _is_allowed_apparmor_annotation(value)
     )
-    setters = [s for s in (_setters(bad(spec) is not None, containers),) if s]
+
+    setters = []
+    if pod_type is not None or containers:
+        setters.append(_setters(pod_type is not None, containers))
     if annotations:
         setters.append(_plural("annotation", annotations))
     if not setters:
         return None
-    values += annotations
+    values = sorted({kind for kind in (pod_type, *by_container.values()) if kind is not None}) + annotations
     detail = f"{' and '.join(setters)} must not set AppArmor profile type to {_quoted(values)}"
     return Violation(_plural("forbidden AppArmor profile", values), detail)
 
 
+def _forbidden_apparmor_type(holder: Object) -> str | None:
+    """Return the type of a pod's or container's AppArmor profile if it is forbidden."""
+    profile = _security_context(holder).get("appArmorProfile")
+    if profile is None or profile.get("type") in ("RuntimeDefault", "Localhost"):
+        return None
+    return str(profile.get("type", ""))
+
+
+def _is_allowed_apparmor_annotation(value: str) -> bool:
+    return value in ("", "runtime/default") or value.startswith("localhost/")
+
+
 _DEFAULT_CAPABILITIES = frozenset((
-    "AUDIT_WRITE", "CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "KILL", "MKNOD", "NET_BIND_SERVICE", "SETFCAP", "SETGID",
-    "SETPCAP", "SETUID", "SYS_CHROOT",
+    "AUDIT_WRITE", "CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "KILL", "MKNOD", "NET_BIND_SERVICE", "SETFCAP",
+    "SETGID", "SETPCAP", "SETUID", "SYS_CHROOT",
 ))  # fmt: skip
 
 
-def _added(container: Object, allowed: frozenset[str]) -> list[str]:
+def _added_capabilities(container: Object, allowed: frozenset[str]) -> list[str]:
     """Return the capabilities that a container adds beyond the allowed ones."""
-    added = (_context(container).get("capabilities") or {}).get("add") or ()
+    added = (_security_context(container).get("capabilities") or {}).get("add") or ()
     return [c for c in added if c not in allowed]
 
 
 def _capabilities_baseline(metadata: Object, spec: Object) -> Violation | None:
-    found = {c.get("name", ""): _added(c, _DEFAULT_CAPABILITIES) for c in _containers(spec)}
-    bad = [name for name, added in found.items() if added]
-    if not bad:
+    by_container = {c.get("name", ""): _added_capabilities(c, _DEFAULT_CAPABILITIES) for c in _containers(spec)}
+    offenders = [name for name, added in by_container.items() if added]
+    if not offenders:
         return None
-    added = sorted({c for some in found.values() for c in some})
-    detail = f"{_names(bad)} must not include {_quoted(added)} in securityContext.capabilities.add"
+    added = _distinct(by_container)
+    detail = f"{_name_containers(offenders)} must not include {_quoted(added)} in securityContext.capabilities.add"
     return Violation("non-default capabilities", detail)
 
 
@@ -138,35 +156,42 @@ def _host_namespaces(metadata: Object, spec: Object) -> Violation | None:
 
 
 def _host_path(metadata: Object, spec: Object) -> Violation | None:
-    bad = [v.get("name", "") for v in spec.get("volumes") or () if v.get("hostPath") is not None]
-    return Violation("hostPath volumes", f"{_plural('volume', bad)} {_quoted(bad)}") if bad else None
+    offenders = [v.get("name", "") for v in spec.get("volumes") or () if v.get("hostPath") is not None]
+    return Violation("hostPath volumes", f"{_plural('volume', offenders)} {_quoted(offenders)}") if offenders else None
 
 
 def _host_ports(metadata: Object, spec: Object) -> Violation | None:
-    found = {
+    by_container = {
         c.get("name", ""): [str(p["hostPort"]) for p in c.get("ports") or () if p.get("hostPort")]
         for c in _containers(spec)
     }
-    bad = [name for name, ports in found.items() if ports]
-    if not bad:
+    offenders = [name for name, ports in by_container.items() if ports]
+    if not offenders:
         return None
-    ports = sorted({port for some in found.values() for port in some})
-    detail = f"{_names(bad)} {_plural('uses', bad, 'use')} {_plural('hostPort', ports)} {', '.join(ports)}"
+    ports = _distinct(by_container)
+    verb = _plural("uses", offenders, "use")
+    detail = f"{_name_containers(offenders)} {verb} {_plural('hostPort', ports)} {', '.join(ports)}"
     return Violation("hostPort", detail)
 
 
 def _privileged(metadata: Object, spec: Object) -> Violation | None:
-    bad = [c.get("name", "") for c in _containers(spec) if _context(c).get("privileged")]
-    return Violation("privileged", f"{_names(bad)} must not set securityContext.privileged=true") if bad else None
+    offenders = [c.get("name", "") for c in _containers(spec) if _security_context(c).get("privileged")]
+    return (
+        Violation("privileged", f"{_name_containers(offenders)} must not set securityContext.privileged=true")
+        if offenders
+        else None
+    )
 
 
 def _proc_mount(metadata: Object, spec: Object) -> Violation | None:
-    found = {c.get("name", ""): _context(c).get("procMount", "Default") for c in _containers(spec)}
-    bad = [name for name, kind in found.items() if kind != "Default"]
-    if not bad:
+    by_container = {c.get("name", ""): _security_context(c).get("procMount", "Default") for c in _containers(spec)}
+    offenders = [name for name, kind in by_container.items() if kind != "Default"]
+    if not offenders:
         return None
-    kinds = sorted(set(found.values()) - {"Default"})
-    return Violation("procMount", f"{_names(bad)} must not set securityContext.procMount to {_quoted(kinds)}")
+    kinds = sorted(set(by_container.values()) - {"Default"})
+    return Violation(
+        "procMount", f"{_name_containers(offenders)} must not set securityContext.procMount to {_quoted(kinds)}"
+    )
 
 
 _SELINUX_1_0 = frozenset(("", "container_t", "container_init_t", "container_kvm_t"))
@@ -178,20 +203,22 @@ def _selinux(allowed: frozenset[str]) -> CheckPod:
         types: set[str] = set()
         fields: set[str] = set()
 
-        def bad(holder: Object) -> bool:
-            options = _context(holder).get("seLinuxOptions") or {}
-            wrong = {options.get("type", "")} - allowed
-            named = {field for field in ("user", "role") if options.get(field)}
-            types.update(wrong)
-            fields.update(named)
-            return bool(wrong or named)
+        def record_forbidden(holder: Object) -> bool:
+            options = _security_context(holder).get("seLinuxOptions") or {}
+            forbidden_types = {options.get("type", "")} - allowed
+            set_fields = {field for field in ("user", "role") if options.get(field)}
+            types.update(forbidden_types)
+            fields.update(set_fields)
+            return bool(forbidden_types or set_fields)
 
-        setters = _setters(bad(spec), [c.get("name", "") for c in _containers(spec) if bad(c)])
+        setters = _setters(
+            record_forbidden(spec), [c.get("name", "") for c in _containers(spec) if record_forbidden(c)]
+        )
         if not setters:
             return None
-        data = [f"{_plural('type', types)} {_quoted(sorted(types))}"] if types else []
-        data += [f"{field} may not be set" for field in ("user", "role") if field in fields]
-        detail = f"{setters} set forbidden securityContext.seLinuxOptions: {'; '.join(data)}"
+        problems = [f"{_plural('type', types)} {_quoted(sorted(types))}"] if types else []
+        problems += [f"{field} may not be set" for field in ("user", "role") if field in fields]
+        detail = f"{setters} set forbidden securityContext.seLinuxOptions: {'; '.join(problems)}"
         return Violation("seLinuxOptions", detail)
 
     return check
@@ -205,32 +232,45 @@ def _seccomp_annotations(metadata: Object, spec: Object) -> Violation | None:
     """Check the seccomp annotations, which held the profile before 1.19."""
     annotations = metadata.get("annotations") or {}
     keys = [_SECCOMP_POD, *(_SECCOMP_CONTAINER + c.get("name", "") for c in _containers(spec))]
-    bad = sorted({
+    offenders = sorted({
         f"{key}={quote(annotations[key])}"
         for key in keys
         if key in annotations
         and annotations[key] not in ("runtime/default", "docker/default")
         and not annotations[key].startswith("localhost/")
     })  # fmt: skip
-    return Violation("seccompProfile", f"forbidden {_plural('annotation', bad)} {', '.join(bad)}") if bad else None
+    return (
+        Violation("seccompProfile", f"forbidden {_plural('annotation', offenders)} {', '.join(offenders)}")
+        if offenders
+        else None
+    )
 
 
-def _seccomp(holder: Object) -> str | None:
+def _seccomp_type(holder: Object) -> str | None:
     """Return the type of the seccomp profile, or None if none is set."""
-    profile = _context(holder).get("seccompProfile")
+    profile = _security_context(holder).get("seccompProfile")
     return None if profile is None else profile.get("type", "")
 
 
-def _bad_seccomp(kind: str | None) -> bool:
+def _is_forbidden_seccomp(kind: str | None) -> bool:
     return kind is not None and kind not in ("Localhost", "RuntimeDefault")
 
 
 def _seccomp_baseline(metadata: Object, spec: Object) -> Violation | None:
-    found = {c.get("name", ""): _seccomp(c) for c in _containers(spec)}
-    setters = _setters(_bad_seccomp(_seccomp(spec)), [name for name, kind in found.items() if _bad_seccomp(kind)])
+    by_container = {c.get("name", ""): _seccomp_type(c) for c in _containers(spec)}
+    setters = _setters(
+        _is_forbidden_seccomp(_seccomp_type(spec)),
+        [name for name, kind in by_container.items() if _is_forbidden_seccomp(kind)],
+    )
     if not setters:
         return None
-    values = sorted({kind for kind in (_seccomp(spec), *found.values()) if kind is not None and _bad_seccomp(kind)})
+    values = sorted(
+        {
+            kind
+            for kind in (_seccomp_type(spec), *by_container.values())
+            if kind is not None and _is_forbidden_seccomp(kind)
+        }
+    )
     return Violation(
         "seccompProfile", f"{setters} must not set securityContext.seccompProfile.type to {_quoted(values)}"
     )
@@ -251,18 +291,18 @@ _SYSCTLS_1_37 = _SYSCTLS_1_32 | {"net.ipv4.tcp_slow_start_after_idle", "net.ipv4
 
 def _sysctls(allowed: frozenset[str]) -> CheckPod:
     def check(metadata: Object, spec: Object) -> Violation | None:
-        names = [s.get("name", "") for s in _context(spec).get("sysctls") or ()]
-        bad = [name for name in names if name not in allowed]
-        return Violation("forbidden sysctls", ", ".join(bad)) if bad else None
+        names = [s.get("name", "") for s in _security_context(spec).get("sysctls") or ()]
+        offenders = [name for name in names if name not in allowed]
+        return Violation("forbidden sysctls", ", ".join(offenders)) if offenders else None
 
     return check
 
 
 def _host_process(metadata: Object, spec: Object) -> Violation | None:
-    def bad(holder: Object) -> bool:
-        return bool((_context(holder).get("windowsOptions") or {}).get("hostProcess"))
+    def is_host_process(holder: Object) -> bool:
+        return bool((_security_context(holder).get("windowsOptions") or {}).get("hostProcess"))
 
-    setters = _setters(bad(spec), [c.get("name", "") for c in _containers(spec) if bad(c)])
+    setters = _setters(is_host_process(spec), [c.get("name", "") for c in _containers(spec) if is_host_process(c)])
     if not setters:
         return None
     return Violation("hostProcess", f"{setters} must not set securityContext.windowsOptions.hostProcess=true")
@@ -278,45 +318,52 @@ def _probe_hosts(metadata: Object, spec: Object) -> Violation | None:
     """Forbid ``host`` in probes and hooks, with which a pod could make the kubelet send requests to the node or its
     neighbours.
     """
-    found: dict[str, list[str]] = {}
+    by_container: dict[str, list[str]] = {}
     for container in _containers(spec):
         hooks = container.get("lifecycle") or {}
         handlers = [container.get(f"{kind}Probe") for kind in ("liveness", "readiness", "startup")]
         handlers += [hooks.get("postStart"), hooks.get("preStop")]
-        found[container.get("name", "")] = [host for handler in handlers for host in _hosts(handler)]
-    bad = sorted(name for name, hosts in found.items() if hosts)
-    if not bad:
+        by_container[container.get("name", "")] = [host for handler in handlers for host in _hosts(handler)]
+    offenders = sorted(name for name, hosts in by_container.items() if hosts)
+    if not offenders:
         return None
-    hosts = sorted({host for some in found.values() for host in some})
-    what = _plural("probe or lifecycle host", hosts)
-    return Violation("probe or lifecycle host", f"{_names(bad)} {_plural('uses', bad, 'use')} {what} {_quoted(hosts)}")
+    hosts = _distinct(by_container)
+    noun = _plural("probe or lifecycle host", hosts)
+    return Violation(
+        "probe or lifecycle host",
+        f"{_name_containers(offenders)} {_plural('uses', offenders, 'use')} {noun} {_quoted(hosts)}",
+    )
 
 
 # --- restricted -------------------------------------------------------------------------------------------------
 
 
 def _privilege_escalation(metadata: Object, spec: Object) -> Violation | None:
-    bad = [c.get("name", "") for c in _containers(spec) if _context(c).get("allowPrivilegeEscalation", True)]
-    if not bad:
+    offenders = [
+        c.get("name", "") for c in _containers(spec) if _security_context(c).get("allowPrivilegeEscalation", True)
+    ]
+    if not offenders:
         return None
-    detail = f"{_names(bad)} must set securityContext.allowPrivilegeEscalation=false"
+    detail = f"{_name_containers(offenders)} must set securityContext.allowPrivilegeEscalation=false"
     return Violation("allowPrivilegeEscalation != false", detail)
 
 
 def _capabilities_restricted(metadata: Object, spec: Object) -> Violation | None:
     allowed = frozenset(("NET_BIND_SERVICE",))
     details = []
-    undropped = [
+    missing_drop_all = [
         c.get("name", "")
         for c in _containers(spec)
-        if "ALL" not in ((_context(c).get("capabilities") or {}).get("drop") or ())
+        if "ALL" not in ((_security_context(c).get("capabilities") or {}).get("drop") or ())
     ]
-    if undropped:
-        details.append(f'{_names(undropped)} must set securityContext.capabilities.drop=["ALL"]')
-    found = {c.get("name", ""): _added(c, allowed) for c in _containers(spec)}
-    if bad := [name for name, added in found.items() if added]:
-        added = sorted({c for some in found.values() for c in some})
-        details.append(f"{_names(bad)} must not include {_quoted(added)} in securityContext.capabilities.add")
+    if missing_drop_all:
+        details.append(f'{_name_containers(missing_drop_all)} must set securityContext.capabilities.drop=["ALL"]')
+    by_container = {c.get("name", ""): _added_capabilities(c, allowed) for c in _containers(spec)}
+    if offenders := [name for name, added in by_container.items() if added]:
+        added = _distinct(by_container)
+        details.append(
+            f"{_name_containers(offenders)} must not include {_quoted(added)} in securityContext.capabilities.add"
+        )
     return Violation("unrestricted capabilities", "; ".join(details)) if details else None
 
 
@@ -324,18 +371,18 @@ _VOLUMES = (
     "configMap", "csi", "downwardAPI", "emptyDir", "ephemeral", "image", "persistentVolumeClaim", "projected", "secret",
 )  # fmt: skip
 _RESTRICTED_VOLUMES = (
-    "hostPath", "gcePersistentDisk", "awsElasticBlockStore", "gitRepo", "nfs", "iscsi", "glusterfs", "rbd", "flexVolume",
-    "cinder", "cephfs", "flocker", "fc", "azureFile", "vsphereVolume", "quobyte", "azureDisk", "photonPersistentDisk",
-    "portworxVolume", "scaleIO", "storageos",
+    "hostPath", "gcePersistentDisk", "awsElasticBlockStore", "gitRepo", "nfs", "iscsi", "glusterfs", "rbd",
+    "flexVolume", "cinder", "cephfs", "flocker", "fc", "azureFile", "vsphereVolume", "quobyte", "azureDisk",
+    "photonPersistentDisk", "portworxVolume", "scaleIO", "storageos",
 )  # fmt: skip
 
 
 def _restricted_volumes(metadata: Object, spec: Object) -> Violation | None:
-    bad = [v for v in spec.get("volumes") or () if all(v.get(kind) is None for kind in _VOLUMES)]
-    if not bad:
+    offenders = [v for v in spec.get("volumes") or () if all(v.get(kind) is None for kind in _VOLUMES)]
+    if not offenders:
         return None
-    names = [v.get("name", "") for v in bad]
-    kinds = sorted({next((k for k in _RESTRICTED_VOLUMES if v.get(k) is not None), "unknown") for v in bad})
+    names = [v.get("name", "") for v in offenders]
+    kinds = sorted({next((k for k in _RESTRICTED_VOLUMES if v.get(k) is not None), "unknown") for v in offenders})
     detail = (
         f"{_plural('volume', names)} {_quoted(names)} {_plural('uses', names, 'use')} "
         f"{_plural('restricted volume type', kinds)} {_quoted(kinds)}"
@@ -344,21 +391,21 @@ def _restricted_volumes(metadata: Object, spec: Object) -> Violation | None:
 
 
 def _run_as_non_root(metadata: Object, spec: Object) -> Violation | None:
-    pod = _context(spec).get("runAsNonRoot")
-    found = {c.get("name", ""): _context(c).get("runAsNonRoot") for c in _containers(spec)}
+    pod = _security_context(spec).get("runAsNonRoot")
+    by_container = {c.get("name", ""): _security_context(c).get("runAsNonRoot") for c in _containers(spec)}
     reason = "runAsNonRoot != true"
-    setters = _setters(pod is False, [name for name, wanted in found.items() if wanted is False])
+    setters = _setters(pod is False, [name for name, setting in by_container.items() if setting is False])
     if setters:
         return Violation(reason, f"{setters} must not set securityContext.runAsNonRoot=false")
-    unset = [name for name, wanted in found.items() if wanted is None]
+    unset = [name for name, setting in by_container.items() if setting is None]
     if unset and not pod:
-        return Violation(reason, f"pod or {_names(unset)} must set securityContext.runAsNonRoot=true")
+        return Violation(reason, f"pod or {_name_containers(unset)} must set securityContext.runAsNonRoot=true")
     return None
 
 
 def _run_as_user(metadata: Object, spec: Object) -> Violation | None:
-    bad = [c.get("name", "") for c in _containers(spec) if _context(c).get("runAsUser") == 0]
-    setters = _setters(_context(spec).get("runAsUser") == 0, bad)
+    offenders = [c.get("name", "") for c in _containers(spec) if _security_context(c).get("runAsUser") == 0]
+    setters = _setters(_security_context(spec).get("runAsUser") == 0, offenders)
     return Violation("runAsUser=0", f"{setters} must not set runAsUser=0") if setters else None
 
 
@@ -366,11 +413,11 @@ def _seccomp_restricted(metadata: Object, spec: Object) -> Violation | None:
     explicit = _seccomp_baseline(metadata, spec)
     if explicit is not None:
         return explicit
-    unset = [c.get("name", "") for c in _containers(spec) if _seccomp(c) is None]
-    if not unset or _seccomp(spec) is not None:
+    unset = [c.get("name", "") for c in _containers(spec) if _seccomp_type(c) is None]
+    if not unset or _seccomp_type(spec) is not None:
         return None
-    detail = f'pod or {_names(unset)} must set securityContext.seccompProfile.type to "RuntimeDefault" or "Localhost"'
-    return Violation("seccompProfile", detail)
+    requirement = 'must set securityContext.seccompProfile.type to "RuntimeDefault" or "Localhost"'
+    return Violation("seccompProfile", f"pod or {_name_containers(unset)} {requirement}")
 
 
 # --- the table --------------------------------------------------------------------------------------------------
@@ -438,15 +485,15 @@ CHECKS = (
 @lru_cache(maxsize=128)
 def checks(level: str, minor: int) -> tuple[CheckPod, ...]:
     """Return the checks for a level and version: the baseline ones, then the restricted ones, each sorted by name."""
-    chosen: dict[str, Version] = {}
+    by_id: dict[str, Version] = {}
     for check in sorted(CHECKS, key=lambda c: (c.level, c.id)):
         if check.level == RESTRICTED and level != RESTRICTED:
             continue
-        reached = [v for v in check.versions if v.minor <= minor]
-        if reached:
-            chosen[check.id] = reached[-1]
-    overridden = {name for version in chosen.values() for name in version.overrides}
-    return tuple(version.check for name, version in chosen.items() if name not in overridden)
+        applicable = [v for v in check.versions if v.minor <= minor]
+        if applicable:
+            by_id[check.id] = applicable[-1]
+    overridden = {name for version in by_id.values() for name in version.overrides}
+    return tuple(version.check for name, version in by_id.items() if name not in overridden)
 
 
 def violations(level: str, minor: int | None, metadata: Object, spec: Object) -> list[Violation]:
@@ -454,5 +501,5 @@ def violations(level: str, minor: int | None, metadata: Object, spec: Object) ->
     if level not in (BASELINE, RESTRICTED):
         return []
     version = NEWEST if minor is None else min(minor, NEWEST)
-    found = (check(metadata, spec) for check in checks(level, version))
-    return [violation for violation in found if violation is not None]
+    results = (check(metadata, spec) for check in checks(level, version))
+    return [violation for violation in results if violation is not None]

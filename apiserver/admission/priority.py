@@ -19,12 +19,12 @@ class Priority(Plugin):
             return
         spec = attributes.obj["spec"]
         if attributes.operation == "UPDATE":
-            before = (attributes.old or {}).get("spec") or {}
+            old_spec = (attributes.old or {}).get("spec") or {}
             for field in ("priority", "preemptionPolicy"):
-                if field in before:
-                    spec.setdefault(field, before[field])
+                if field in old_spec:
+                    spec.setdefault(field, old_spec[field])
             return
-        name, value, policy = self._chosen(attributes, spec.get("priorityClassName") or "")
+        name, value, policy = self._resolve(attributes, spec.get("priorityClassName") or "")
         text = (
             "the {} ({}) must not be provided in pod spec; priority admission controller computed {} from the given "
             "PriorityClass name"
@@ -32,8 +32,8 @@ class Priority(Plugin):
         if spec.get("priority", value) != value:
             raise attributes.forbidden(text.format("integer value of priority", spec["priority"], value))
         if spec.get("preemptionPolicy", policy) != policy:
-            given = spec["preemptionPolicy"]
-            raise attributes.forbidden(text.format("string value of PreemptionPolicy", given, policy))
+            pod_policy = spec["preemptionPolicy"]
+            raise attributes.forbidden(text.format("string value of PreemptionPolicy", pod_policy, policy))
         if name:
             spec["priorityClassName"] = name
         spec["priority"] = value
@@ -41,13 +41,9 @@ class Priority(Plugin):
 
     async def validate(self, attributes: Attributes) -> None:
         """Reject a second PriorityClass with ``globalDefault``."""
-        if (
-            attributes.resource_path != "priorityclasses"
-            or attributes.obj is None
-            or not attributes.obj.get("globalDefault")
-        ):
+        if attributes.resource_path != "priorityclasses" or not (attributes.obj or {}).get("globalDefault"):
             return
-        default = self._default()
+        default = self._default_class()
         if default is None:
             return
         name = default["metadata"]["name"]
@@ -55,23 +51,28 @@ class Priority(Plugin):
             why = f"PriorityClass {name} is already marked as default. Only one default can exist"
             raise attributes.forbidden(why)
 
-    def _default(self) -> Object | None:
+    def _default_class(self) -> Object | None:
         classes = self._context.endpoint("scheduling.k8s.io", "priorityclasses")
-        marked = [entry for entry in classes.cache.entries() if b"globalDefault" in entry.body]
-        found = [c for c in map(classes.decode_entry, marked) if c.get("globalDefault")]
-        return min(found, key=lambda c: c.get("value", 0), default=None)
+        candidates = [entry for entry in classes.cache.entries() if b"globalDefault" in entry.body]
+        defaults = [c for c in map(classes.decode_entry, candidates) if c.get("globalDefault")]
+        return min(defaults, key=lambda c: c.get("value", 0), default=None)
 
-    def _chosen(self, attributes: Attributes, name: str) -> tuple[str, int, str]:
+    def _resolve(self, attributes: Attributes, name: str) -> tuple[str, int, str]:
+        """Return the class name, priority and preemption policy for a pod that names this class, or none."""
         classes = self._context.endpoint("scheduling.k8s.io", "priorityclasses")
         if not name:
-            best = self._default()
-            if best is None:
+            default = self._default_class()
+            if default is None:
                 return "", 0, "PreemptLowerPriority"
-            return best["metadata"]["name"], best.get("value", 0), best.get("preemptionPolicy", "PreemptLowerPriority")
+            return (
+                default["metadata"]["name"],
+                default.get("value", 0),
+                default.get("preemptionPolicy", "PreemptLowerPriority"),
+            )
         entry = classes.cache.get(name)
         if entry is not None:
-            found = classes.decode_entry(entry)
-            return name, found.get("value", 0), found.get("preemptionPolicy", "PreemptLowerPriority")
+            priority_class = classes.decode_entry(entry)
+            return name, priority_class.get("value", 0), priority_class.get("preemptionPolicy", "PreemptLowerPriority")
         if name in SYSTEM:
             return name, SYSTEM[name], "PreemptLowerPriority"
         raise attributes.forbidden(f"no PriorityClass with name {name} was found")

@@ -11,42 +11,48 @@ from minik8s.apiserver.admission_chain import Attributes
 
 
 class ReinvocationContext:
+    """One plugin's record, for one request, of the webhooks or policies to call again."""
+
     def __init__(self) -> None:
-        self._asked: set[str] = set()
+        self._candidates: set[str] = set()
         """The webhooks or policies with ``reinvocationPolicy: IfNeeded`` that were called since the object last
         changed.
         """
-        self._due: set[str] = set()
-        self._output = b""
+        self._to_reinvoke: set[str] = set()
+        self._last_output = b""
 
     def begin(self, attributes: Attributes) -> None:
         """Start a pass. If other plugins changed the object since the previous pass, mark all candidates for
         reinvocation.
         """
-        if self._asked and self._output != orjson.dumps(attributes.obj):
-            self._changed()
+        if self._candidates and self._last_output != orjson.dumps(attributes.obj):
+            self._schedule_candidates()
 
     def end(self, attributes: Attributes) -> None:
-        if self._asked and not attributes.is_reinvocation:
-            self._output = orjson.dumps(attributes.obj)
+        """End a pass. Remember the object, so that the next pass can tell whether other plugins changed it."""
+        if self._candidates and not attributes.is_reinvocation:
+            self._last_output = orjson.dumps(attributes.obj)
 
-    def asks(self, attributes: Attributes, who: str) -> bool:
-        return not attributes.is_reinvocation or who in self._due
+    def should_call(self, attributes: Attributes, who: str) -> bool:
+        """Return whether this pass calls the webhook or policy ``who``."""
+        return not attributes.is_reinvocation or who in self._to_reinvoke
 
-    def asked(self, attributes: Attributes, who: str, *, changed: bool, wants_more: bool) -> None:
+    def record_call(self, attributes: Attributes, who: str, *, changed: bool, wants_more: bool) -> None:
+        """Record a call of ``who``: whether it changed the object, and whether it wants to be reinvoked."""
         if changed:
             attributes.needs_reinvocation = True
-            self._changed()
+            self._schedule_candidates()
         if wants_more:
-            self._asked.add(who)
+            self._candidates.add(who)
 
-    def _changed(self) -> None:
-        self._due |= self._asked
-        self._asked = set()
+    def _schedule_candidates(self) -> None:
+        self._to_reinvoke |= self._candidates
+        self._candidates = set()
 
 
 def reinvocation_context(attributes: Attributes, plugin: str) -> ReinvocationContext:
+    """Return the plugin's context for this request, creating it on first use."""
     if attributes.reinvocation_state is None:
         attributes.reinvocation_state = {}
-    found: ReinvocationContext = attributes.reinvocation_state.setdefault(plugin, ReinvocationContext())
-    return found
+    context: ReinvocationContext = attributes.reinvocation_state.setdefault(plugin, ReinvocationContext())
+    return context

@@ -25,8 +25,8 @@ from minik8s.componentbase.world import current_world
 
 _ZERO = Quantity(0)
 #: Retries of a charge after a conflict, and seconds that a request waits in the queue.
-_RACES = 16
-_SECONDS = 10.0
+_MAX_CONFLICTS = 16
+_TIMEOUT_SECONDS = 10.0
 
 
 class AdmissionWaiter:
@@ -61,7 +61,7 @@ class ResourceQuota(Plugin):
         self._limited = tuple(limited)
         self._evaluators = evaluators(current_world().time)
         self._waiting: dict[str, list[AdmissionWaiter]] = {}
-        self._newest: dict[str, Object] = {}
+        self._last_written: dict[str, Object] = {}
         endpoint.cache.listeners.append(self._on_cache_change)
 
     async def validate(self, attributes: Attributes) -> None:
@@ -76,24 +76,23 @@ class ResourceQuota(Plugin):
         if evaluator is None:
             evaluator = Evaluator(*key)
             self._evaluators[key] = evaluator
-        if not evaluator.handles(attributes.operation, attributes.subresource) and not _changes_scope(
-            evaluator, attributes
-        ):
+        affects_usage = evaluator.handles(attributes.operation, attributes.subresource)
+        if not affects_usage and not _changes_scope(evaluator, attributes):
             return
-        waiting = AdmissionWaiter(attributes, evaluator)
-        others = self._waiting.get(namespace)
-        if others is not None:
-            others.append(waiting)
+        waiter = AdmissionWaiter(attributes, evaluator)
+        queue = self._waiting.get(namespace)
+        if queue is not None:
+            queue.append(waiter)
             try:
-                await asyncio.wait_for(waiting.done, _SECONDS)
+                await asyncio.wait_for(waiter.done, _TIMEOUT_SECONDS)
             except TimeoutError:
                 raise errors.internal("resource quota evaluation timed out") from None
             return
-        self._waiting[namespace] = [waiting]
-        await self._work(namespace)
-        await waiting.done
+        self._waiting[namespace] = [waiter]
+        await self._drain_queue(namespace)
+        await waiter.done
 
-    async def _work(self, namespace: str) -> None:
+    async def _drain_queue(self, namespace: str) -> None:
         """Check the namespace's queued requests against its quotas and record their usage, one batch at a time, until
         the queue is empty. The caller's own request is among them.
         """
@@ -105,8 +104,8 @@ class ResourceQuota(Plugin):
                 except StatusError as error:
                     _finish(batch, error)
         finally:
-            left = self._waiting.pop(namespace)
-            _finish(left, errors.internal("resource quota evaluation was broken off"))
+            unfinished = self._waiting.pop(namespace)
+            _finish(unfinished, errors.internal("resource quota evaluation was broken off"))
 
     def _quotas(self, namespace: str) -> list[Object]:
         """Return the newest known version of each quota in the namespace; the watch cache may lag behind our own
@@ -118,16 +117,16 @@ class ResourceQuota(Plugin):
 
     def _on_cache_change(self, change: Change | None) -> None:
         """Forget our last write of a quota once the watch cache has it or the quota is deleted."""
-        written = self._newest.get(change.key) if change is not None else None
+        written = self._last_written.get(change.key) if change is not None else None
         if change is not None and written is not None and change.revision >= _revision(written):
-            del self._newest[change.key]
+            del self._last_written[change.key]
 
     def _newer(self, key: str, cached: Object) -> Object:
-        written = self._newest.get(key)
+        written = self._last_written.get(key)
         if written is None:
             return cached
         if _revision(cached) >= _revision(written) or cached["metadata"]["uid"] != written["metadata"]["uid"]:
-            del self._newest[key]
+            del self._last_written[key]
             return cached
         return written
 
@@ -135,29 +134,32 @@ class ResourceQuota(Plugin):
         """Check a batch of requests in order and write their usage; after a conflict, check again against the changed
         quotas.
         """
-        for _ in range(_RACES):
+        for _ in range(_MAX_CONFLICTS):
             used = [parsed((quota.get("status") or {}).get("used")) for quota in quotas]
-            before = list(used)
-            for waiting in batch:
-                if waiting.done.done():
+            initial_usage = list(used)
+            for waiter in batch:
+                if waiter.done.done():
                     continue
                 try:
-                    after = check_request(quotas, used, waiting.evaluator, waiting.attributes, self._limited)
+                    after = check_request(quotas, used, waiter.evaluator, waiter.attributes, self._limited)
                 except StatusError as error:
-                    waiting.finish(error)
+                    waiter.finish(error)
                     continue
-                if waiting.attributes.dry_run or after == used:
-                    waiting.finish()
+                if waiter.attributes.dry_run or after == used:
+                    waiter.finish()
                 else:
                     used = after
-            lost = []
-            for quota, now, then in zip(quotas, used, before, strict=True):
-                if now != then and (current := await self._write(quota, now)) is not None:
-                    lost.append(current)
-            if not lost:
+            conflicted = []
+            for quota, new_usage, old_usage in zip(quotas, used, initial_usage, strict=True):
+                if new_usage == old_usage:
+                    continue
+                current = await self._write(quota, new_usage)
+                if current is not None:
+                    conflicted.append(current)
+            if not conflicted:
                 _finish(batch)
                 return
-            quotas = lost
+            quotas = conflicted
         _finish(batch, errors.conflict(self._endpoint.resource, quotas[0]["metadata"]["name"]))
 
     async def _write(self, quota: Object, used: Amounts) -> Object | None:
@@ -171,11 +173,11 @@ class ResourceQuota(Plugin):
         new = {**quota, "status": status}
         try:
             revision = await endpoint.store.replace(endpoint.storage_key(key), endpoint.encode(new), _revision(quota))
-        except RevisionConflict as changed:
-            if changed.current is None:
+        except RevisionConflict as conflict:
+            if conflict.current is None:
                 return None
-            return endpoint.decode_value(changed.current.value, changed.current.revision)
-        self._newest[key] = {**new, "metadata": {**metadata, "resourceVersion": str(revision)}}
+            return endpoint.decode_value(conflict.current.value, conflict.current.revision)
+        self._last_written[key] = {**new, "metadata": {**metadata, "resourceVersion": str(revision)}}
         return None
 
 
@@ -186,8 +188,8 @@ def _changes_scope(evaluator: Evaluator, attributes: Attributes) -> bool:
 
 
 def _finish(batch: list[AdmissionWaiter], error: StatusError | None = None) -> None:
-    for waiting in batch:
-        waiting.finish(error)
+    for waiter in batch:
+        waiter.finish(error)
 
 
 def _revision(obj: Object) -> int:
@@ -219,8 +221,10 @@ def check_request(
     relevant, covered = _relevant(quotas, used, evaluator, attributes)
     delta = _delta(evaluator, attributes)
     old = attributes.old
-    entered = {index for index in relevant if old is not None and not in_all_scopes(quotas[index], evaluator, old)}
-    if not any(delta.values()) and not entered:
+    newly_in_scope = {
+        index for index in relevant if old is not None and not in_all_scopes(quotas[index], evaluator, old)
+    }
+    if not any(delta.values()) and not newly_in_scope:
         return used
     _require_cover(evaluator, attributes, limited, delta, covered)
     _require_scopes(quotas, evaluator, obj, limited)
@@ -228,13 +232,13 @@ def check_request(
     for index in relevant:
         quota = quotas[index]
         hard = parsed((quotas[index].get("status") or {}).get("hard"))
-        charge = evaluator.usage(obj) if index in entered else delta
-        wanted = {name: amount for name, amount in charge.items() if name in hard and amount.unscaled}
-        total = {name: used[index].get(name, _ZERO) + amount for name, amount in wanted.items()}
+        charge = evaluator.usage(obj) if index in newly_in_scope else delta
+        requested = {name: amount for name, amount in charge.items() if name in hard and amount.unscaled}
+        total = {name: used[index].get(name, _ZERO) + amount for name, amount in requested.items()}
         exceeded = sorted(name for name, amount in total.items() if amount > hard[name])
         if exceeded and attributes.subresource != "status":
             raise attributes.forbidden(
-                f"exceeded quota: {quota['metadata']['name']}, requested: {_format_amounts(wanted, exceeded)}, "
+                f"exceeded quota: {quota['metadata']['name']}, requested: {_format_amounts(requested, exceeded)}, "
                 f"used: {_format_amounts(used[index], exceeded)}, limited: {_format_amounts(hard, exceeded)}"
             )
         after[index] = {**used[index], **total}
@@ -256,7 +260,7 @@ def _relevant(
         name = quota["metadata"]["name"]
         if missing := evaluator.missing(names, obj):
             raise attributes.forbidden(f"failed quota: {name}: {missing}")
-        if any(n not in used[index] for n in names):
+        if any(resource_name not in used[index] for resource_name in names):
             raise attributes.forbidden(f"status unknown for quota: {name}, resources: {','.join(names)}")
         relevant.append(index)
         covered.update(names)
@@ -272,9 +276,9 @@ def _delta(evaluator: Evaluator, attributes: Attributes) -> Amounts:
         raise attributes.forbidden(f"quota usage is negative for resource(s): {','.join(negative)}")
     if attributes.operation != "UPDATE":
         return {name: amount for name, amount in usage.items() if amount.unscaled}
-    assert attributes.old is not None, "an update has something before it"
-    before = evaluator.usage(attributes.old)
-    delta = {name: amount - before.get(name, _ZERO) for name, amount in usage.items()}
+    assert attributes.old is not None, "an update has an old object"
+    old_usage = evaluator.usage(attributes.old)
+    delta = {name: amount - old_usage.get(name, _ZERO) for name, amount in usage.items()}
     return {name: amount for name, amount in delta.items() if amount.sign > 0}
 
 
@@ -294,17 +298,22 @@ def _require_cover(
 
 def _require_scopes(quotas: list[Object], evaluator: Evaluator, obj: Object, limited: Iterable[Object]) -> None:
     """Reject an object in one of the ``matchScopes`` of the configured ``limitedResources`` that no quota covers."""
-    required = [one for rule in limited for one in rule.get("matchScopes") or () if evaluator.in_scope(one, obj)]
+    required: list[Object] = []
+    for rule in limited:
+        required += [scope for scope in rule.get("matchScopes") or () if evaluator.in_scope(scope, obj)]
     if not required:
         return
-    covered = {one["scopeName"] for quota in quotas for one in scope_selectors(quota) if evaluator.in_scope(one, obj)}
-    uncovered = [
-        f"{{{one['scopeName']} {one.get('operator', '')} [{' '.join(one.get('values') or ())}]}}"
-        for one in required
-        if one["scopeName"] not in covered
-    ]
+    covered: set[str] = set()
+    for quota in quotas:
+        covered.update(scope["scopeName"] for scope in scope_selectors(quota) if evaluator.in_scope(scope, obj))
+    uncovered = [_format_scope(scope) for scope in required if scope["scopeName"] not in covered]
     if uncovered:  # upstream gives this error no reason
         raise StatusError(500, "", f"insufficient quota to match these scopes: [{' '.join(uncovered)}]")
+
+
+def _format_scope(scope: Object) -> str:
+    values = " ".join(scope.get("values") or ())
+    return f"{{{scope['scopeName']} {scope.get('operator', '')} [{values}]}}"
 
 
 def _format_amounts(amounts: Amounts, names: list[str]) -> str:

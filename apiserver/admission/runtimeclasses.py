@@ -20,7 +20,7 @@ class RuntimeClasses(Plugin):
     async def admit(self, attributes: Attributes) -> None:
         if attributes.resource_path != "pods" or attributes.obj is None:
             return
-        runtime_class = await self._class(attributes)
+        runtime_class = await self._runtime_class(attributes)
         if runtime_class is None:
             return
         spec = attributes.obj["spec"]
@@ -29,51 +29,51 @@ class RuntimeClasses(Plugin):
                 raise attributes.forbidden(_MISMATCH)
             spec["overhead"] = dict(overhead)
         if scheduling := runtime_class.get("scheduling"):
-            _schedule(attributes, spec, scheduling)
+            _merge_scheduling(attributes, spec, scheduling)
 
     async def validate(self, attributes: Attributes) -> None:
         if attributes.resource_path != "pods" or attributes.obj is None:
             return
-        given = attributes.obj["spec"].get("overhead")
-        if not given and not attributes.obj["spec"].get("runtimeClassName"):
+        overhead = attributes.obj["spec"].get("overhead")
+        if not overhead and not attributes.obj["spec"].get("runtimeClassName"):
             return
-        runtime_class = await self._class(attributes)
+        runtime_class = await self._runtime_class(attributes)
         defined = ((runtime_class or {}).get("overhead") or {}).get("podFixed")
         if defined:
-            if given != defined:
+            if overhead != defined:
                 raise attributes.forbidden(_MISMATCH)
-        elif given:
+        elif overhead:
             raise attributes.forbidden(
                 "pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead"
             )
 
-    async def _class(self, attributes: Attributes) -> Object | None:
+    async def _runtime_class(self, attributes: Attributes) -> Object | None:
         assert attributes.obj is not None, "the callers have checked"
         name = attributes.obj["spec"].get("runtimeClassName")
         if not name:
             return None
-        found = self._classes.get(name)
-        if found is not None:
-            return found
+        cached = self._classes.get(name)
+        if cached is not None:
+            return cached
         live = await self._endpoint.read_from_store(name)  # it may just have been created
         if live is None:
             raise attributes.forbidden(f"pod rejected: RuntimeClass {quote(name)} not found")
         return live[0]
 
 
-def _schedule(attributes: Attributes, spec: Object, scheduling: Object) -> None:
+def _merge_scheduling(attributes: Attributes, spec: Object, scheduling: Object) -> None:
     """Merge a RuntimeClass's node selector and tolerations into the pod spec."""
-    wanted = scheduling.get("nodeSelector") or {}
-    given = spec.get("nodeSelector") or {}
-    for key, value in sorted(wanted.items()):
-        if given.get(key, value) != value:
+    class_selector = scheduling.get("nodeSelector") or {}
+    pod_selector = spec.get("nodeSelector") or {}
+    for key, value in sorted(class_selector.items()):
+        if pod_selector.get(key, value) != value:
             raise attributes.forbidden(
                 f"conflict: runtimeClass.scheduling.nodeSelector[{key}] = {value}; "
-                f"pod.spec.nodeSelector[{key}] = {given[key]}"
+                f"pod.spec.nodeSelector[{key}] = {pod_selector[key]}"
             )
-    if wanted:
-        spec["nodeSelector"] = {**given, **wanted}
+    if class_selector:
+        spec["nodeSelector"] = {**pod_selector, **class_selector}
     tolerations = spec.get("tolerations") or []
-    added = [t for t in scheduling.get("tolerations") or () if t not in tolerations]
+    added = [toleration for toleration in scheduling.get("tolerations") or () if toleration not in tolerations]
     if added:
         spec["tolerations"] = [*tolerations, *added]

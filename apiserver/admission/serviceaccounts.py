@@ -17,7 +17,7 @@ _TOKEN_SECONDS = 3607  # an hour; upstream recognises its injected tokens by the
 _DEFAULT_ATTEMPTS = 30
 _DEFAULT_INTERVAL_SECONDS = 0.05
 _MIRROR = "kubernetes.io/config.mirror"
-_ENFORCED = "kubernetes.io/enforce-mountable-secrets"
+_ENFORCE_ANNOTATION = "kubernetes.io/enforce-mountable-secrets"
 
 
 class ServiceAccounts(Plugin):
@@ -52,9 +52,9 @@ class ServiceAccounts(Plugin):
                 raise attributes.forbidden(why)
             return
         account = await self._account(attributes, spec.get("serviceAccountName") or "default")
-        if (account["metadata"].get("annotations") or {}).get(_ENFORCED) == "true" and (
-            why := _unlisted_secret_error(spec, account)
-        ):
+        if (account["metadata"].get("annotations") or {}).get(_ENFORCE_ANNOTATION) != "true":
+            return
+        if why := _unlisted_secret_error(spec, account):
             raise attributes.forbidden(why)
 
     async def _account(self, attributes: Attributes, name: str) -> Object:
@@ -69,8 +69,8 @@ class ServiceAccounts(Plugin):
                 await asyncio.sleep(_DEFAULT_INTERVAL_SECONDS)
             entry = endpoint.cache.get(key)
             if entry is not None:
-                found: Object = endpoint.decode_entry(entry)
-                return found
+                account: Object = endpoint.decode_entry(entry)
+                return account
             live = live if attempt else await endpoint.read_from_store(key)
             if live is not None:
                 return live[0]
@@ -85,21 +85,23 @@ def _mirror_problem(spec: Object) -> str:
     if spec.get("serviceAccountName"):
         return "a mirror pod may not reference service accounts"
     volumes = spec.get("volumes") or ()
-    sources = [s for v in volumes for s in (v.get("projected") or {}).get("sources") or ()]
-    held = any(_holds_secret(v) for v in volumes) or any("secret" in s for s in sources)
-    read = any(True for _, container in _containers(spec) for _ in _secrets_of(container))
-    if held or read or spec.get("imagePullSecrets"):
+    sources: list[Object] = []
+    for volume in volumes:
+        sources += (volume.get("projected") or {}).get("sources") or ()
+    mounts_secret = any(map(_references_secret, volumes)) or any("secret" in source for source in sources)
+    env_has_secret = any(_secrets_of(container) for _, container in _containers(spec))
+    if mounts_secret or env_has_secret or spec.get("imagePullSecrets"):
         return "a mirror pod may not reference secrets"
-    if any("serviceAccountToken" in s for s in sources):
+    if any("serviceAccountToken" in source for source in sources):
         return "a mirror pod may not use ServiceAccountToken volume projections"
     return ""
 
 
-def _holds_secret(volume: Object) -> bool:
+def _references_secret(volume: Object) -> bool:
     if "secret" in volume or "azureFile" in volume:
         return True
-    sources = [s for s in volume.values() if isinstance(s, dict)]
-    return any(field in s for s in sources for field in ("secretRef", "nodePublishSecretRef"))
+    sources = [value for value in volume.values() if isinstance(value, dict)]
+    return any("secretRef" in source or "nodePublishSecretRef" in source for source in sources)
 
 
 def _containers(spec: Object) -> list[tuple[str, Object]]:
@@ -113,36 +115,36 @@ def _containers(spec: Object) -> list[tuple[str, Object]]:
 
 def _secrets_of(container: Object) -> list[tuple[str, str]]:
     """Return the secrets that a container's environment references, each with a description of where."""
-    found: list[tuple[str, str]] = []
+    secrets: list[tuple[str, str]] = []
     for variable in container.get("env") or ():
         if reference := (variable.get("valueFrom") or {}).get("secretKeyRef"):
-            found.append((f"envVar {variable.get('name', '')}", reference.get("name", "")))
+            secrets.append((f"envVar {variable.get('name', '')}", reference.get("name", "")))
     for source in container.get("envFrom") or ():
         if reference := source.get("secretRef"):
-            found.append(("envFrom", reference.get("name", "")))
-    return found
+            secrets.append(("envFrom", reference.get("name", "")))
+    return secrets
 
 
 def _unlisted_secret_error(spec: Object, account: Object) -> str:
     """Return an error message if the pod references a secret that its account does not list. Used with
     enforce-mountable-secrets.
     """
-    own = {s.get("name") for s in account.get("secrets") or ()}
+    mountable = {s.get("name") for s in account.get("secrets") or ()}
     name = account["metadata"]["name"]
-    refused = f"is not allowed because service account {name} does not reference that"
+    not_listed = f"is not allowed because service account {name} does not reference that"
     for volume in spec.get("volumes") or ():
         secret = (volume.get("secret") or {}).get("secretName")
-        if secret is not None and secret not in own:
-            return f'volume with secret.secretName="{secret}" {refused} secret'
+        if secret is not None and secret not in mountable:
+            return f'volume with secret.secretName="{secret}" {not_listed} secret'
     for kind, container in _containers(spec):
         for where, secret in _secrets_of(container):
-            if secret not in own:
-                who = f"{kind} {container.get('name', '')} with {where} referencing"
-                return f'{who} secret.secretName="{secret}" {refused} secret'
-    pulls = {s.get("name") for s in account.get("imagePullSecrets") or ()}
+            if secret not in mountable:
+                user = f"{kind} {container.get('name', '')} with {where} referencing"
+                return f'{user} secret.secretName="{secret}" {not_listed} secret'
+    pull_secrets = {s.get("name") for s in account.get("imagePullSecrets") or ()}
     for i, reference in enumerate(spec.get("imagePullSecrets") or ()):
-        if reference.get("name") not in pulls:
-            return f'imagePullSecrets[{i}].name="{reference.get("name", "")}" {refused} imagePullSecret'
+        if reference.get("name") not in pull_secrets:
+            return f'imagePullSecrets[{i}].name="{reference.get("name", "")}" {not_listed} imagePullSecret'
     return ""
 
 
@@ -158,13 +160,13 @@ def _mount_token(spec: Object) -> None:
     path is free.
     """
     containers = [*(spec.get("initContainers") or ()), *(spec.get("containers") or ())]
-    bare = [c for c in containers if all(m.get("mountPath") != MOUNT_PATH for m in c.get("volumeMounts") or ())]
-    if not bare:
+    unmounted = [c for c in containers if all(m.get("mountPath") != MOUNT_PATH for m in c.get("volumeMounts") or ())]
+    if not unmounted:
         return
     volumes = spec.setdefault("volumes", [])
     existing = next((v["name"] for v in volumes if v.get("name", "").startswith(_VOLUME_PREFIX)), None)
     name = existing or _VOLUME_PREFIX + meta.random_suffix()
-    for container in bare:
+    for container in unmounted:
         mount = {"name": name, "readOnly": True, "mountPath": MOUNT_PATH}
         container.setdefault("volumeMounts", []).append(mount)
     if existing is None:

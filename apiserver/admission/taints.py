@@ -7,7 +7,7 @@ from minik8s.apiserver.admission_chain import Attributes, Plugin
 
 NOT_READY = "node.kubernetes.io/not-ready"
 UNREACHABLE = "node.kubernetes.io/unreachable"
-_SECONDS = 300
+_TOLERATION_SECONDS = 300
 
 
 class TaintNodesByCondition(Plugin):
@@ -37,7 +37,7 @@ class DefaultTolerationSeconds(Plugin):
         for key in (NOT_READY, UNREACHABLE):
             if not any(_tolerates(t, key) for t in tolerations):
                 tolerations.append(
-                    {"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": _SECONDS}
+                    {"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": _TOLERATION_SECONDS}
                 )
 
 

@@ -20,14 +20,14 @@ class PodTopologyLabels(Plugin):
     async def admit(self, attributes: Attributes) -> None:
         obj = attributes.obj or {}
         if attributes.resource_path == "pods/binding":
-            self._label(obj, (obj.get("target") or {}).get("name") or "")
+            self._copy_labels(obj, (obj.get("target") or {}).get("name") or "")
         elif attributes.resource_path == "pods":
-            self._label(obj, obj["spec"].get("nodeName") or "")
+            self._copy_labels(obj, obj["spec"].get("nodeName") or "")
 
-    def _label(self, obj: Object, node: str) -> None:
+    def _copy_labels(self, obj: Object, node: str) -> None:
         """Copy the node's topology labels to the object, keeping labels that are already set."""
-        found = self._nodes.get(node) if node else None
-        there = meta.labels(found) if found is not None else {}
-        if known := {name: there[name] for name in _LABELS if name in there}:
+        node_object = self._nodes.get(node) if node else None
+        node_labels = meta.labels(node_object) if node_object is not None else {}
+        if topology := {name: node_labels[name] for name in _LABELS if name in node_labels}:
             metadata = obj.setdefault("metadata", {})
-            metadata["labels"] = {**known, **(metadata.get("labels") or {})}
+            metadata["labels"] = {**topology, **(metadata.get("labels") or {})}

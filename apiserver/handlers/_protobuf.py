@@ -14,7 +14,7 @@ from minik8s.apiserver.protobuf.decode import message_name
 from minik8s.apiserver.protobuf.encode import encode_body, encode_event, encode_item, envelope, list_head
 
 log = logging.getLogger(__name__)
-#: The objects of a list that are encoded before other requests get a turn.
+#: How many objects of a list are encoded before yielding to the event loop.
 _SLICE = 100
 
 
@@ -46,7 +46,7 @@ class ProtobufForm:
         return self._envelope + self._encodings.get(body, self._encode)
 
     def write_result(self, obj: Object) -> bytes:
-        """Encode the object, in its storage version, that answers a write."""
+        """Encode the response to a write. ``obj`` is in its storage version."""
         item = encode_item(self._message, self._endpoint.to_served(obj))
         if self._encodings:  # others read this form, so a watch event is likely to follow
             codec = self._endpoint.codec
@@ -68,7 +68,7 @@ class ProtobufForm:
             item = self._encode(body) if event_type == "DELETED" else self._encodings.get(body, self._encode)
             return encode_event(event_type, self._envelope + item)
         except (AttributeError, TypeError, ValueError):
-            # Only a value written past the API can have a wrong type. It must not stop the watch cache, which calls.
+            # Only a value written directly to the store can have a wrong type. Raising would stop the watch cache.
             log.exception("a stored %s cannot be encoded as protobuf", self._endpoint.resource.kind)
             error = errors.internal("a stored object cannot be encoded as protobuf; see the API server's log")
             return encode_event("ERROR", encode_body(error.status()))

@@ -10,7 +10,7 @@ _LABEL_OPERATORS = ("In", "NotIn", "Exists", "DoesNotExist")
 
 
 def validate(attributes: Object) -> list[FieldError]:
-    found = []
+    field_errors = []
     for field in _PARSERS:
         selector = attributes.get(field)
         if selector is None:
@@ -19,31 +19,35 @@ def validate(attributes: Object) -> list[FieldError]:
         raw = selector.get("rawSelector")
         requirements = selector.get("requirements") or ()
         if raw and requirements:
-            text = "may not specified at the same time as requirements"  # upstream's wording
-            found.append(errors.invalid_value(f"{path}.rawSelector", raw, text))
+            detail = "may not specified at the same time as requirements"  # upstream's wording
+            field_errors.append(errors.invalid_value(f"{path}.rawSelector", raw, detail))
         if not raw and not requirements:
-            text = f"when {path} is specified, requirements or rawSelector is required"
-            found.append(errors.required(f"{path}.requirements", text))
+            detail = f"when {path} is specified, requirements or rawSelector is required"
+            field_errors.append(errors.required(f"{path}.requirements", detail))
         for index, requirement in enumerate(requirements):
-            found += _validate_requirement(requirement, f"{path}.requirements[{index}]", field == "labelSelector")
-    return found
+            field_errors += _validate_requirement(
+                requirement, f"{path}.requirements[{index}]", field == "labelSelector"
+            )
+    return field_errors
 
 
 def _validate_requirement(requirement: Object, path: str, is_label: bool) -> list[FieldError]:
-    """Accept an unknown operator, which a newer client may send."""
-    found = selectors._validate_expression(requirement, path)
+    """Validate a selector requirement, but accept an unknown operator, which a newer client may send."""
+    field_errors = selectors._validate_expression(requirement, path)
     if is_label:
-        return [error for error in found if error.field != f"{path}.operator"]
+        return [error for error in field_errors if error.field != f"{path}.operator"]
     missing = [] if requirement.get("key") else [errors.required(f"{path}.key", "must be specified")]
-    return missing + [error for error in found if error.field == f"{path}.values"]
+    return missing + [error for error in field_errors if error.field == f"{path}.values"]
 
 
 def evaluation_error(attributes: Object) -> str:
-    """Say which of the valid selectors an authorizer cannot use, or can use only in part."""
+    """Return the review's ``evaluationError``: which selectors the authorizer ignores, wholly or in part."""
     problems = []
     for field, parse in _PARSERS.items():
         selector = attributes.get(field) or {}
-        usable = [_is_usable(each, field == "labelSelector") for each in selector.get("requirements") or ()]
+        usable = [
+            _is_usable(requirement, field == "labelSelector") for requirement in selector.get("requirements") or ()
+        ]
         try:
             parse(selector.get("rawSelector") or "")
         except selectors.SelectorError:

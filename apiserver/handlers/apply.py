@@ -3,6 +3,9 @@
 The configuration is merged as it was sent; only the merged object is decoded, defaulted and validated.
 """
 
+from contextlib import suppress
+from typing import Any
+
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
@@ -19,6 +22,7 @@ from minik8s.apiserver.response import Response
 
 #: The most attempts if the object is created or deleted concurrently.
 _ATTEMPTS = 5
+_JSON_TYPES: dict[type, str] = {list: "array", str: "string"}
 
 
 async def apply(
@@ -41,11 +45,11 @@ async def apply(
     options = decode.options(request, applying=True)
     config = await read_configuration(request, options)
     key = endpoint.key(info.namespace, info.name)
-    before = len(request.warnings)
+    warning_count = len(request.warnings)
 
     async def modify(current: Object) -> Object:
-        del request.warnings[before:]  # from an attempt that lost a race
-        new = _merged(request, endpoint, current, config, options)
+        del request.warnings[warning_count:]  # from an attempt that lost a race
+        new = _merge(request, endpoint, current, config, options)
         return await admitted_update(request, endpoint, chain, new, current, prepare, options, owned=True)
 
     for attempt in range(_ATTEMPTS):
@@ -57,7 +61,7 @@ async def apply(
         except StatusError as error:
             if error.code != 404 or check_create is None:
                 raise
-        new = _merged(request, endpoint, None, config, options)
+        new = _merge(request, endpoint, None, config, options)
         if uid := new["metadata"].get("uid"):
             why = f"uid mismatch: the provided object specified uid {uid}, and no existing object was found"
             raise errors.conflict(endpoint.resource, info.name, why)
@@ -78,28 +82,33 @@ async def read_configuration(request: Request, options: Options) -> Object:
     """Parse the body without applying a schema. Duplicate keys are handled as ``fieldValidation`` says."""
     body = await request.body()
     try:
-        # kubectl sends JSON, for which there is a faster parser.
-        config, twice = parse_json(body) if body.startswith(b"{") else (None, ["not JSON"])
-    except DecodeError:
-        twice = ["not JSON either"]
-    try:
-        if twice:
-            config, twice = parse_yaml(body)
+        config, duplicates = _parse(body)
     except DecodeError as error:
         raise errors.bad_request(f"error decoding YAML: {error}") from None
     if not isinstance(config, dict):
-        kind = "array" if isinstance(config, list) else "string" if isinstance(config, str) else "number"
+        kind = _JSON_TYPES.get(type(config), "number")
         text = f"error unmarshaling JSON: while decoding JSON: json: cannot unmarshal {kind} into Go value of type "
         raise errors.bad_request(f"error decoding YAML: {text}map[string]interface {{}}")
-    if twice and options.validation == "Strict":
-        raise errors.bad_request("error strict decoding YAML: error converting YAML to JSON: " + ", ".join(twice))
+    if duplicates and options.validation == "Strict":
+        raise errors.bad_request("error strict decoding YAML: error converting YAML to JSON: " + ", ".join(duplicates))
     if options.validation == "Warn":
-        request.warnings += [f"error converting YAML to JSON: {text}" for text in twice]
+        request.warnings += [f"error converting YAML to JSON: {text}" for text in duplicates]
     return config
 
 
-def _merged(request: Request, endpoint: Endpoint, live: Object | None, config: Object, options: Options) -> Object:
-    """Merge the configuration into the live object; return the result, with ``managedFields``, in the storage version."""
+def _parse(body: bytes) -> tuple[Any, list[str]]:
+    """Parse a YAML body, and return its value and the messages about duplicate keys."""
+    if body.startswith(b"{"):
+        # kubectl sends JSON, for which there is a faster parser. Errors must be in the YAML parser's words.
+        with suppress(DecodeError):
+            config, duplicates = parse_json(body)
+            if not duplicates:
+                return config, []
+    return parse_yaml(body)
+
+
+def _merge(request: Request, endpoint: Endpoint, live: Object | None, config: Object, options: Options) -> Object:
+    """Merge the configuration into the live object. The result has ``managedFields`` and is in the storage version."""
     fields = endpoint.fields(request.info.subresource)
     if live is not None:
         live = copy_of(endpoint.to_served(live))  # the merged object shares parts with it
@@ -108,8 +117,8 @@ def _merged(request: Request, endpoint: Endpoint, live: Object | None, config: O
         new = decode_typed(merged, endpoint.resource).obj
     except DecodeError as error:
         metadata = config.get("metadata") or {}
-        what = f"{metadata.get('namespace') or ''}/{metadata.get('name') or ''}; {fields.gvk}"
-        why = f"failed to convert new object ({what}) to proper version ({fields.api_version}): {error.converting}"
+        identity = f"{metadata.get('namespace') or ''}/{metadata.get('name') or ''}; {fields.gvk}"
+        why = f"failed to convert new object ({identity}) to proper version ({fields.api_version}): {error.converting}"
         raise StatusError(500, "", why) from None
     new = endpoint.to_stored(new)
     set_namespace(new, endpoint, request.info.namespace)

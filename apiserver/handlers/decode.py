@@ -75,21 +75,21 @@ def options(request: Request, *, applying: bool = False) -> Options:
     if not request.scope["query_string"] and not applying:
         return Options(manager=manager_from_agent(agent))
     query = WriteOptions.of(request)
-    found = []
+    field_errors = []
     if not applying and request.method == "PATCH" and query.force is not None:
-        found.append(errors.forbidden_field("force", "may not be specified for non-apply patch"))
+        field_errors.append(errors.forbidden_field("force", "may not be specified for non-apply patch"))
     manager = query.field_manager
     if applying and not manager:
-        found.append(errors.required("fieldManager", "is required for apply patch"))
-    found += _manager_errors(manager)
+        field_errors.append(errors.required("fieldManager", "is required for apply patch"))
+    field_errors += _manager_errors(manager)
     dry_run = list(query.dry_run)
     if any(value != "All" for value in dry_run):
-        found.append(errors.not_supported("dryRun", dry_run, ["All"]))
+        field_errors.append(errors.not_supported("dryRun", dry_run, ["All"]))
     validation = query.field_validation
     if validation not in ("", "Ignore", "Warn", "Strict"):
-        found.append(errors.not_supported("fieldValidation", validation, ["", "Ignore", "Strict", "Warn"]))
-    if found:
-        raise options_invalid(_options_kind(request), found)
+        field_errors.append(errors.not_supported("fieldValidation", validation, ["", "Ignore", "Strict", "Warn"]))
+    if field_errors:
+        raise options_invalid(_options_kind(request), field_errors)
     return Options(
         "All" in dry_run, validation or "Warn", manager or manager_from_agent(agent), applying and bool(query.force)
     )
@@ -100,16 +100,16 @@ _MANAGER_LIMIT = 128
 
 
 def _manager_errors(manager: str) -> list[FieldError]:
-    found = []
+    field_errors = []
     if len(manager.encode()) > _MANAGER_LIMIT:
-        found.append(errors.too_long("fieldManager", _MANAGER_LIMIT))
-    at = 0
+        field_errors.append(errors.too_long("fieldManager", _MANAGER_LIMIT))
+    offset = 0
     for character in manager:
         if not character.isprintable():
-            why = f"invalid character U+{ord(character):04X} (at position {at})"
-            found.append(errors.invalid_value("fieldManager", manager, why))
-        at += len(character.encode())
-    return found
+            why = f"invalid character U+{ord(character):04X} (at position {offset})"
+            field_errors.append(errors.invalid_value("fieldManager", manager, why))
+        offset += len(character.encode())
+    return field_errors
 
 
 @string_cache(256)
@@ -131,12 +131,12 @@ def dry_run(request: Request, options: Object | None = None) -> bool:
 
 
 def _options_kind(request: Request) -> str:
-    return {"POST": "CreateOptions", "PUT": "UpdateOptions", "PATCH": "PatchOptions"}.get(
-        request.method, "DeleteOptions"
-    )
+    kinds = {"POST": "CreateOptions", "PUT": "UpdateOptions", "PATCH": "PatchOptions"}
+    return kinds.get(request.method, "DeleteOptions")
 
 
-def options_invalid(kind: str, found: list[FieldError]) -> StatusError:
-    text, causes = errors.explained(found)
+def options_invalid(kind: str, field_errors: list[FieldError]) -> StatusError:
+    """Build the 422 for invalid options of the given kind, such as ``CreateOptions``."""
+    text, causes = errors.explained(field_errors)
     details = {"group": "meta.k8s.io", "kind": kind, "causes": causes}
     return StatusError(422, "Invalid", f'{kind}.meta.k8s.io "" is invalid: {text}', details)

@@ -27,7 +27,7 @@ from minik8s.apiserver.storage.store import RevisionConflict
 from minik8s.componentbase.world import current_world
 
 #: Kinds whose DELETE returns the deleted object; the others return a Status.
-_ANSWER_WITH_OBJECT = frozenset(
+_RETURNS_OBJECT = frozenset(
     (
         "csidrivers.storage.k8s.io",
         "csinodes.storage.k8s.io",
@@ -51,9 +51,9 @@ _ANSWER_WITH_OBJECT = frozenset(
 #: Kinds whose default propagation policy is Orphan, as upstream, for backward compatibility.
 _ORPHANING = ("jobs.batch", "replicationcontrollers")
 _DEFINITIONS = "customresourcedefinitions.apiextensions.k8s.io"
-#: Kinds whose storage upstream checks a deletion's preconditions itself, in other words.
+#: Kinds for which upstream checks a deletion's preconditions in other code, with another error message.
 _OWN_PRECONDITIONS = ("namespaces", _DEFINITIONS)
-_PODS_STAY = (
+_ORPHANED_PODS_WARNING = (
     "child pods are preserved by default when jobs are deleted; "
     "set propagationPolicy=Background to remove them or set propagationPolicy=Orphan to suppress this warning"
 )
@@ -68,11 +68,11 @@ async def delete(request: Request, endpoint: Endpoint, chain: Chain) -> Response
     options = await read_options(request)
     dry_run = decode.dry_run(request, options)
     _warn_of_orphans(request, endpoint, options)
-    obj, gone = await delete_object(request, endpoint, chain, info.namespace, info.name, options, dry_run=dry_run)
-    if gone and endpoint.resource.group_resource not in _ANSWER_WITH_OBJECT:
+    obj, removed = await delete_object(request, endpoint, chain, info.namespace, info.name, options, dry_run=dry_run)
+    if removed and endpoint.resource.group_resource not in _RETURNS_OBJECT:
         return json_response(success(endpoint, obj), request)
     asked_to_wait = options.get("orphanDependents") is False  # as upstream, a Foreground deletion gets 200
-    return object_response(request, endpoint, obj, 202 if not gone and asked_to_wait else 200)
+    return object_response(request, endpoint, obj, 202 if not removed and asked_to_wait else 200)
 
 
 async def delete_collection(request: Request, endpoint: Endpoint, chain: Chain) -> Response:
@@ -82,12 +82,12 @@ async def delete_collection(request: Request, endpoint: Endpoint, chain: Chain) 
     options = await read_options(request)
     dry_run = decode.dry_run(request, options)
     _warn_of_orphans(request, endpoint, options)
-    found = await listing(request, endpoint, select(request, endpoint.strategy))
-    objects = [endpoint.codec.decode_body(body) for body in found.bodies]
-    gate = asyncio.Semaphore(_WORKERS)
+    selected = await listing(request, endpoint, select(request, endpoint.strategy))
+    objects = [endpoint.codec.decode_body(body) for body in selected.bodies]
+    semaphore = asyncio.Semaphore(_WORKERS)
 
-    async def one(metadata: Object) -> None:
-        async with gate:
+    async def delete_one(metadata: Object) -> None:
+        async with semaphore:
             try:
                 await delete_object(
                     request, endpoint, chain, metadata.get("namespace", info.namespace), metadata["name"],
@@ -97,17 +97,17 @@ async def delete_collection(request: Request, endpoint: Endpoint, chain: Chain) 
                 if error.code != 404:
                     raise
 
-    results = await asyncio.gather(*(one(obj["metadata"]) for obj in objects), return_exceptions=True)
+    results = await asyncio.gather(*(delete_one(obj["metadata"]) for obj in objects), return_exceptions=True)
     for result in results:
         if isinstance(result, BaseException):
             raise result
-    return body_response(request, endpoint.plain.list(found.bodies, found.metadata))
+    return body_response(request, endpoint.plain.list(selected.bodies, selected.metadata))
 
 
 def _warn_of_orphans(request: Request, endpoint: Endpoint, options: Object) -> None:
     has_policy = "propagationPolicy" in options or "orphanDependents" in options
     if endpoint.resource.group_resource == "jobs.batch" and not has_policy:
-        request.warnings.append(_PODS_STAY)
+        request.warnings.append(_ORPHANED_PODS_WARNING)
 
 
 async def read_options(request: Request) -> Object:
@@ -118,14 +118,14 @@ async def read_options(request: Request) -> Object:
         media = decode.media_type(request) or decode.JSON
         if media not in decode.WRITABLE:
             raise errors.unsupported_media_type(decode.WRITABLE)
-        options = _parsed(raw, media)
+        options = _parse_options(raw, media)
     else:
         options = DeleteOptions.of(request).model_dump(by_alias=True, exclude_defaults=True)
     check_options(options)
     return options
 
 
-def _parsed(raw: bytes, media: str) -> Any:
+def _parse_options(raw: bytes, media: str) -> Any:
     if media == decode.PROTOBUF:
         return decode.from_protobuf(raw)
     try:
@@ -141,26 +141,29 @@ def _parsed(raw: bytes, media: str) -> Any:
 
 
 def check_options(options: Object) -> None:
-    _typed(options, "gracePeriodSeconds", int)
-    _typed(options, "propagationPolicy", str)
-    _typed(options, "orphanDependents", bool)
-    _typed(options, "preconditions", dict)
-    _typed(options, "dryRun", list)
+    _check_type(options, "gracePeriodSeconds", int)
+    _check_type(options, "propagationPolicy", str)
+    _check_type(options, "orphanDependents", bool)
+    _check_type(options, "preconditions", dict)
+    _check_type(options, "dryRun", list)
     preconditions = options.get("preconditions") or {}
     for field in ("uid", "resourceVersion"):
-        _typed(preconditions, field, str)
+        _check_type(preconditions, field, str)
     policy = options.get("propagationPolicy")
-    found = []
+    field_errors = []
     if policy is not None and "orphanDependents" in options:
         text = "orphanDependents and deletionPropagation cannot be both set"
-        found.append(errors.invalid_value("propagationPolicy", policy, text))
+        field_errors.append(errors.invalid_value("propagationPolicy", policy, text))
     if policy is not None and policy not in _POLICIES:
-        found.append(errors.not_supported("propagationPolicy", policy, ["Foreground", "Background", "Orphan", "nil"]))
-    if found:
-        raise decode.options_invalid("DeleteOptions", found)
+        field_errors.append(
+            errors.not_supported("propagationPolicy", policy, ["Foreground", "Background", "Orphan", "nil"])
+        )
+    if field_errors:
+        raise decode.options_invalid("DeleteOptions", field_errors)
 
 
-def _typed(options: Object, field: str, kind: type) -> None:
+def _check_type(options: Object, field: str, kind: type) -> None:
+    """Raise 400 if an option has the wrong JSON type, and drop it if it is null."""
     value = options.get(field)
     if value is None:
         options.pop(field, None)
@@ -183,47 +186,49 @@ async def delete_object(
     """Delete one object or mark it for deletion; return its last state and whether it was removed."""
     key = endpoint.key(namespace, name)
     entry = endpoint.cache.get(key)
-    found = (endpoint.decode_entry(entry), entry.revision) if entry is not None else await endpoint.read_from_store(key)
-    fresh = entry is None
+    stored = (
+        (endpoint.decode_entry(entry), entry.revision) if entry is not None else await endpoint.read_from_store(key)
+    )
+    is_from_store = entry is None
     for _ in range(commit.MAX_RACES):
-        if found is None:
+        if stored is None:
             raise endpoint.not_found(name)
-        current, revision = found
+        current, revision = stored
         try:
-            new, gone = await _decide(request, endpoint, chain, current, options, dry_run=dry_run)
+            new, removed = await _plan_deletion(request, endpoint, chain, current, options, dry_run=dry_run)
         except StatusError:
-            if fresh:
+            if is_from_store:
                 raise
-            found = await endpoint.read_from_store(key)
-            fresh = True
-            if found is not None and found[1] == revision:
+            stored = await endpoint.read_from_store(key)
+            is_from_store = True
+            if stored is not None and stored[1] == revision:
                 raise
             continue
-        if dry_run or (not gone and await _is_noop(endpoint, key, new, current)):
-            if not fresh:  # no swap will show whether the cache was stale
-                found = await endpoint.read_from_store(key)
-                fresh = True
-                if found is None or found[1] != revision:
+        if dry_run or (not removed and await _is_noop(endpoint, key, new, current)):
+            if not is_from_store:  # no swap will show whether the cache was stale
+                stored = await endpoint.read_from_store(key)
+                is_from_store = True
+                if stored is None or stored[1] != revision:
                     continue
-            return new, gone
+            return new, removed
         try:
             storage_key = endpoint.storage_key(key)
-            if gone and _grace_period(new) != _grace_period(current):
+            if removed and _grace_period(new) != _grace_period(current):
                 # As upstream, watchers see a pod marked before it goes, even without a grace period.
                 revision = await endpoint.store.replace(storage_key, endpoint.encode(new), revision)
                 revision = await _remove_marked(endpoint, storage_key, new, revision)
-            elif gone:
+            elif removed:
                 also = endpoint.release(current) if endpoint.release is not None else ()
                 revision = await endpoint.store.delete(storage_key, revision, also=also)
             else:
                 revision = await endpoint.store.replace(storage_key, endpoint.encode(new), revision)
-        except RevisionConflict as changed:
-            value = changed.current
-            found = None if value is None else (endpoint.decode_value(value.value, value.revision), value.revision)
-            fresh = True
+        except RevisionConflict as conflict:
+            value = conflict.current
+            stored = None if value is None else (endpoint.decode_value(value.value, value.revision), value.revision)
+            is_from_store = True
             continue
         new["metadata"]["resourceVersion"] = str(revision)
-        return new, gone
+        return new, removed
     raise errors.conflict(endpoint.resource, name)
 
 
@@ -242,15 +247,15 @@ async def _remove_marked(endpoint: Endpoint, storage_key: str, marked: Object, r
     """Remove an object that was marked with no grace period at ``revision``; return the last revision written."""
     try:
         return await endpoint.store.delete(storage_key, revision)
-    except RevisionConflict as changed:
-        if changed.current is not None:
-            current = endpoint.decode_value(changed.current.value, changed.current.revision)
+    except RevisionConflict as conflict:
+        if conflict.current is not None:
+            current = endpoint.decode_value(conflict.current.value, conflict.current.revision)
             if meta.uid(current) == meta.uid(marked):
-                return await _remove_marked(endpoint, storage_key, marked, changed.current.revision)
+                return await _remove_marked(endpoint, storage_key, marked, conflict.current.revision)
         return revision  # any other write has completed the deletion
 
 
-async def _decide(
+async def _plan_deletion(
     request: Request, endpoint: Endpoint, chain: Chain, current: Object, options: Object, *, dry_run: bool
 ) -> tuple[Object, bool]:
     """Run preconditions and admission for a deletion; return the object's next state and whether to remove it now."""
@@ -275,7 +280,7 @@ async def _decide(
         new["metadata"]["deletionTimestamp"] = meta.now_rfc3339()
         new["metadata"]["deletionGracePeriodSeconds"] = 0
         return new, False
-    graceful, pending = _grace(endpoint, new, options)
+    graceful, pending = _start_grace_period(endpoint, new, options)
     if pending:
         return current, False
     finalizers = _finalizers(endpoint, new, options)
@@ -283,7 +288,7 @@ async def _decide(
         return new, True
     _set_finalizers(new, finalizers)
     if not graceful:
-        _mark(new)
+        _mark_deleted(new)
     return new, not finalizers and new["metadata"]["deletionGracePeriodSeconds"] == 0
 
 
@@ -297,8 +302,9 @@ def _set_finalizers(obj: Object, finalizers: list[str]) -> None:
 def _check_preconditions(endpoint: Endpoint, metadata: Object, preconditions: Object) -> None:
     if endpoint.resource.group_resource in _OWN_PRECONDITIONS:
         for field, label in (("uid", "UID"), ("resourceVersion", "ResourceVersion")):
-            if (wanted := preconditions.get(field)) not in (None, metadata[field]):
-                why = f"{label} in precondition: {wanted}, {label} in object meta: {metadata[field]}"
+            expected = preconditions.get(field)
+            if expected not in (None, metadata[field]):
+                why = f"{label} in precondition: {expected}, {label} in object meta: {metadata[field]}"
                 raise errors.conflict(endpoint.resource, metadata["name"], f"Precondition failed: {why}")
     uid = preconditions.get("uid")
     version = preconditions.get("resourceVersion")
@@ -307,30 +313,30 @@ def _check_preconditions(endpoint: Endpoint, metadata: Object, preconditions: Ob
             f"the UID in the precondition ({uid}) does not match the UID in record ({metadata.get('uid')}). "
             "The object might have been deleted and then recreated"
         )
-        raise _mismatch(endpoint, metadata["name"], why)
+        raise _precondition_conflict(endpoint, metadata["name"], why)
     if version is not None and version != metadata["resourceVersion"]:
         why = (
             f"the ResourceVersion in the precondition ({version}) does not match the ResourceVersion in record "
             f"({metadata['resourceVersion']}). The object might have been modified"
         )
-        raise _mismatch(endpoint, metadata["name"], why)
+        raise _precondition_conflict(endpoint, metadata["name"], why)
 
 
-def _mismatch(endpoint: Endpoint, name: str, why: str) -> StatusError:
+def _precondition_conflict(endpoint: Endpoint, name: str, why: str) -> StatusError:
     """Build the 409 for a failed precondition. Unlike other conflicts, it names the kind and not the resource, as
     upstream.
     """
     resource = endpoint.resource
     group = "" if resource.storage_prefix == "events" else resource.group  # upstream names the stored kind
-    what = f"{resource.kind}.{group}" if group else resource.kind
+    kind_name = f"{resource.kind}.{group}" if group else resource.kind
     details: Object = {"name": name, "kind": resource.kind}
     if group:
         details["group"] = group
-    text = f"Operation cannot be fulfilled on {what} {errors.quote(name)}: {why}"
+    text = f"Operation cannot be fulfilled on {kind_name} {errors.quote(name)}: {why}"
     return StatusError(409, "Conflict", text, details)
 
 
-def _grace(endpoint: Endpoint, obj: Object, options: Object) -> tuple[bool, bool]:
+def _start_grace_period(endpoint: Endpoint, obj: Object, options: Object) -> tuple[bool, bool]:
     """Start or shorten an object's graceful deletion, setting its deletion timestamp and grace period in place. Return
     ``(graceful, pending)``, like upstream's ``rest.BeforeDelete``.
 
@@ -345,13 +351,13 @@ def _grace(endpoint: Endpoint, obj: Object, options: Object) -> tuple[bool, bool
     if period is None:
         return False, False
     if metadata.get("deletionTimestamp"):
-        given = metadata.get("deletionGracePeriodSeconds")
-        if not given:
+        current_period = metadata.get("deletionGracePeriodSeconds")
+        if not current_period:
             return False, False
-        if requested is None or requested >= given:
+        if requested is None or requested >= current_period:
             return False, True  # a grace period can only be shortened
         period = requested
-        due = meta.parse_time(metadata["deletionTimestamp"]) - given + period
+        due = meta.parse_time(metadata["deletionTimestamp"]) - current_period + period
         if due < current_world().time():
             # The shortened period has already passed; the kubelet still gets one second.
             due = current_world().time()
@@ -361,20 +367,20 @@ def _grace(endpoint: Endpoint, obj: Object, options: Object) -> tuple[bool, bool
         return True, False
     metadata["deletionTimestamp"] = meta.format_time(current_world().time() + period)
     metadata["deletionGracePeriodSeconds"] = period
-    _count_generation(metadata)
+    _increment_generation(metadata)
     return True, False
 
 
-def _mark(obj: Object) -> None:
+def _mark_deleted(obj: Object) -> None:
     """Mark an object as deleted with no grace period, so that only its finalizers keep it."""
     metadata = obj["metadata"]
     if not metadata.get("deletionTimestamp"):
         metadata["deletionTimestamp"] = meta.now_rfc3339()
-        _count_generation(metadata)
+        _increment_generation(metadata)
     metadata["deletionGracePeriodSeconds"] = 0
 
 
-def _count_generation(metadata: Object) -> None:
+def _increment_generation(metadata: Object) -> None:
     if metadata.get("generation", 0) > 0:
         metadata["generation"] += 1
 
@@ -393,11 +399,11 @@ def _finalizers(endpoint: Endpoint, obj: Object, options: Object) -> list[str]:
         policy = "Background"
     if policy is None:
         return current
-    kept = [f for f in current if f not in (meta.ORPHAN_FINALIZER, meta.FOREGROUND_FINALIZER)]
-    wanted = {"Orphan": meta.ORPHAN_FINALIZER, "Foreground": meta.FOREGROUND_FINALIZER}.get(policy)
-    if wanted in current:
+    others = [f for f in current if f not in (meta.ORPHAN_FINALIZER, meta.FOREGROUND_FINALIZER)]
+    policy_finalizer = {"Orphan": meta.ORPHAN_FINALIZER, "Foreground": meta.FOREGROUND_FINALIZER}.get(policy)
+    if policy_finalizer in current:
         return current
-    return [*kept, wanted] if wanted else kept
+    return [*others, policy_finalizer] if policy_finalizer else others
 
 
 def _terminate_namespace(endpoint: Endpoint, obj: Object, options: Object) -> Object:

@@ -20,19 +20,19 @@ class EventLeases:
         self._store = store
         self._ttl = int(ttl)
         self._lease = 0
-        self._events = 0
-        self._until = 0.0
+        self._event_count = 0
+        self._shared_until = 0.0
         self._granting = asyncio.Lock()
 
     async def lease(self) -> int:
         """Return the ID of the lease for an event written now, granting a new one when it is old or full."""
-        self._events += 1
-        if self._events > _SHARED_EVENTS:
-            self._events = 1
-            self._until = 0.0
-        if current_world().monotonic() >= self._until:
+        self._event_count += 1
+        if self._event_count > _SHARED_EVENTS:
+            self._event_count = 1
+            self._shared_until = 0.0
+        if current_world().monotonic() >= self._shared_until:
             async with self._granting:
-                if current_world().monotonic() >= self._until:
+                if current_world().monotonic() >= self._shared_until:
                     self._lease = await self._store.lease(self._ttl + _SHARED_SECONDS)
-                    self._until = current_world().monotonic() + _SHARED_SECONDS
+                    self._shared_until = current_world().monotonic() + _SHARED_SECONDS
         return self._lease

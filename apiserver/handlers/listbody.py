@@ -20,8 +20,8 @@ def indented(data: bytes | Pieces) -> bytes:
 async def encode_list(form: AnyForm, bodies: Sequence[bytes], metadata: Object, *, pretty: bool) -> bytes | Pieces:
     """Return what ``form.list`` returns for these objects, indented if ``pretty``."""
 
-    def encode(some: Sequence[bytes]) -> bytes | Pieces:
-        return indented(form.list(some, metadata)) if pretty else form.list(some, metadata)
+    def encode(batch: Sequence[bytes]) -> bytes | Pieces:
+        return indented(form.list(batch, metadata)) if pretty else form.list(batch, metadata)
 
     if len(bodies) <= _SLICE or (isinstance(form, PlainForm) and form.converter is None and not pretty):
         return encode(bodies)

@@ -8,8 +8,10 @@ from typing import NamedTuple
 import orjson
 
 from minik8s.apimachinery import errors
-from minik8s.apimachinery.errors import FieldError, StatusError
+from minik8s.apimachinery.errors import FieldError
+from minik8s.apiserver.handlers.decode import options_invalid
 
+_UINT64_DIGITS = 20
 _TOKEN_VERSION = "meta.k8s.io/v1"
 _INVALID_TOKEN = "invalid continue token: continue key is not valid"
 
@@ -22,7 +24,7 @@ def parse_resource_version(text: str, complaint: str = "") -> int | None:
         return None
     if text.isascii() and text.isdigit():
         digits = text.lstrip("0") or "0"
-        if len(digits) <= 20 and int(digits) < 1 << 64:  # int() rejects thousands of digits
+        if len(digits) <= _UINT64_DIGITS and int(digits) < 2**64:  # int() rejects thousands of digits
             return int(digits)
         why = "value out of range"
     else:
@@ -47,14 +49,14 @@ class Continue(NamedTuple):
 
     @classmethod
     def decode(cls, text: str) -> "Continue":
-        token = _document(text)
+        token = _decode_token(text)
         version = token.get("v", "")
         revision = token.get("rv", 0)
         start = token.get("start", "")
         if version != _TOKEN_VERSION:
             why = f": server does not recognize this encoded version {version}"
             raise errors.bad_request(_INVALID_TOKEN + why)
-        if not isinstance(revision, int) or not isinstance(start, str) or not -(1 << 63) <= revision < 1 << 63:
+        if not isinstance(revision, int) or not -(2**63) <= revision < 2**63 or not isinstance(start, str):
             raise errors.bad_request(
                 f"{_INVALID_TOKEN}: json: cannot unmarshal into Go value of type storage.continueToken"
             )
@@ -69,13 +71,15 @@ class Continue(NamedTuple):
         return cls(revision, rooted[1:])
 
 
-def _document(text: str) -> dict[str, object]:
+def _decode_token(text: str) -> dict[str, object]:
     try:
         if not text.isascii() or len(text) % 4 == 1:
             raise ValueError
         raw = base64.b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
     except (ValueError, binascii.Error):
-        raise errors.bad_request(f"{_INVALID_TOKEN}: illegal base64 data at input byte {_illegal(text)}") from None
+        raise errors.bad_request(
+            f"{_INVALID_TOKEN}: illegal base64 data at input byte {_illegal_offset(text)}"
+        ) from None
     try:
         token = orjson.loads(raw)
     except orjson.JSONDecodeError:
@@ -87,11 +91,11 @@ def _document(text: str) -> dict[str, object]:
     return token
 
 
-def _illegal(text: str) -> int:
+def _illegal_offset(text: str) -> int:
     """Return the offset at which Go's base64 decoder reports illegal data."""
-    for at, character in enumerate(text):
+    for offset, character in enumerate(text):
         if not (character.isascii() and (character.isalnum() or character in "-_")):
-            return at
+            return offset
     return len(text) - 1
 
 
@@ -108,54 +112,52 @@ def _go_json_error(raw: bytes) -> str:
 def check_list_options(query: dict[str, str], *, watch: bool) -> None:
     """Raise 422 for the option combinations that upstream's ``ValidateListOptions`` rejects."""
     match = query.get("resourceVersionMatch", "")
-    initial = query.get("sendInitialEvents")
-    found: list[FieldError] = []
+    send_initial_events = query.get("sendInitialEvents")
+    field_errors: list[FieldError] = []
     if watch:
-        found += _check_watch(match, initial, query.get("continue", ""))
+        field_errors += _check_watch(match, send_initial_events, query.get("continue", ""))
     else:
         if match:
-            found += _check_match(match, query.get("resourceVersion", ""), query.get("continue", ""))
-        if initial is not None:
-            found.append(errors.forbidden_field("sendInitialEvents", "sendInitialEvents is forbidden for list"))
-    if found:
-        raise _invalid_options(found)
+            field_errors += _check_match(match, query.get("resourceVersion", ""), query.get("continue", ""))
+        if send_initial_events is not None:
+            field_errors.append(errors.forbidden_field("sendInitialEvents", "sendInitialEvents is forbidden for list"))
+    if field_errors:
+        raise options_invalid("ListOptions", field_errors)
 
 
-def _check_watch(match: str, initial: str | None, token: str) -> list[FieldError]:
+def _check_watch(match: str, send_initial_events: str | None, token: str) -> list[FieldError]:
     field = "resourceVersionMatch"
-    found: list[FieldError] = []
-    if initial is not None and match != "NotOlderThan":
+    field_errors: list[FieldError] = []
+    if send_initial_events is not None and match != "NotOlderThan":
         text = "sendInitialEvents requires setting resourceVersionMatch to NotOlderThan"
-        found.append(errors.forbidden_field(field, text))
+        field_errors.append(errors.forbidden_field(field, text))
     if not match:
-        return found
-    if initial is None:
+        return field_errors
+    if send_initial_events is None:
         text = "resourceVersionMatch is forbidden for watch unless sendInitialEvents is provided"
-        found.append(errors.forbidden_field(field, text))
+        field_errors.append(errors.forbidden_field(field, text))
     if match != "NotOlderThan":
-        found.append(errors.not_supported(field, match, ["NotOlderThan"]))
+        field_errors.append(errors.not_supported(field, match, ["NotOlderThan"]))
     if token:
-        found.append(errors.forbidden_field(field, "resourceVersionMatch is forbidden when continue is provided"))
-    return found
+        field_errors.append(
+            errors.forbidden_field(field, "resourceVersionMatch is forbidden when continue is provided")
+        )
+    return field_errors
 
 
 def _check_match(match: str, version: str, token: str) -> list[FieldError]:
     field = "resourceVersionMatch"
-    found: list[FieldError] = []
+    field_errors: list[FieldError] = []
     if not version:
         text = "resourceVersionMatch is forbidden unless resourceVersion is provided"
-        found.append(errors.forbidden_field(field, text))
+        field_errors.append(errors.forbidden_field(field, text))
     if token:
-        found.append(errors.forbidden_field(field, "resourceVersionMatch is forbidden when continue is provided"))
+        field_errors.append(
+            errors.forbidden_field(field, "resourceVersionMatch is forbidden when continue is provided")
+        )
     if match not in ("Exact", "NotOlderThan"):
-        found.append(errors.not_supported(field, match, ["Exact", "NotOlderThan", ""]))
+        field_errors.append(errors.not_supported(field, match, ["Exact", "NotOlderThan", ""]))
     if match == "Exact" and version == "0":
         text = 'resourceVersionMatch "exact" is forbidden for resourceVersion "0"'
-        found.append(errors.forbidden_field(field, text))
-    return found
-
-
-def _invalid_options(found: list[FieldError]) -> StatusError:
-    text, causes = errors.explained(found)
-    details = {"group": "meta.k8s.io", "kind": "ListOptions", "causes": causes}
-    return StatusError(422, "Invalid", 'ListOptions.meta.k8s.io "" is invalid: ' + text, details)
+        field_errors.append(errors.forbidden_field(field, text))
+    return field_errors

@@ -29,7 +29,7 @@ from minik8s.apiserver.request import Request
 from minik8s.apiserver.response import Response
 
 ACCEPTED = (patch.JSON_PATCH, patch.MERGE_PATCH, patch.STRATEGIC_MERGE_PATCH, patch.APPLY_PATCH)
-_ACCEPTED_OF_CUSTOM = (patch.JSON_PATCH, patch.MERGE_PATCH, patch.APPLY_PATCH)
+_ACCEPTED_FOR_CUSTOM = (patch.JSON_PATCH, patch.MERGE_PATCH, patch.APPLY_PATCH)
 
 
 async def patch_object(
@@ -54,13 +54,13 @@ async def patch_object(
         return await apply.apply(request, endpoint, chain, prepare, lease, check_create)
     negotiate(request.header(b"accept"), collection=False)
     options = decode.options(request)
-    sent = await read_patch(request, schema_for(endpoint.resource), options)
+    parsed_patch = await read_patch(request, schema_for(endpoint.resource), options)
     key = endpoint.key(info.namespace, info.name)
-    before = len(request.warnings)
+    warning_count = len(request.warnings)
 
     async def modify(current: Object) -> Object:
-        del request.warnings[before:]  # from an attempt that lost a race
-        new = endpoint.to_stored(sent.patched(request, endpoint.to_served(current), endpoint.resource))
+        del request.warnings[warning_count:]  # from an attempt that lost a race
+        new = endpoint.to_stored(parsed_patch.patched(request, endpoint.to_served(current), endpoint.resource))
         set_namespace(new, endpoint, info.namespace)
         check_name(new, info.name)
         return await admitted_update(request, endpoint, chain, new, current, prepare, options)
@@ -74,7 +74,7 @@ def applies(request: Request, resource: Resource) -> bool:
     custom resource.
     """
     media = decode.media_type(request)
-    accepted = ACCEPTED if resource.definition is None else _ACCEPTED_OF_CUSTOM
+    accepted = ACCEPTED if resource.definition is None else _ACCEPTED_FOR_CUSTOM
     if media not in accepted:
         if resource.definition is None:  # upstream's router rejects these, with its own message
             raise StatusError(415, "UnsupportedMediaType", "415: Unsupported Media Type", {})
@@ -97,7 +97,7 @@ class Patch:
         try:
             document = self._apply(current)
         except patch.PatchError as error:
-            raise _refused(error) from None
+            raise _status_error(error) from None
         if not isinstance(document, dict):
             raise self._invalid_patch_error(
                 current, document, "json: cannot unmarshal into Go value: the patched document is not an object"
@@ -141,29 +141,29 @@ class Patch:
         if self._media == patch.STRATEGIC_MERGE_PATCH:
             from minik8s.apimachinery.patch.strategic import go_map, patch_remainder
 
-            shown = go_map(patch_remainder(current, self._document, self._schema))
+            bad_value = go_map(patch_remainder(current, self._document, self._schema))
         else:
-            shown = orjson.dumps(document).decode()
-        found = errors.invalid_value("patch", shown, why)
-        return StatusError(422, "Invalid", f' "" is invalid: {found}', {"causes": [found.cause()]})
+            bad_value = orjson.dumps(document).decode()
+        field_error = errors.invalid_value("patch", bad_value, why)
+        return StatusError(422, "Invalid", f' "" is invalid: {field_error}', {"causes": [field_error.cause()]})
 
 
 async def read_patch(request: Request, schema: Schema, options: Options) -> Patch:
     """Parse the request body as a patch. Raises 400 if it is malformed."""
     media = decode.media_type(request)
-    complaint = "" if media == patch.STRATEGIC_MERGE_PATCH else "error decoding patch: "
+    error_prefix = "" if media == patch.STRATEGIC_MERGE_PATCH else "error decoding patch: "
     try:
-        document, twice = parse_json(await request.body())
+        document, duplicates = parse_json(await request.body())
     except JSONParseError as error:
-        raise errors.bad_request(complaint + error.detail) from None
+        raise errors.bad_request(error_prefix + error.detail) from None
     if media != patch.JSON_PATCH and not isinstance(document, dict):
-        raise errors.bad_request(complaint + not_an_object(document, "map[string]interface {}"))
+        raise errors.bad_request(error_prefix + not_an_object(document, "map[string]interface {}"))
     prefix = "json patch " if media == patch.JSON_PATCH else ""
-    strict = [f"{prefix}duplicate field {errors.quote(path)}" for path in twice]
+    strict = [f"{prefix}duplicate field {errors.quote(path)}" for path in duplicates]
     return Patch(media, document, schema, options.validation, strict)
 
 
-def _refused(error: patch.PatchError) -> StatusError:
+def _status_error(error: patch.PatchError) -> StatusError:
     if error.code == 422:
         # Upstream does not report the cause.
         return StatusError(422, "Invalid", "the server rejected our request due to an error in our request", {})

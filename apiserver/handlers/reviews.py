@@ -26,8 +26,8 @@ async def create(request: Request, context: Context) -> Response:
     """Evaluate a POSTed review and return it with its status filled in."""
     resource = request.info.resource
     assert resource is not None, "the caller has checked"
-    answer = _EVALUATORS.get(resource.kind)
-    if answer is None:
+    evaluate = _EVALUATORS.get(resource.kind)
+    if evaluate is None:
         raise errors.method_not_supported(resource, "create")
     negotiate(request.header(b"accept"), collection=False, table=False)
     options = decode.options(request)
@@ -36,7 +36,7 @@ async def create(request: Request, context: Context) -> Response:
     if not resource.namespaced:
         metadata.pop("namespace", None)
     review = _field_manager(resource).update(None, review, options.manager)
-    review["status"] = await answer(request, context, review)
+    review["status"] = await evaluate(request, context, review)
     return json_response(review, request, 201)
 
 
@@ -45,12 +45,12 @@ def _field_manager(resource: Resource) -> FieldManager:
     return FieldManager(schema_for(resource), resource.group, resource.version, resource.kind)
 
 
-async def _self_subject(request: Request, context: Context, review: Object) -> Object:
+async def _self_subject_review(request: Request, context: Context, review: Object) -> Object:
     review["metadata"] = {"creationTimestamp": meta.now_rfc3339()}
     return {"userInfo": request.user.info()}
 
 
-async def _token(request: Request, context: Context, review: Object) -> Object:
+async def _token_review(request: Request, context: Context, review: Object) -> Object:
     spec = review.get("spec") or {}
     token = spec.get("token") or ""
     if not token:
@@ -62,52 +62,56 @@ async def _token(request: Request, context: Context, review: Object) -> Object:
     return {"authenticated": True, "user": user.info(), "audiences": list(audiences)}
 
 
-async def _self_access(request: Request, context: Context, review: Object) -> Object:
-    _check(request, review, _wrong_attributes(review), "must be empty")
-    return await _decide(context, review, request.user)
+async def _self_access_review(request: Request, context: Context, review: Object) -> Object:
+    _raise_if_invalid(request, review, _attribute_errors(review), "must be empty")
+    return await _authorize(context, review, request.user)
 
 
-async def _access(request: Request, context: Context, review: Object) -> Object:
-    _check(request, review, _wrong_attributes(review) + _wrong_user(review), "must be empty")
-    return await _decide(context, review, _review_subject(review))
+async def _access_review(request: Request, context: Context, review: Object) -> Object:
+    _raise_if_invalid(request, review, _attribute_errors(review) + _subject_errors(review), "must be empty")
+    return await _authorize(context, review, _review_subject(review))
 
 
-async def _local_access(request: Request, context: Context, review: Object) -> Object:
+async def _local_access_review(request: Request, context: Context, review: Object) -> Object:
     spec = review.get("spec") or {}
     namespace = request.info.namespace
-    found = _wrong_attributes(review) + _wrong_user(review)
+    field_errors = _attribute_errors(review) + _subject_errors(review)
     resource = spec.get("resourceAttributes")
-    other = spec.get("nonResourceAttributes")
+    non_resource = spec.get("nonResourceAttributes")
     metadata = review.setdefault("metadata", {})
     if metadata.pop("namespace", "") not in ("", namespace):
         raise errors.bad_request(
             "the namespace of the provided object does not match the namespace sent on the request"
         )
     if resource is not None and resource.get("namespace", "") != namespace:
-        asked = resource.get("namespace", "")
-        found.append(errors.invalid_value("spec.resourceAttributes.namespace", asked, "must match metadata.namespace"))
-    if other is not None:
-        found.append(errors.invalid_value("spec.nonResourceAttributes", other, "disallowed on this kind of request"))
-    _check(request, review, found, "must be empty except for namespace")
+        review_namespace = resource.get("namespace", "")
+        field_errors.append(
+            errors.invalid_value("spec.resourceAttributes.namespace", review_namespace, "must match metadata.namespace")
+        )
+    if non_resource is not None:
+        field_errors.append(
+            errors.invalid_value("spec.nonResourceAttributes", non_resource, "disallowed on this kind of request")
+        )
+    _raise_if_invalid(request, review, field_errors, "must be empty except for namespace")
     metadata["namespace"] = namespace
-    return await _decide(context, review, _review_subject(review))
+    return await _authorize(context, review, _review_subject(review))
 
 
-def _wrong_attributes(review: Object) -> list[FieldError]:
+def _attribute_errors(review: Object) -> list[FieldError]:
     spec = review.get("spec") or {}
     resource = spec.get("resourceAttributes")
-    other = spec.get("nonResourceAttributes")
-    found = _review_selectors.validate(resource or {})
-    if resource is not None and other is not None:
+    non_resource = spec.get("nonResourceAttributes")
+    field_errors = _review_selectors.validate(resource or {})
+    if resource is not None and non_resource is not None:
         text = "cannot be specified in combination with resourceAttributes"
-        return [errors.invalid_value("spec.nonResourceAttributes", other, text), *found]
-    if resource is None and other is None:
+        return [errors.invalid_value("spec.nonResourceAttributes", non_resource, text), *field_errors]
+    if resource is None and non_resource is None:
         text = "exactly one of nonResourceAttributes or resourceAttributes must be specified"
         return [errors.invalid_value("spec.resourceAttributes", None, text)]
-    return found
+    return field_errors
 
 
-def _wrong_user(review: Object) -> list[FieldError]:
+def _subject_errors(review: Object) -> list[FieldError]:
     spec = review.get("spec") or {}
     if spec.get("user") or spec.get("groups"):
         return []
@@ -119,20 +123,22 @@ def _review_subject(review: Object) -> User:
     return User(spec.get("user") or "", spec.get("groups") or (), spec.get("uid") or "", spec.get("extra"))
 
 
-def _check(request: Request, review: Object, found: list[FieldError], empty: str) -> None:
+def _raise_if_invalid(request: Request, review: Object, field_errors: list[FieldError], metadata_detail: str) -> None:
+    """Raise 422 if there are errors, or if the review has metadata, which it may not."""
     metadata = {k: v for k, v in (review.get("metadata") or {}).items() if k != "managedFields" and v}
     if metadata:
-        found.append(errors.invalid_value("metadata", metadata, empty))
-    if found:
+        field_errors.append(errors.invalid_value("metadata", metadata, metadata_detail))
+    if field_errors:
         assert request.info.resource is not None, "reviews are resources"
-        error = errors.invalid(replace(request.info.resource, kind=""), "", found)  # upstream names neither
+        error = errors.invalid(replace(request.info.resource, kind=""), "", field_errors)  # upstream names neither
         (error.details or {}).pop("kind")
         raise error
 
 
-async def _decide(context: Context, review: Object, user: User) -> Object:
+async def _authorize(context: Context, review: Object, user: User) -> Object:
+    """Authorize the action that an access review describes, and return the review's status."""
     resource = review["spec"].get("resourceAttributes")
-    other = review["spec"].get("nonResourceAttributes")
+    non_resource = review["spec"].get("nonResourceAttributes")
     if resource is not None:
         action = Action(
             verb=resource.get("verb", ""),
@@ -144,10 +150,10 @@ async def _decide(context: Context, review: Object, user: User) -> Object:
             field_selector=_field_selector(resource.get("fieldSelector") or {}),
         )
     else:
-        action = Action(verb=other.get("verb", ""), path=other.get("path", ""))
+        action = Action(verb=non_resource.get("verb", ""), path=non_resource.get("path", ""))
     allowed, reason = await context.authorizer.authorize(user, action)
-    texts = {"reason": reason, "evaluationError": _review_selectors.evaluation_error(resource or {})}
-    return {"allowed": allowed} | {field: text for field, text in texts.items() if text}
+    explanations = {"reason": reason, "evaluationError": _review_selectors.evaluation_error(resource or {})}
+    return {"allowed": allowed} | {field: text for field, text in explanations.items() if text}
 
 
 def _field_selector(selector: Object) -> str:
@@ -163,7 +169,7 @@ def _field_selector(selector: Object) -> str:
     return ",".join(terms)
 
 
-async def _rules(request: Request, context: Context, review: Object) -> Object:
+async def _rules_review(request: Request, context: Context, review: Object) -> Object:
     namespace = (review.get("spec") or {}).get("namespace") or ""
     if not namespace:
         raise errors.bad_request("no namespace on request")
@@ -172,10 +178,10 @@ async def _rules(request: Request, context: Context, review: Object) -> Object:
 
 
 _EVALUATORS: dict[str, Evaluator] = {
-    "SelfSubjectReview": _self_subject,
-    "TokenReview": _token,
-    "SelfSubjectAccessReview": _self_access,
-    "SubjectAccessReview": _access,
-    "LocalSubjectAccessReview": _local_access,
-    "SelfSubjectRulesReview": _rules,
+    "SelfSubjectReview": _self_subject_review,
+    "TokenReview": _token_review,
+    "SelfSubjectAccessReview": _self_access_review,
+    "SubjectAccessReview": _access_review,
+    "LocalSubjectAccessReview": _local_access_review,
+    "SelfSubjectRulesReview": _rules_review,
 }

@@ -117,25 +117,25 @@ async def admitted_update(
 
 
 def check_name(obj: Object, name: str) -> None:
-    given = obj["metadata"].get("name") or ""
-    if not given:
+    object_name = obj["metadata"].get("name") or ""
+    if not object_name:
         why = f"the name of the object ({name} based on URL) was undeterminable: name must be provided"
         raise errors.bad_request(why)
-    if given != name:
-        raise errors.bad_request(f"the name of the object ({given}) does not match the name on the URL ({name})")
+    if object_name != name:
+        raise errors.bad_request(f"the name of the object ({object_name}) does not match the name on the URL ({name})")
 
 
 def check_uid(endpoint: Endpoint, new: Object, current: Object) -> None:
     """Raise 409 if the new object has a UID that differs from the stored object's."""
     uid = new["metadata"].get("uid")
-    now = current["metadata"]
-    if uid and uid != now.get("uid"):
-        key = endpoint.store.prefix + endpoint.storage_key(endpoint.key(now.get("namespace", ""), now["name"]))
+    stored = current["metadata"]
+    if uid and uid != stored.get("uid"):
+        key = endpoint.store.prefix + endpoint.storage_key(endpoint.key(stored.get("namespace", ""), stored["name"]))
         why = (
             f"StorageError: invalid object, Code: 4, Key: {key}, ResourceVersion: 0, AdditionalErrorMsg: "
-            f"Precondition failed: UID in precondition: {uid}, UID in object meta: {now.get('uid', '')}"
+            f"Precondition failed: UID in precondition: {uid}, UID in object meta: {stored.get('uid', '')}"
         )
-        raise errors.conflict(endpoint.resource, now["name"], why)
+        raise errors.conflict(endpoint.resource, stored["name"], why)
 
 
 def _check_version(endpoint: Endpoint, new: Object, current: Object) -> None:
@@ -143,13 +143,13 @@ def _check_version(endpoint: Endpoint, new: Object, current: Object) -> None:
     updates.
     """
     metadata = new["metadata"]
-    now = current["metadata"]
+    stored = current["metadata"]
     version = metadata.get("resourceVersion")
     if version and version != "0":
-        if version != now["resourceVersion"]:
-            raise errors.conflict(endpoint.resource, now["name"])
+        if version != stored["resourceVersion"]:
+            raise errors.conflict(endpoint.resource, stored["name"])
     elif endpoint.strategy.allow_unconditional_update:
-        metadata["resourceVersion"] = now["resourceVersion"]
+        metadata["resourceVersion"] = stored["resourceVersion"]
     else:
-        found = errors.invalid_value("metadata.resourceVersion", 0, "must be specified for an update")
-        raise errors.invalid(endpoint.resource, now["name"], [found], kind=endpoint.resource.plural)
+        field_error = errors.invalid_value("metadata.resourceVersion", 0, "must be specified for an update")
+        raise errors.invalid(endpoint.resource, stored["name"], [field_error], kind=endpoint.resource.plural)

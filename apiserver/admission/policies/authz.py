@@ -14,7 +14,7 @@ from minik8s.apiserver.user import User
 
 _GROUP = "admissionregistration.k8s.io"
 _POLICIES = ("mutatingadmissionpolicies", "validatingadmissionpolicies")
-_BINDINGS = {f"{sort}admissionpolicybindings": f"{sort}admissionpolicies" for sort in ("mutating", "validating")}
+_BINDINGS = {f"{mode}admissionpolicybindings": f"{mode}admissionpolicies" for mode in ("mutating", "validating")}
 
 
 class ParamAuthorization(Plugin):
@@ -29,24 +29,24 @@ class ParamAuthorization(Plugin):
         if resource.group != _GROUP or obj is None:
             return
         spec = obj.get("spec") or {}
-        old = (attributes.old or {}).get("spec") or {}
-        new = {field: value for field, value in spec.items() if value != old.get(field)}
-        found: FieldError | None = None
-        if resource.plural in _POLICIES and new.get("paramKind"):
-            found = await self._policy(attributes.user, spec["paramKind"])
-        elif resource.plural in _BINDINGS and spec.get("paramRef") and new.keys() & {"paramRef", "policyName"}:
-            found = await self._binding(attributes.user, spec, _BINDINGS[resource.plural])
-        if found is not None:
-            raise invalid(resource, attributes.name, [found])
+        old_spec = (attributes.old or {}).get("spec") or {}
+        changed = {field: value for field, value in spec.items() if value != old_spec.get(field)}
+        denial: FieldError | None = None
+        if resource.plural in _POLICIES and changed.get("paramKind"):
+            denial = await self._check_policy(attributes.user, spec["paramKind"])
+        elif resource.plural in _BINDINGS and spec.get("paramRef") and changed.keys() & {"paramRef", "policyName"}:
+            denial = await self._check_binding(attributes.user, spec, _BINDINGS[resource.plural])
+        if denial is not None:
+            raise invalid(resource, attributes.name, [denial])
 
-    async def _policy(self, user: User, kind: Object) -> FieldError | None:
-        if await self._may(user, "get", kind, name="*"):
+    async def _check_policy(self, user: User, kind: Object) -> FieldError | None:
+        if await self._is_permitted(user, "get", kind, name="*"):
             return None
-        which = f"(kind={kind['kind']}, apiVersion={kind['apiVersion']})"
-        detail = f'user {user.name} must have "get" permission on all objects of the referenced paramKind {which}'
+        param_kind = f"(kind={kind['kind']}, apiVersion={kind['apiVersion']})"
+        detail = f'user {user.name} must have "get" permission on all objects of the referenced paramKind {param_kind}'
         return forbidden_field("spec.paramKind", detail)
 
-    async def _binding(self, user: User, spec: Object, policies: str) -> FieldError | None:
+    async def _check_binding(self, user: User, spec: Object, policies: str) -> FieldError | None:
         """Check that the user may read a binding's parameters. If its policy does not exist yet, that takes read access
         to all resources.
         """
@@ -56,12 +56,14 @@ class ParamAuthorization(Plugin):
         name = reference.get("name") or ""
         namespace = reference.get("namespace") or ""
         verb = "get" if name else "list"
-        if await self._may(user, verb, policy.get("paramKind"), name=name, namespace=namespace):
+        if await self._is_permitted(user, verb, policy.get("paramKind"), name=name, namespace=namespace):
             return None
         detail = f'user {user.name} does not have "{verb}" permission on the object referenced by paramRef'
         return forbidden_field("spec.paramRef", detail)
 
-    async def _may(self, user: User, verb: str, kind: Object | None, *, name: str, namespace: str = "") -> bool:
+    async def _is_permitted(
+        self, user: User, verb: str, kind: Object | None, *, name: str, namespace: str = ""
+    ) -> bool:
         group = "*"
         plural = "*"
         if kind is not None:

@@ -1,4 +1,4 @@
-"""A compiled MutatingAdmissionPolicy and the patches that its expressions produce. Upstream: ``policy/mutating/patch``."""
+"""A compiled MutatingAdmissionPolicy and the patches that it produces. Upstream: ``policy/mutating/patch``."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -17,6 +17,8 @@ from minik8s.apiserver.admission.policies.policy import Policy
 
 
 class Mutation:
+    """One compiled entry of a policy's ``mutations``: a JSON patch or an apply configuration."""
+
     def __init__(self, mutation: Object, scope: Scope) -> None:
         self.is_json_patch = mutation["patchType"] == "JSONPatch"
         self._expression = patch_expression(mutation, scope)[1]
@@ -25,29 +27,27 @@ class Mutation:
         """Evaluate the mutation's expression and return a copy of the object ``shown`` with the resulting patch
         applied. Raise EvaluationError with upstream's message.
         """
-        made = self._expression.evaluate(values, budget)
+        result = self._expression.evaluate(values, budget)
         try:
             if self.is_json_patch:
-                return _patched(shown, [_operation(step, budget) for step in made])
-            _check_names(made, budget)
-            config = {
-                **to_json(made, budget),
-                **{name: shown[name] for name in ("apiVersion", "kind") if name in shown},
-            }
+                return _apply_json_patch(shown, [_operation(step, budget) for step in result])
+            _check_type_names(result, budget)
+            type_meta = {name: shown[name] for name in ("apiVersion", "kind") if name in shown}
+            config = {**to_json(result, budget), **type_meta}
         except OutOfBudget:
             raise OutOfBudget(OUT_OF_BUDGET) from None
         try:
-            return _merged(shown, config, schema)
+            return _apply_configuration(shown, config, schema)
         except EvaluationError as error:
             raise EvaluationError(f"error applying patch: {error}") from None
 
 
-def _check_names(made: Any, budget: Budget) -> None:
-    if wrong := list(type_name_errors(made, budget)):
-        raise EvaluationError("type mismatch: " + "\n".join(wrong))
+def _check_type_names(result: Any, budget: Budget) -> None:
+    if problems := list(type_name_errors(result, budget)):
+        raise EvaluationError("type mismatch: " + "\n".join(problems))
 
 
-# --- JSONPatch ------------------------------------------------------------------------------------------------------------
+# --- JSONPatch ----------------------------------------------------------------------------------------------------
 
 
 def _operation(step: Any, budget: Budget) -> Object:
@@ -58,61 +58,61 @@ def _operation(step: Any, budget: Budget) -> Object:
     if step.get("from"):
         operation["from"] = step["from"]
     if "value" in step:
-        _check_names(step["value"], budget)
+        _check_type_names(step["value"], budget)
         operation["value"] = to_json(step["value"], budget)
     return operation
 
 
-def _patched(shown: Object, operations: list[Object]) -> Any:
+def _apply_json_patch(obj: Object, operations: list[Object]) -> Any:
     """Return the object with a JSON patch applied, or unchanged if a ``test`` operation fails."""
     try:
-        return json_patch.apply(shown, operations, missing_is_null=True)
+        return json_patch.apply(obj, operations, missing_is_null=True)
     except json_patch.TestFailed:
-        return shown
+        return obj
     except PatchError as error:
         raise EvaluationError(f"JSON Patch: {error}") from None
 
 
-# --- ApplyConfiguration ---------------------------------------------------------------------------------------------------
+# --- ApplyConfiguration -------------------------------------------------------------------------------------------
 
 
-def _merged(shown: Object, config: Object, schema: Schema | None) -> Object:
+def _apply_configuration(obj: Object, config: Object, schema: Schema | None) -> Object:
     """Merge an apply configuration into the object like server-side apply, without recording field ownership."""
     shape = shape_of(schema)
     try:
         check(config, schema)
     except TypedError as error:
         raise EvaluationError(f"failed to convert patch object to typed object: {error}") from None
-    if atomic := list(_atomic(config, shape)):
-        what = "may not mutate atomic arrays, maps or structs: " + ", ".join(atomic)
-        raise EvaluationError(f"invalid ApplyConfiguration: {what}")
+    if atomic := list(_atomic_paths(config, shape)):
+        detail = "may not mutate atomic arrays, maps or structs: " + ", ".join(atomic)
+        raise EvaluationError(f"invalid ApplyConfiguration: {detail}")
     try:
-        merged: Object = merge(shown, config, shape)
+        merged: Object = merge(obj, config, shape)
     except ElementError as error:
         raise EvaluationError(f"failed to merge patch: {error}") from None
     return merged
 
 
-def _atomic(value: Any, shape: Shape, path: str = "") -> Iterator[str]:
+def _atomic_paths(value: Any, shape: Shape, path: str = "") -> Iterator[str]:
     """Yield the paths of atomic values in an apply configuration; setting part of one would silently drop the rest."""
     if isinstance(value, dict):
         if shape.kind == LEAF:
             yield path
         for name, item in value.items():
             if name in shape.fields:
-                yield from _atomic(item, shape.fields[name][1], f"{path}.{name}")
+                yield from _atomic_paths(item, shape.fields[name][1], f"{path}.{name}")
     elif isinstance(value, list):
         if shape.kind in (LEAF, DEDUCE):
             yield path
         elif shape.element is not None:
-            for place, item in enumerate(value):
-                yield from _atomic(item, shape.element, f"{path}[{place}]")
+            for index, item in enumerate(value):
+                yield from _atomic_paths(item, shape.element, f"{path}[{index}]")
 
 
 class MutatingPolicy(Policy):
     def __init__(self, policy: Object) -> None:
         super().__init__(policy)
-        self.is_asked_again = policy["spec"].get("reinvocationPolicy") == "IfNeeded"
+        self.wants_reinvocation = policy["spec"].get("reinvocationPolicy") == "IfNeeded"
 
     def compile(self, spec: Object, scope: Scope) -> None:
         self.mutations = [Mutation(mutation, scope) for mutation in spec["mutations"]]

@@ -14,37 +14,41 @@ from minik8s.apiserver.admission.webhooks.objects import to_storage_version
 from minik8s.apiserver.admission.webhooks.review import kind_of
 from minik8s.apiserver.admission_chain import Attributes
 
-Called = Invocation[MutatingPolicy]
+MutatingInvocation = Invocation[MutatingPolicy]
 
 
 async def dispatch(policies: PolicySource[MutatingPolicy], attributes: Attributes) -> None:
     """Apply all matching policies to ``attributes.obj`` in place. Afterwards, reject the request if a policy failed
     whose ``failurePolicy`` is not ``Ignore``.
     """
-    called = await policies.invocations(attributes)
-    if not called:
+    invocations = await policies.invocations(attributes)
+    if not invocations:
         return
-    failures = [(each, each.failure) for each in called if each.failure]
-    rounds = reinvocation_context(attributes, "policies")
-    rounds.begin(attributes)
-    for each in called:
-        who = _name(each)
-        if each.failure or not rounds.asks(attributes, who):
+    failures = [(invocation, invocation.failure) for invocation in invocations if invocation.failure]
+    reinvocation = reinvocation_context(attributes, "policies")
+    reinvocation.begin(attributes)
+    for invocation in invocations:
+        key = _invocation_key(invocation)
+        if invocation.failure or not reinvocation.should_call(attributes, key):
             continue
-        found = await _MutationRun(policies, each, attributes).run()
-        if found is not None:
-            failures += [(each, why) for why in found.failures]
-            rounds.asked(attributes, who, changed=found.changed, wants_more=each.policy.is_asked_again)
-    rounds.end(attributes)
-    fatal = [(each, why) for each, why in failures if not each.policy.may_fail]
+        outcome = await _MutationRun(policies, invocation, attributes).run()
+        if outcome is not None:
+            failures += [(invocation, reason_text) for reason_text in outcome.failures]
+            reinvocation.record_call(
+                attributes, key, changed=outcome.changed, wants_more=invocation.policy.wants_reinvocation
+            )
+    reinvocation.end(attributes)
+    fatal = [
+        (invocation, reason_text) for invocation, reason_text in failures if not invocation.policy.ignores_failures
+    ]
     if fatal:
         raise _denial_error(attributes, fatal)
 
 
-def _name(called: Called) -> str:
-    metadata = (called.param or {}).get("metadata") or {}
-    binding = called.binding.name if called.binding else ""
-    return "/".join((called.policy.name, binding, metadata.get("namespace") or "", metadata.get("name") or ""))
+def _invocation_key(invocation: MutatingInvocation) -> str:
+    metadata = (invocation.param or {}).get("metadata") or {}
+    binding = invocation.binding.name if invocation.binding else ""
+    return "/".join((invocation.policy.name, binding, metadata.get("namespace") or "", metadata.get("name") or ""))
 
 
 class _MutationRun:
@@ -52,9 +56,11 @@ class _MutationRun:
     ``failures`` record the outcome.
     """
 
-    def __init__(self, policies: PolicySource[MutatingPolicy], called: Called, attributes: Attributes) -> None:
+    def __init__(
+        self, policies: PolicySource[MutatingPolicy], invocation: MutatingInvocation, attributes: Attributes
+    ) -> None:
         self._policies = policies
-        self._called = called
+        self._invocation = invocation
         self._attributes = attributes
         self._authorizer = policies.context.authorizer
         self.changed = False
@@ -62,15 +68,19 @@ class _MutationRun:
 
     async def run(self) -> "_MutationRun | None":
         """Apply the policy's mutations and return self, or None if its match conditions are false."""
-        policy = self._called.policy
+        policy = self._invocation.policy
         values = await self._values()
         try:
-            if not await self._authorizer.resolve(lambda: policy.conditions.hold(policy.known(values, Budget()))):
+            if not await self._authorizer.resolve(
+                lambda: policy.conditions.hold(policy.with_variables(values, Budget()))
+            ):
                 return None
         except EvaluationError as error:
             self.failures.append(str(error))
             return self
-        for mutation in policy.mutations if self._attributes.obj is not None else ():
+        if self._attributes.obj is None:
+            return self
+        for mutation in policy.mutations:
             try:
                 if await self._apply(mutation, values):
                     values = await self._values()
@@ -79,20 +89,20 @@ class _MutationRun:
         return self
 
     async def _values(self) -> dict[str, Any]:
-        values = await self._policies.values(self._attributes, self._called.row)
-        return {**values, "params": self._called.param}
+        values = await self._policies.values(self._attributes, self._invocation.row)
+        return {**values, "params": self._invocation.param}
 
     async def _apply(self, mutation: Mutation, values: dict[str, Any]) -> bool:
         """Apply one mutation and return whether it changed the object."""
         attributes = self._attributes
-        row = self._called.row
-        before = self._attributes.obj
-        assert before is not None, "the caller has checked"
+        row = self._invocation.row
+        obj = self._attributes.obj
+        assert obj is not None, "the caller has checked"
 
         def evaluate() -> Any:
             budget = Budget()
-            known = self._called.policy.known(values, budget)
-            return mutation.applied(values["object"], _schema(row, attributes.subresource), known, budget)
+            variables = self._invocation.policy.with_variables(values, budget)
+            return mutation.applied(values["object"], _schema(row, attributes.subresource), variables, budget)
 
         document = await self._authorizer.resolve(evaluate)
         if document == values["object"]:
@@ -100,10 +110,10 @@ class _MutationRun:
         if attributes.operation == "CONNECT":
             raise EvaluationError("attempted to modify the object, which is not supported for this operation")
         new = await to_storage_version(self._policies.context, row, attributes, document, strict=mutation.is_json_patch)
-        if new == before:
+        if new == obj:
             return False
-        before.clear()  # in place, so that other references see the change
-        before.update(new)
+        obj.clear()  # in place, so that other references see the change
+        obj.update(new)
         self.changed = True
         return True
 
@@ -113,17 +123,18 @@ def _schema(row: Resource, subresource: str) -> Schema | None:
     return schema_for(row) if kind[2] == row.kind else schema_of_kind(*kind)
 
 
-def _denial_error(attributes: Attributes, failures: list[tuple[Called, str]]) -> StatusError:
+def _denial_error(attributes: Attributes, failures: list[tuple[MutatingInvocation, str]]) -> StatusError:
     """Build the error for failed policies: the first failure is the message, and all are listed as causes."""
     messages = []
-    for called, why in failures:
-        name = called.policy.name
-        binding = called.binding
-        by = f"policy '{name}' with binding '{binding.name}'" if binding else f"policy {quote(name)}"
-        messages.append(f"{by} denied request: {why}")
+    for invocation, reason_text in failures:
+        name = invocation.policy.name
+        binding = invocation.binding
+        source = f"policy '{name}' with binding '{binding.name}'" if binding else f"policy {quote(name)}"
+        messages.append(f"{source} denied request: {reason_text}")
+    first_invocation, _ = failures[0]
     error = attributes.forbidden("")
     error.message = messages[0]
-    error.reason = "Forbidden" if failures[0][0].failure else "Invalid"
+    error.reason = "Forbidden" if first_invocation.failure else "Invalid"
     causes: list[Object] = [{"message": message} for message in messages]
     error.details = {**(error.details or {}), "causes": causes}
     return error

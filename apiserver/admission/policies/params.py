@@ -18,8 +18,8 @@ def endpoint_of(context: Context, kind: Object) -> Endpoint:
     for row, endpoint in context.endpoints.items():
         if (row.group, row.version, row.kind) == (group, version, kind["kind"]) and row.stored:
             return endpoint
-    shown = f"{kind['apiVersion']}, Kind={kind['kind']}"
-    raise ConfigurationError(f"failed to find resource referenced by paramKind: '{shown}'")
+    gvk = f"{kind['apiVersion']}, Kind={kind['kind']}"
+    raise ConfigurationError(f"failed to find resource referenced by paramKind: '{gvk}'")
 
 
 def params(endpoint: Endpoint, reference: Object, namespace: str) -> list[Object]:
@@ -29,22 +29,22 @@ def params(endpoint: Endpoint, reference: Object, namespace: str) -> list[Object
     Raise ConfigurationError if the reference does not fit the scope of the parameter kind, or if nothing is found
     and ``parameterNotFoundAction`` is ``Deny``.
     """
-    place = reference.get("namespace") or ""
+    param_namespace = reference.get("namespace") or ""
     if endpoint.resource.namespaced:
-        place = place or namespace
-        if not place:
+        param_namespace = param_namespace or namespace
+        if not param_namespace:
             raise ConfigurationError(
                 "cannot use namespaced paramRef in policy binding that matches cluster-scoped resources"
             )
-    elif place:
+    elif param_namespace:
         raise ConfigurationError("paramRef.namespace must not be provided for a cluster-scoped `paramKind`")
-    found = _found(endpoint, reference, place)
-    if not found and reference.get("parameterNotFoundAction") == "Deny":
+    selected = _select(endpoint, reference, param_namespace)
+    if not selected and reference.get("parameterNotFoundAction") == "Deny":
         raise ConfigurationError("no params found for policy binding with `Deny` parameterNotFoundAction")
-    return found
+    return selected
 
 
-def _found(endpoint: Endpoint, reference: Object, namespace: str) -> list[Object]:
+def _select(endpoint: Endpoint, reference: Object, namespace: str) -> list[Object]:
     if reference.get("name"):
         entry = endpoint.cache.get(endpoint.key(namespace, reference["name"]))
         return [] if entry is None else [endpoint.to_served(endpoint.decode_entry(entry))]

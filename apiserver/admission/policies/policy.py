@@ -19,36 +19,38 @@ class Variables:
         self._expressions = expressions
         self._values = values
         self._budget = budget
-        self._known: dict[str, Any] = {}
+        self._results: dict[str, Any] = {}
 
     def __contains__(self, name: str) -> bool:
         return name in self._expressions
 
     def __getitem__(self, name: str) -> Any:
-        if name not in self._known:
+        if name not in self._results:
             try:
-                self._known[name] = self._expressions[name].evaluate(self._values, self._budget)
+                self._results[name] = self._expressions[name].evaluate(self._values, self._budget)
             except OutOfBudget:
                 raise
             except EvaluationError as error:
-                self._known[name] = Failure(f'composited variable "{name}" fails to evaluate: {error}')
-        found = self._known[name]
-        if isinstance(found, Failure):
-            raise found.with_traceback(None)
-        return found
+                self._results[name] = Failure(f'composited variable "{name}" fails to evaluate: {error}')
+        result = self._results[name]
+        if isinstance(result, Failure):
+            raise result.with_traceback(None)
+        return result
 
 
 class Policy:
+    """A compiled admission policy. Subclasses add their own expressions in ``compile``."""
+
     def __init__(self, policy: Object) -> None:
         spec = policy["spec"]
         self.name: str = policy["metadata"]["name"]
-        self.may_fail: bool = spec.get("failurePolicy") == "Ignore"
+        self.ignores_failures: bool = spec.get("failurePolicy") == "Ignore"
         self.param_kind: Object | None = spec.get("paramKind")
         self.criteria = of_resources(spec.get("matchConstraints"))
         scope = scope_of(spec)
         self._variables = {
-            variable["name"]: Expression(variable["expression"], scope, before=place)
-            for place, variable in enumerate(spec.get("variables") or ())
+            variable["name"]: Expression(variable["expression"], scope, before=index)
+            for index, variable in enumerate(spec.get("variables") or ())
         }
         self.conditions = MatchConditions(spec.get("matchConditions") or (), scope)
         self.compile(spec, scope)
@@ -56,8 +58,8 @@ class Policy:
     def compile(self, spec: Object, scope: Scope) -> None:
         """Compile the expressions specific to the subclass. Do not keep ``scope``, which is large."""
 
-    def known(self, values: Mapping[str, Any], budget: Budget) -> dict[str, Any]:
+    def with_variables(self, values: Mapping[str, Any], budget: Budget) -> dict[str, Any]:
         """Return the CEL variable values with the policy's own ``variables`` added."""
-        known = dict(values)
-        known["variables"] = Variables(self._variables, known, budget)
-        return known
+        extended = dict(values)
+        extended["variables"] = Variables(self._variables, extended, budget)
+        return extended

@@ -23,6 +23,8 @@ P = TypeVar("P", bound=Policy)
 
 
 class Binding:
+    """A parsed policy binding, mutating or validating."""
+
     def __init__(self, binding: Object) -> None:
         spec = binding["spec"]
         self.name: str = binding["metadata"]["name"]
@@ -47,6 +49,8 @@ class Invocation(NamedTuple, Generic[P]):
 
 
 class PolicySource(Generic[P]):
+    """The compiled policies that have a binding, each with its bindings."""
+
     def __init__(
         self,
         context: Context,
@@ -69,14 +73,14 @@ class PolicySource(Generic[P]):
 
     async def invocations(self, attributes: Attributes) -> list[Invocation[P]]:
         """Return the policy invocations that match a request, sorted by name."""
-        own = attributes.resource
-        rows = [row for row in self.context.endpoints if row.storage_prefix == own.storage_prefix]
-        found: list[Invocation[P]] = []
+        requested = attributes.resource
+        rows = [row for row in self.context.endpoints if row.storage_prefix == requested.storage_prefix]
+        invocations: list[Invocation[P]] = []
         for policy, bindings in self._bound:
             try:
                 row = await policy.criteria.match(attributes, rows, self._labels_of)
             except StatusError as error:
-                found.append(Invocation(policy, None, own, failure=f"failed to configure policy: {error}"))
+                invocations.append(Invocation(policy, None, requested, failure=f"failed to configure policy: {error}"))
                 continue
             if row is None:
                 continue
@@ -84,12 +88,14 @@ class PolicySource(Generic[P]):
                 try:
                     if await binding.criteria.match(attributes, rows, self._labels_of) is None:
                         continue
-                    given = self._params(policy, binding, attributes)
+                    selected_params = self._params(policy, binding, attributes)
                 except (StatusError, ConfigurationError) as error:
-                    found.append(Invocation(policy, binding, row, failure=f"failed to configure binding: {error}"))
+                    invocations.append(
+                        Invocation(policy, binding, row, failure=f"failed to configure binding: {error}")
+                    )
                     continue
-                found += [Invocation(policy, binding, row, param) for param in given]
-        return found
+                invocations += [Invocation(policy, binding, row, param) for param in selected_params]
+        return invocations
 
     def _params(self, policy: P, binding: Binding, attributes: Attributes) -> list[Object | None]:
         if policy.param_kind is None:
@@ -106,9 +112,9 @@ class PolicySource(Generic[P]):
         return values
 
     async def _namespace(self, name: str) -> Object:
-        found = self._namespaces.get(name)
-        if found is not None:
-            return found
+        cached = self._namespaces.get(name)
+        if cached is not None:
+            return cached
         endpoint = self.context.endpoint("", "namespaces")
         live = await endpoint.read_from_store(name)  # it may just have been created
         if live is None:

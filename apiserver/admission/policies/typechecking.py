@@ -5,6 +5,7 @@ Only the first ten kinds named without wildcards are considered, and of those on
 asynchronously in the controller manager (``policy/validating/typechecking.go``).
 """
 
+from itertools import product, starmap
 from typing import Final
 
 from minik8s.apimachinery.meta import Object
@@ -29,43 +30,46 @@ def expression_warnings(spec: Object) -> list[Object]:
         kind: Scope(variables, params=with_params, schema=json_schema(schema_for(kind), ()))
         for kind in _kinds(spec)
     }  # fmt: skip
-    found: list[Object] = []
+    warnings: list[Object] = []
     for index, validation in enumerate(spec.get("validations") or ()):
         for field in ("expression", "messageExpression"):
             text = validation.get(field)
             if text and (message := _warning(text, scopes)):
-                found.append({"fieldRef": f"spec.validations[{index}].{field}", "warning": message})
-    return found
+                warnings.append({"fieldRef": f"spec.validations[{index}].{field}", "warning": message})
+    return warnings
 
 
 def _warning(text: str, scopes: dict[Resource, Scope]) -> str:
-    wrong = ((kind, Expression(text, scope).error) for kind, scope in scopes.items())
-    return "\n".join(f"{kind.group}/{kind.version}, Kind={kind.kind}: {error}\n" for kind, error in wrong if error)
+    errors = ((kind, Expression(text, scope).error) for kind, scope in scopes.items())
+    return "\n".join(f"{kind.group}/{kind.version}, Kind={kind.kind}: {error}\n" for kind, error in errors if error)
 
 
 def _kinds(spec: Object) -> list[Resource]:
-    found: set[Resource] = set()
+    """Return the built-in resources that a policy's rules name without wildcards."""
+    kinds: set[Resource] = set()
     for rule in (spec.get("matchConstraints") or {}).get("resourceRules") or ():
         groups = rule.get("apiGroups") or ()
         versions = rule.get("apiVersions") or ()
         if any("*" in text for text in (*groups, *versions)):
             continue
-        rows = (lookup(g, v, r) for g in groups for v in versions for r in rule.get("resources") or ())
-        found.update(row for row in rows if row is not None and row.stored)
-    return sorted(found, key=lambda row: (row.group, row.version, row.kind))[:_MAX_KINDS]
+        rows = starmap(lookup, product(groups, versions, rule.get("resources") or ()))
+        kinds.update(row for row in rows if row is not None and row.stored)
+    return sorted(kinds, key=lambda row: (row.group, row.version, row.kind))[:_MAX_KINDS]
 
 
 def json_schema(schema: Schema, above: tuple[Schema, ...]) -> Object:
-    """Convert the schema of a built-in type to JSON Schema. Recursive types become dynamically typed."""
+    """Convert the schema of a built-in type to JSON Schema. ``above`` holds the enclosing types; a recursive type
+    becomes dynamically typed.
+    """
     if schema.kind in _SCALARS:
         return _SCALARS[schema.kind]
     if schema in above or schema.kind in ("any", "intstr"):
         return _ANY
-    inside = (*above, schema)
+    ancestors = (*above, schema)
     if schema.element is not None:
-        element = json_schema(schema.element, inside)
+        element = json_schema(schema.element, ancestors)
         if schema.kind == "list":
             return {"type": "array", "items": element}
         return {"type": "object", "additionalProperties": element}
-    fields = {name: json_schema(field.schema, inside) for name, field in schema.fields.items()}
+    fields = {name: json_schema(field.schema, ancestors) for name, field in schema.fields.items()}
     return {"type": "object", "properties": fields}

@@ -9,10 +9,11 @@ from minik8s.apiserver.admission.expressions import Expression, Scope
 from minik8s.apiserver.admission.policies.policy import Policy
 
 _MAX_MESSAGE: Final = 5 * 1024
+_MAX_ANNOTATION: Final = 10 * 1024
 
 
 class Denial(NamedTuple):
-    """A failed validation. ``place`` is its index in the policy; ``reason`` is empty if the evaluation itself failed."""
+    """A failed validation. ``place`` is its index in the policy; ``reason`` is empty if evaluating it failed."""
 
     message: str
     reason: str = ""
@@ -23,7 +24,7 @@ class Validation:
     def __init__(self, validation: Object, scope: Scope) -> None:
         self.expression = Expression(validation["expression"], scope, "bool")
         message = validation.get("messageExpression")
-        self._computed = Expression(message, scope, "string", authorizer=False) if message else None
+        self._message_expression = Expression(message, scope, "string", authorizer=False) if message else None
         self._message: str = (validation.get("message") or "").strip()
         self.reason: str = validation.get("reason") or "Invalid"
 
@@ -31,9 +32,9 @@ class Validation:
         """Return the denial message: ``messageExpression`` if it yields one line, else ``message``, else the
         expression's text.
         """
-        if self._computed is not None:
+        if self._message_expression is not None:
             try:
-                text = self._computed.evaluate(values, budget)
+                text = self._message_expression.evaluate(values, budget)
             except OutOfBudget:
                 raise
             except EvaluationError:
@@ -55,19 +56,20 @@ class ValidatingPolicy(Policy):
     def evaluate(self, values: Mapping[str, Any]) -> tuple[list[Denial], dict[str, str]]:
         """Evaluate the policy for a request and return its denials and audit annotations."""
         budget = Budget()
-        known = self.known(values, budget)
+        variables = self.with_variables(values, budget)
         try:
-            if not self.conditions.hold(known):
+            if not self.conditions.hold(variables):
                 return [], {}
-            results = (self._denial(place, known, budget) for place in range(len(self._validations)))
-            found = [denial for denial in results if denial is not None]
-            annotations, failed = self._annotated(known, budget)
+            results = (self._denial(index, variables, budget) for index in range(len(self._validations)))
+            denials = [denial for denial in results if denial is not None]
+            annotations, annotation_failures = self._audit_annotations(variables, budget)
         except EvaluationError as error:  # a match condition failed, or the cost budget is exhausted
-            return self._failed(str(error)), {}
-        return found + failed, annotations
+            return self._failure_denials(str(error)), {}
+        return denials + annotation_failures, annotations
 
-    def _failed(self, message: str, place: int = 0) -> list[Denial]:
-        return [] if self.may_fail else [Denial(message, place=place)]
+    def _failure_denials(self, message: str, place: int = 0) -> list[Denial]:
+        """Return the denial for an evaluation error, or none if the ``failurePolicy`` is ``Ignore``."""
+        return [] if self.ignores_failures else [Denial(message, place=place)]
 
     def _denial(self, place: int, values: Mapping[str, Any], budget: Budget) -> Denial | None:
         validation = self._validations[place]
@@ -77,20 +79,20 @@ class ValidatingPolicy(Policy):
         except OutOfBudget:
             raise
         except EvaluationError as error:
-            return next(iter(self._failed(str(error), place)), None)
+            return next(iter(self._failure_denials(str(error), place)), None)
         return Denial(validation.message(values, budget), validation.reason, place)
 
-    def _annotated(self, values: Mapping[str, Any], budget: Budget) -> tuple[dict[str, str], list[Denial]]:
+    def _audit_annotations(self, values: Mapping[str, Any], budget: Budget) -> tuple[dict[str, str], list[Denial]]:
         annotations: dict[str, str] = {}
-        failed: list[Denial] = []
+        failures: list[Denial] = []
         for key, expression in self._annotations:
             try:
                 value = expression.evaluate(values, budget)
             except OutOfBudget:
                 raise
             except EvaluationError as error:
-                failed += self._failed(str(error))
+                failures += self._failure_denials(str(error))
                 continue
             if isinstance(value, str) and value.strip():
-                annotations[f"{self.name}/{key}"] = value.strip()[:10240]
-        return annotations, failed
+                annotations[f"{self.name}/{key}"] = value.strip()[:_MAX_ANNOTATION]
+        return annotations, failures

@@ -19,15 +19,17 @@ _CODES: Final = {"Forbidden": 403, "Unauthorized": 401, "RequestEntityTooLarge":
 async def validate(policies: PolicySource[ValidatingPolicy], attributes: Attributes) -> None:
     """Evaluate all matching policies, add their warnings to the response, and raise the first denial."""
     refusals: list[tuple[str, Denial]] = []
-    seen: dict[Resource, dict[str, Any]] = {}
+    values_by_version: dict[Resource, dict[str, Any]] = {}
     for policy, binding, row, param, failure in await policies.invocations(attributes):
         if failure or binding is None:
-            refusals += [] if policy.may_fail else [(_describe(policy, binding), Denial(failure))]
+            if not policy.ignores_failures:
+                refusals.append((_describe(policy, binding), Denial(failure)))
             continue
-        if row not in seen:
-            seen[row] = await policies.values(attributes, row)
-        evaluate = partial(policy.evaluate, {**seen[row], "params": param})
-        refusals += _apply_actions(policy, binding, *await policies.context.authorizer.resolve(evaluate), attributes)
+        if row not in values_by_version:
+            values_by_version[row] = await policies.values(attributes, row)
+        evaluate = partial(policy.evaluate, {**values_by_version[row], "params": param})
+        denials, annotations = await policies.context.authorizer.resolve(evaluate)
+        refusals += _apply_actions(policy, binding, denials, annotations, attributes)
     if refusals:
         raise _denial_error(attributes, *refusals[0])
 
@@ -44,18 +46,18 @@ def _apply_actions(
     attributes: Attributes,
 ) -> list[tuple[str, Denial]]:
     """Apply a binding's ``validationActions`` to a policy's result, and return the denials that reject the request."""
-    by = _describe(policy, binding)
+    source = _describe(policy, binding)
     if "Warn" in binding.actions:
-        attributes.warnings += [f"Validation failed for {by}: {denial.message}" for denial in denials]
+        attributes.warnings += [f"Validation failed for {source}: {denial.message}" for denial in denials]
     if "Audit" in binding.actions:
         for denial in denials:
             attributes.annotations.setdefault(_FAILURE, _audit_value(policy, binding, denial))
     for key, value in annotations.items():
-        known = attributes.annotations.get(key)
+        existing = attributes.annotations.get(key)
         # With parameters, or several bindings, there may be several values.
-        if known is None or value not in known.split(", "):
-            attributes.annotations[key] = value if known is None else f"{known}, {value}"
-    return [(by, denial) for denial in denials] if "Deny" in binding.actions else []
+        if existing is None or value not in existing.split(", "):
+            attributes.annotations[key] = value if existing is None else f"{existing}, {value}"
+    return [(source, denial) for denial in denials] if "Deny" in binding.actions else []
 
 
 def _audit_value(policy: ValidatingPolicy, binding: Binding, denial: Denial) -> str:
@@ -67,8 +69,8 @@ def _audit_value(policy: ValidatingPolicy, binding: Binding, denial: Denial) -> 
     return orjson.dumps([failure]).decode()
 
 
-def _denial_error(attributes: Attributes, by: str, denial: Denial) -> StatusError:
-    message = f"{by} denied request: {denial.message}"
+def _denial_error(attributes: Attributes, source: str, denial: Denial) -> StatusError:
+    message = f"{source} denied request: {denial.message}"
     error = attributes.forbidden(message)
     error.reason = denial.reason or "Invalid"
     error.code = _CODES.get(error.reason, 422)

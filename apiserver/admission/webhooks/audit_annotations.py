@@ -22,13 +22,15 @@ def record_response_annotations(attributes: Attributes, hook: Hook, annotations:
 
 
 def failed_open(attributes: Attributes, hook: Hook, step: str, where: str) -> None:
+    """Record that a failed call was ignored. ``where`` is the call's id."""
     attributes.annotations[f"failed-open.{_STEPS[step]}.webhook.admission.k8s.io/{where}"] = hook.name
 
 
 def mutated(attributes: Attributes, hook: Hook, where: str, patch: list[object], *, changed: bool) -> None:
-    who = {"configuration": hook.configuration, "webhook": hook.name}
-    said = {**who, "mutated": changed}
-    attributes.annotations[f"mutation.webhook.admission.k8s.io/{where}"] = orjson.dumps(said).decode()
+    """Record a mutating webhook's call and its patch. ``where`` is the call's id."""
+    identity = {"configuration": hook.configuration, "webhook": hook.name}
+    value = {**identity, "mutated": changed}
+    attributes.annotations[f"mutation.webhook.admission.k8s.io/{where}"] = orjson.dumps(value).decode()
     if patch:
-        said = {**who, "patch": patch, "patchType": "JSONPatch"}
-        attributes.annotations[f"patch.webhook.admission.k8s.io/{where}"] = orjson.dumps(said).decode()
+        value = {**identity, "patch": patch, "patchType": "JSONPatch"}
+        attributes.annotations[f"patch.webhook.admission.k8s.io/{where}"] = orjson.dumps(value).decode()

@@ -45,38 +45,42 @@ class WebhookDispatcher:
         admission pass.
         """
         rows = self._versions(attributes.resource)
-        rounds = reinvocation_context(attributes, "webhooks")
-        rounds.begin(attributes)
+        reinvocation = reinvocation_context(attributes, "webhooks")
+        reinvocation.begin(attributes)
         for index, hook in enumerate(self._hooks):
-            if not rounds.asks(attributes, hook.uid):
+            if not reinvocation.should_call(attributes, hook.uid):
                 continue
-            row = await self._row(hook, attributes, rows)
+            row = await self._match(hook, attributes, rows)
             if row is None:
                 continue
-            where = audit_annotations.call_id(attributes, index)
-            verdict = await self._invoke(hook, row, attributes, where)
-            patch = [] if verdict is None else verdict.patch
-            changes = bool(patch) and await self._patch(hook, attributes, row, patch)
-            audit_annotations.mutated(attributes, hook, where, patch, changed=changes)
-            rounds.asked(attributes, hook.uid, changed=changes, wants_more=hook.is_asked_again)
-        rounds.end(attributes)
+            call_id = audit_annotations.call_id(attributes, index)
+            response = await self._invoke(hook, row, attributes, call_id)
+            patch = [] if response is None else response.patch
+            changed = bool(patch) and await self._patch(hook, attributes, row, patch)
+            audit_annotations.mutated(attributes, hook, call_id, patch, changed=changed)
+            reinvocation.record_call(attributes, hook.uid, changed=changed, wants_more=hook.wants_reinvocation)
+        reinvocation.end(attributes)
 
     async def validate(self, attributes: Attributes) -> None:
         """Call the validating webhooks concurrently, wait for all, and raise the first denial."""
         rows = self._versions(attributes.resource)
-        matched = [(hook, row) for hook in self._hooks if (row := await self._row(hook, attributes, rows)) is not None]
+        matched = []
+        for hook in self._hooks:
+            row = await self._match(hook, attributes, rows)
+            if row is not None:
+                matched.append((hook, row))
         if not matched:
             return
-        asked = [self._invoke(*match, attributes, f"round_0_index_{index}") for index, match in enumerate(matched)]
-        for answer in await asyncio.gather(*asked, return_exceptions=True):
-            if isinstance(answer, BaseException):
-                raise answer
+        calls = [self._invoke(*match, attributes, f"round_0_index_{index}") for index, match in enumerate(matched)]
+        for outcome in await asyncio.gather(*calls, return_exceptions=True):
+            if isinstance(outcome, BaseException):
+                raise outcome
 
     def _versions(self, resource: Resource) -> list[Resource]:
         """Return all served versions of the resource's stored objects."""
         return [row for row in self._context.endpoints if row.storage_prefix == resource.storage_prefix]
 
-    async def _row(self, hook: Hook, attributes: Attributes, rows: list[Resource]) -> Resource | None:
+    async def _match(self, hook: Hook, attributes: Attributes, rows: list[Resource]) -> Resource | None:
         """Match a request against a webhook's rules, selectors and match conditions. Return the API resource that
         matched, which is the requested one or an equivalent version from ``rows``, or None.
 
@@ -94,7 +98,7 @@ class WebhookDispatcher:
         try:
             holds = await authorizer.resolve(lambda: conditions.hold(values_of(attributes, row, obj, old, authorizer)))
         except EvaluationError as error:
-            if hook.may_fail:
+            if hook.ignores_failures:
                 return None
             raise errors.forbidden(attributes.resource, attributes.name, str(error)) from None
         return row if holds else None
@@ -109,57 +113,59 @@ class WebhookDispatcher:
             raise self._namespaces.not_found(name)
         return live[0]["metadata"].get("labels") or {}
 
-    async def _invoke(self, hook: Hook, row: Resource, attributes: Attributes, where: str) -> AdmissionResponse | None:
+    async def _invoke(
+        self, hook: Hook, row: Resource, attributes: Attributes, call_id: str
+    ) -> AdmissionResponse | None:
         """Call a webhook and return its response. Raise the webhook's denial as a StatusError.
 
         If the call fails, return None under ``failurePolicy: Ignore``, and raise 500 otherwise. ``row`` is the API
-        resource in whose version the objects are sent, and ``where`` identifies the call in the audit log.
+        resource in whose version the objects are sent, and ``call_id`` identifies the call in the audit log.
         """
         started = time.monotonic()
         name = hook.name
         step = self._step
         refusal: StatusError | None = None
-        verdict: AdmissionResponse | None = None
+        response: AdmissionResponse | None = None
         try:
-            verdict = await self._call(hook, attributes, row)
-            if not verdict.allowed:
-                refusal = review.denied(name, verdict.status)
+            response = await self._call(hook, attributes, row)
+            if not response.allowed:
+                refusal = review.denied(name, response.status)
                 self._counters.rejected(name, step, attributes, "no_error", refusal.code)
         except CallFailed as failure:
             text = f"failed calling webhook {quote(name)}: {failure}"
-            if hook.may_fail:
+            if hook.ignores_failures:
                 log.warning("%s; failing open", text)
                 self._counters.failed_open(name, step)
-                audit_annotations.failed_open(attributes, hook, step, where)
+                audit_annotations.failed_open(attributes, hook, step, call_id)
             else:
                 refusal = errors.internal(text)
                 self._counters.rejected(name, step, attributes, "calling_webhook_error", failure.code)
-        self._counters.asked(name, step, attributes, time.monotonic() - started, rejected=refusal is not None)
+        self._counters.observe_call(name, step, attributes, time.monotonic() - started, rejected=refusal is not None)
         if refusal is not None:
             raise refusal
-        return verdict
+        return response
 
     async def _call(self, hook: Hook, attributes: Attributes, row: Resource) -> AdmissionResponse:
-        if attributes.dry_run and not hook.knows_dry_run:
+        if attributes.dry_run and not hook.supports_dry_run:
             raise errors.bad_request(f"admission webhook {quote(hook.name)} does not support dry run")
         if not hook.version:
-            known = "webhook does not accept known AdmissionReview versions (v1, v1beta1)"
-            raise CallFailed(f"could not create admission objects: {known}")
+            detail = "webhook does not accept known AdmissionReview versions (v1, v1beta1)"
+            raise CallFailed(f"could not create admission objects: {detail}")
         uid = new_uid()
         obj, old = await versioned_objects(self._context, row, attributes)
-        question = review.build_review(hook.version, uid, review.request(attributes, row), obj, old)
+        request_review = review.build_review(hook.version, uid, review.request(attributes, row), obj, old)
         try:
             with tracehooks.span(_SPAN_NAMES[self._step], hook.name, __name__, "client"):
-                answer = await self._client.ask(hook.client, question, hook.seconds)
+                response_review = await self._client.ask(hook.client, request_review, hook.seconds)
         except CallFailed as failure:
             raise CallFailed(f"failed to call webhook: {failure}", failure.code) from None
         try:
-            verdict = review.parse_response(answer, hook.version, uid, mutating=self._step == "admit")
+            response = review.parse_response(response_review, hook.version, uid, mutating=self._step == "admit")
         except InvalidReview as error:
             raise CallFailed(f"received invalid webhook response: {error}", 503) from None
-        attributes.warnings += verdict.warnings
-        audit_annotations.record_response_annotations(attributes, hook, verdict.annotations)
-        return verdict
+        attributes.warnings += response.warnings
+        audit_annotations.record_response_annotations(attributes, hook, response.annotations)
+        return response
 
     async def _patch(self, hook: Hook, attributes: Attributes, row: Resource, operations: list[object]) -> bool:
         """Apply a webhook's JSON patch to the object and return whether it changed."""

@@ -13,6 +13,8 @@ if TYPE_CHECKING:
 
 
 class Hook:
+    """A parsed webhook. ``again`` counts the earlier webhooks of the same name in its ``configuration``."""
+
     def __init__(self, configuration: str, again: int, webhook: Object) -> None:
         self.configuration = configuration
         self.uid = f"{configuration}/{webhook['name']}/{again}"
@@ -21,9 +23,9 @@ class Hook:
         self.client: Object = webhook["clientConfig"]
         self.criteria = of_webhook(webhook)
         self.seconds: int = webhook.get("timeoutSeconds") or 10
-        self.may_fail = webhook.get("failurePolicy") == "Ignore"
-        self.is_asked_again = webhook.get("reinvocationPolicy") == "IfNeeded"
-        self.knows_dry_run = webhook.get("sideEffects") in ("None", "NoneOnDryRun")
+        self.ignores_failures = webhook.get("failurePolicy") == "Ignore"
+        self.wants_reinvocation = webhook.get("reinvocationPolicy") == "IfNeeded"
+        self.supports_dry_run = webhook.get("sideEffects") in ("None", "NoneOnDryRun")
         versions = webhook.get("admissionReviewVersions") or ()
         self.version: str = next((version for version in versions if version in VERSIONS), "")
         """The first of the webhook's ``admissionReviewVersions`` that we support; empty if there is none."""

@@ -23,7 +23,7 @@ class WebhookMetrics:
         self._rejections: Counter[Labels] = Counter()
         self._failed_open: Counter[Labels] = Counter()
 
-    def asked(self, name: str, step: str, attributes: Attributes, seconds: float, *, rejected: bool) -> None:
+    def observe_call(self, name: str, step: str, attributes: Attributes, seconds: float, *, rejected: bool) -> None:
         key = (name, step, attributes.operation, str(rejected).lower())
         self._durations.setdefault(key, Histogram(_BOUNDS)).observe(seconds)
 
@@ -52,8 +52,8 @@ class WebhookMetrics:
 
 def webhook_metrics(metrics: Metrics) -> WebhookMetrics:
     """Return the API server's webhook metrics, registering them on first use."""
-    found = metrics.collectors.get("webhooks")
-    if not isinstance(found, WebhookMetrics):
-        found = WebhookMetrics()
-        metrics.collectors["webhooks"] = found
-    return found
+    collector = metrics.collectors.get("webhooks")
+    if not isinstance(collector, WebhookMetrics):
+        collector = WebhookMetrics()
+        metrics.collectors["webhooks"] = collector
+    return collector

@@ -38,14 +38,14 @@ async def versioned(context: Context, row: Resource, subresource: str, obj: Obje
 
 async def versioned_objects(context: Context, row: Resource, attributes: Attributes) -> list[Object | None]:
     """Return the request's new and old object, in that order, converted to the API version of the resource ``row``."""
-    return [await versioned(context, row, attributes.subresource, each) for each in (attributes.obj, attributes.old)]
+    return [await versioned(context, row, attributes.subresource, obj) for obj in (attributes.obj, attributes.old)]
 
 
 async def patched(context: Context, row: Resource, attributes: Attributes, operations: list[object]) -> Object:
     """Return the object with a webhook's JSON patch applied. Raise 500, as upstream, if the patch does not apply."""
     try:
-        shown = await versioned(context, row, attributes.subresource, attributes.obj)
-        document = json_patch.apply(shown, operations, missing_is_null=True)
+        versioned_object = await versioned(context, row, attributes.subresource, attributes.obj)
+        document = json_patch.apply(versioned_object, operations, missing_is_null=True)
     except PatchError as error:
         raise errors.internal(str(error)) from None
     return await to_storage_version(context, row, attributes, document)
@@ -58,8 +58,8 @@ async def to_storage_version(
 
     Raise 500, as upstream, if it does not decode as the kind or, with ``strict``, has unknown fields.
     """
-    before = attributes.obj
-    assert before is not None, "the caller has checked"
+    old = attributes.obj
+    assert old is not None, "the caller has checked"
     kind = kind_of(row, attributes.subresource)
     try:
         if not isinstance(document, dict):
@@ -73,7 +73,7 @@ async def to_storage_version(
         raise errors.internal(str(error)) from None
     new.setdefault("metadata", {})
     if attributes.subresource == "scale":
-        scaled = copy_of(before)
+        scaled = copy_of(old)
         context.endpoints[attributes.resource].strategy.scaling.write(scaled, new)
         return scaled
     endpoint = context.endpoints.get(row)
@@ -83,10 +83,10 @@ async def to_storage_version(
         endpoint.strategy.default(new)
         new = await _converted(context, attributes.resource, new)
         endpoint = context.endpoints.get(attributes.resource, endpoint)
-    new = {**endpoint.to_stored(new), "apiVersion": before["apiVersion"]}
+    new = {**endpoint.to_stored(new), "apiVersion": old["apiVersion"]}
     endpoint.strategy.default(new)
     _restore_identity(attributes, new)
-    _restore_managed_fields(attributes, before, new)
+    _restore_managed_fields(attributes, old, new)
     return new
 
 
@@ -117,15 +117,15 @@ def _restore_identity(attributes: Attributes, new: Object) -> None:
 
 def _restore_managed_fields(attributes: Attributes, before: Object, new: Object) -> None:
     """Restore the previous ``managedFields`` if a mutation made them invalid."""
-    owners = before["metadata"].get("managedFields") or []
-    given = new["metadata"].get("managedFields") or []
-    if given == owners:
+    original = before["metadata"].get("managedFields") or []
+    mutated = new["metadata"].get("managedFields") or []
+    if mutated == original:
         return
     try:
-        new["metadata"]["managedFields"] = encode(decode(given))
+        new["metadata"]["managedFields"] = encode(decode(mutated))
     except ManagedFieldsError as error:
         attributes.warnings.append(
-            ".metadata.managedFields was in an invalid state after admission; this could be caused by an outdated mutating "
-            f"admission controller; please fix your requests: {error}"
+            ".metadata.managedFields was in an invalid state after admission; this could be caused by an outdated "
+            f"mutating admission controller; please fix your requests: {error}"
         )
-        new["metadata"]["managedFields"] = owners
+        new["metadata"]["managedFields"] = original

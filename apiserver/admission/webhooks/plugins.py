@@ -1,4 +1,4 @@
-"""The MutatingAdmissionWebhook and ValidatingAdmissionWebhook plugins. They do no work until a webhook is configured."""
+"""The MutatingAdmissionWebhook and ValidatingAdmissionWebhook plugins, which are idle until a webhook exists."""
 
 from typing import TYPE_CHECKING
 
@@ -12,6 +12,8 @@ if TYPE_CHECKING:
 
 
 class _Webhooks(Plugin):
+    """The base of both plugins. It reads the configurations on the first request after one of them has changed."""
+
     handles = frozenset({"CREATE", "UPDATE", "DELETE", "CONNECT"})
     plural = ""
     step = ""
@@ -31,11 +33,11 @@ class _Webhooks(Plugin):
     def _dispatcher_for(self, attributes: Attributes) -> "WebhookDispatcher | None":
         """Return the dispatcher of the configured webhooks, or None if there are none to call."""
         if self._stale:
-            self._dispatcher = self._configured()
+            self._dispatcher = self._build_dispatcher()
             self._stale = False
         return None if self._dispatcher is None or is_exempt(attributes.resource) else self._dispatcher
 
-    def _configured(self) -> "WebhookDispatcher | None":
+    def _build_dispatcher(self) -> "WebhookDispatcher | None":
         if not len(self._cache):
             return None
         from minik8s.apiserver.admission.webhooks.dispatcher import WebhookDispatcher

@@ -37,31 +37,32 @@ class AdmissionResponse(NamedTuple):
 
 def kind_of(resource: Resource, part: str) -> tuple[str, str, str]:
     """Return the group, version and kind of request bodies for a resource or one of its subresources."""
-    found = subresource(resource, part) if part else None
-    if found is None:
+    definition = subresource(resource, part) if part else None
+    if definition is None:
         return resource.group, resource.version, resource.kind
-    return found.group or resource.group, found.version or resource.version, found.kind
+    return definition.group or resource.group, definition.version or resource.version, definition.kind
 
 
 def request(attributes: Attributes, row: Resource) -> Object:
     """Build the ``AdmissionRequest`` without its objects; CEL expressions see it as ``request``. ``row`` is the API
     resource that the webhook or policy matched, which may be another version than the client asked for.
     """
-    own = attributes.resource
+    requested = attributes.resource
     part = attributes.subresource
-    asked: Object = {
+    admission_request: Object = {
         "kind": _kind(row, part), "resource": _resource(row),
-        "requestKind": _kind(own, part), "requestResource": _resource(own),
+        "requestKind": _kind(requested, part), "requestResource": _resource(requested),
         "operation": attributes.operation, "userInfo": attributes.user.info(), "dryRun": attributes.dry_run,
         "options": _options(attributes),
     }  # fmt: skip
     if part:
-        asked["subResource"] = asked["requestSubResource"] = part
+        admission_request["subResource"] = part
+        admission_request["requestSubResource"] = part
     if attributes.name:
-        asked["name"] = attributes.name
+        admission_request["name"] = attributes.name
     if namespace := namespace_of(attributes):
-        asked["namespace"] = namespace
-    return asked
+        admission_request["namespace"] = namespace
+    return admission_request
 
 
 def _kind(resource: Resource, part: str) -> Object:
@@ -74,63 +75,63 @@ def _resource(resource: Resource) -> Object:
 
 def _options(attributes: Attributes) -> Object | None:
     kind = _OPTIONS.get(attributes.operation)
-    given = attributes.options
+    sent = attributes.options
     if kind is None:
         return None
-    options: Object = dict(given) if isinstance(given, dict) else {}
+    options: Object = dict(sent) if isinstance(sent, dict) else {}
     options.update(kind=kind, apiVersion="meta.k8s.io/v1")
     if attributes.dry_run:
         options["dryRun"] = ["All"]
-    if given is not None and not isinstance(given, dict):
-        options.update(fieldManager=given.manager, fieldValidation=given.validation)
+    if sent is not None and not isinstance(sent, dict):
+        options.update(fieldManager=sent.manager, fieldValidation=sent.validation)
     return options
 
 
-def build_review(version: str, uid: str, asked: Object, obj: Object | None, old: Object | None) -> Object:
-    """Build the AdmissionReview to send to a webhook; ``asked`` is the result of :func:`request`."""
-    whole = {"uid": uid, **asked, "object": obj, "oldObject": old}
-    return {"kind": "AdmissionReview", "apiVersion": f"{_GROUP}/{version}", "request": whole}
+def build_review(version: str, uid: str, admission_request: Object, obj: Object | None, old: Object | None) -> Object:
+    """Build the AdmissionReview to send to a webhook. ``admission_request`` is the result of :func:`request`."""
+    full_request = {"uid": uid, **admission_request, "object": obj, "oldObject": old}
+    return {"kind": "AdmissionReview", "apiVersion": f"{_GROUP}/{version}", "request": full_request}
 
 
 def parse_response(answer: Any, version: str, uid: str, *, mutating: bool) -> AdmissionResponse:
     """Parse and validate a webhook's AdmissionReview response, or raise InvalidReview."""
     if not isinstance(answer, dict):
         raise InvalidReview("webhook response was absent")
-    response = _typed(answer, "response", dict, None)
+    response = _typed_field(answer, "response", dict, None)
     if response is None:
         raise InvalidReview("webhook response was absent")
-    patch_type = _typed(response, "patchType", str, None)
-    patch = _typed(response, "patch", str, "")
+    patch_type = _typed_field(response, "patchType", str, None)
+    patch = _typed_field(response, "patch", str, "")
     if version == "v1":
-        _check(answer, response, uid)
+        _check_envelope(answer, response, uid)
         _check_patch(patch, patch_type, mutating=mutating)
         if patch and patch_type != "JSONPatch":
             raise InvalidReview(f"unsupported patch type {quote(patch_type or '')}")
-    warnings = _typed(response, "warnings", list, [])
-    annotations = _typed(response, "auditAnnotations", dict, {})
+    warnings = _typed_field(response, "warnings", list, [])
+    annotations = _typed_field(response, "auditAnnotations", dict, {})
     return AdmissionResponse(
-        allowed=_typed(response, "allowed", bool, False),
-        status=_typed(response, "status", dict, {}),
-        patch=_operations(patch) if mutating and patch else [],
+        allowed=_typed_field(response, "allowed", bool, False),
+        status=_typed_field(response, "status", dict, {}),
+        patch=_decode_patch(patch) if mutating and patch else [],
         warnings=[text for text in warnings if isinstance(text, str)],
         annotations={key: text for key, text in annotations.items() if isinstance(text, str)},
     )
 
 
-def _typed(holder: Object, field: str, kind: type, unset: Any) -> Any:
+def _typed_field(holder: Object, field: str, kind: type, unset: Any) -> Any:
     value = holder.get(field)
     if value is None:
         return unset
     if type(value) is not kind:
-        given = {bool: "bool", str: "string", list: "array", dict: "object"}.get(type(value), "number")
-        raise InvalidReview(f"json: cannot unmarshal {given} into Go struct field AdmissionResponse.{field}")
+        json_type = {bool: "bool", str: "string", list: "array", dict: "object"}.get(type(value), "number")
+        raise InvalidReview(f"json: cannot unmarshal {json_type} into Go struct field AdmissionResponse.{field}")
     return value
 
 
-def _check(answer: Object, response: Object, uid: str) -> None:
-    given = response.get("uid") or ""
-    if given != uid:
-        raise InvalidReview(f"expected response.uid={quote(uid)}, got {quote(str(given))}")
+def _check_envelope(answer: Object, response: Object, uid: str) -> None:
+    response_uid = response.get("uid") or ""
+    if response_uid != uid:
+        raise InvalidReview(f"expected response.uid={quote(uid)}, got {quote(str(response_uid))}")
     api_version = str(answer.get("apiVersion") or "/")
     kind = str(answer.get("kind") or "")
     if (api_version, kind) != (f"{_GROUP}/v1", "AdmissionReview"):
@@ -152,7 +153,7 @@ def _check_patch(patch: str, patch_type: str | None, *, mutating: bool) -> None:
         raise InvalidReview('webhook returned invalid response.patchType of ""')
 
 
-def _operations(patch: str) -> list[Any]:
+def _decode_patch(patch: str) -> list[Any]:
     try:
         operations, _ = parse_json(base64.b64decode(patch, validate=True))
     except (binascii.Error, DecodeError) as error:

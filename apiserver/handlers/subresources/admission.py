@@ -12,7 +12,7 @@ from minik8s.apiserver.request import Request
 async def admit_created(
     request: Request, endpoint: Endpoint, context: Context, part: str, name: str, obj: Object, options: Options
 ) -> None:
-    """Run admission on an object POSTed to subresource ``part`` of ``name``, such as a Binding. Plugins may mutate it."""
+    """Run admission on an object POSTed to the subresource ``part``, such as a Binding. Plugins may mutate it."""
     attributes = Attributes(
         "CREATE", endpoint.resource, obj, None, request.user,
         namespace=request.info.namespace, name=name, subresource=part, dry_run=options.dry_run, options=options,
@@ -25,12 +25,13 @@ async def admit_created(
 async def admit_connection(request: Request, endpoint: Endpoint, context: Context, options: Object) -> None:
     """Run admission on a CONNECT. ``options`` holds the fields of its options kind, such as ``PodExecOptions``."""
     info = request.info
-    found = subresource(endpoint.resource, info.subresource)
-    assert found is not None, "the request was understood"
-    shown = {"kind": found.kind, "apiVersion": "v1", **{k: v for k, v in options.items() if v}}
+    definition = subresource(endpoint.resource, info.subresource)
+    assert definition is not None, "the request was routed to this subresource"
+    connect_options = {"kind": definition.kind, "apiVersion": "v1", **{k: v for k, v in options.items() if v}}
     attributes = Attributes(
-        "CONNECT", endpoint.resource, shown, None, request.user,
-        namespace=info.namespace, name=info.name, subresource=info.subresource, warnings=request.warnings, annotations=request.annotations,
+        "CONNECT", endpoint.resource, connect_options, None, request.user,
+        namespace=info.namespace, name=info.name, subresource=info.subresource,
+        warnings=request.warnings, annotations=request.annotations,
     )  # fmt: skip
     await context.admission.admit(attributes)
     await context.admission.validate(attributes)

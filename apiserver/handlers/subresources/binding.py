@@ -41,28 +41,29 @@ async def bind(
     metadata = binding.get("metadata") or {}
     if metadata.get("name", "") != name:
         raise errors.bad_request("name in URL does not match name in Binding object")
-    node = _target(binding.get("target") or {})
+    node = _target_node(binding.get("target") or {})
     if not name:
         raise errors.bad_request("Name parameter required.")
 
     async def modify(current: Object) -> Object:
         _check_preconditions(endpoint, metadata, current["metadata"])
-        return _bound(current, metadata, node)
+        return _bind_copy(current, metadata, node)
 
     await commit.update(endpoint, endpoint.key(namespace, name), name, modify, dry_run=options.dry_run)
     body = {"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Success", "code": 201}
     return json_response(body, request, 201)
 
 
-def _target(target: Object) -> str:
-    found = []
+def _target_node(target: Object) -> str:
+    """Return the name of the node that a Binding targets. Raises 400 if the target is invalid."""
+    field_errors = []
     if target.get("kind") not in (None, "", "Node"):
-        found.append(errors.not_supported("target.kind", target["kind"], ["Node", "<empty>"]))
+        field_errors.append(errors.not_supported("target.kind", target["kind"], ["Node", "<empty>"]))
     node: str = target.get("name") or ""
     if not node:
-        found.append(errors.required("target.name"))
-    if found:
-        raise errors.bad_request(errors.aggregate(map(str, found)))
+        field_errors.append(errors.required("target.name"))
+    if field_errors:
+        raise errors.bad_request(errors.aggregate(map(str, field_errors)))
     return node
 
 
@@ -79,7 +80,8 @@ def _check_preconditions(endpoint: Endpoint, required: Object, stored: Object) -
             raise errors.conflict(endpoint.resource, stored["name"], why)
 
 
-def _bound(current: Object, metadata: Object, node: str) -> Object:
+def _bind_copy(current: Object, metadata: Object, node: str) -> Object:
+    """Return a copy of the pod that is bound to the node. Raises 409 if the pod cannot be bound."""
     name = current["metadata"]["name"]
     if meta.is_deleting(current):
         raise errors.conflict(_RESOURCE, name, f"pod {name} is being deleted, cannot be assigned to a host")

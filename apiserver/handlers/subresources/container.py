@@ -18,7 +18,7 @@ async def find_pod(request: Request, endpoint: Endpoint) -> Object:
     return endpoint.decode_entry(entry)
 
 
-def choose_container(pod: Object, asked: str) -> str:
+def choose_container(pod: Object, requested: str) -> str:
     """Return the requested container's name, or the pod's only container. Raises upstream's 400 if it is unknown or
     ambiguous.
     """
@@ -26,10 +26,10 @@ def choose_container(pod: Object, asked: str) -> str:
     spec = pod["spec"]
     containers = [c["name"] for c in spec.get("containers") or ()]
     names = [c["name"] for field in _CONTAINER_FIELDS for c in spec.get(field) or ()]
-    if asked:
-        if asked not in names:
-            raise errors.bad_request(f"container {asked} is not valid for pod {name}")
-        return asked
+    if requested:
+        if requested not in names:
+            raise errors.bad_request(f"container {requested} is not valid for pod {name}")
+        return requested
     if len(containers) == 1:
         return containers[0]
     if not containers:
@@ -42,13 +42,13 @@ def node_of(pod: Object, context: Context) -> Object:
     name = pod["spec"].get("nodeName")
     if not name:
         raise errors.bad_request(f"pod {pod['metadata']['name']} does not have a host assigned")
-    return find_node(name, context, asked="pods")
+    return find_node(name, context, reported_as="pods")
 
 
-def find_node(name: str, context: Context, asked: str = "nodes") -> Object:
-    """Return a Node from the cache. If it is missing, raise a 404 that names the resource ``asked``, as upstream does."""
+def find_node(name: str, context: Context, reported_as: str = "nodes") -> Object:
+    """Return a Node from the cache. As upstream, the 404 for a missing one names the resource ``reported_as``."""
     endpoint = context.endpoint("", "nodes")
     entry = endpoint.cache.get(name)
     if entry is None:
-        raise context.endpoint("", asked).not_found(name)
+        raise context.endpoint("", reported_as).not_found(name)
     return endpoint.decode_entry(entry)

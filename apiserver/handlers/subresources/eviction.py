@@ -30,21 +30,21 @@ _ADMITTED = Chain([])
 
 async def create(request: Request, endpoint: Endpoint, context: Context) -> Response:
     info = request.info
-    given = decode.options(request)
-    eviction = await decode.read(request, endpoint.resource, given.validation, kind=_KIND)
+    write_options = decode.options(request)
+    eviction = await decode.read(request, endpoint.resource, write_options.validation, kind=_KIND)
     name = (eviction.get("metadata") or {}).get("name") or info.name
     if name != info.name:
         raise errors.bad_request("name in URL does not match name in Eviction object")
     check_options(eviction.get("deleteOptions") or {})
     dry_run = decode.dry_run(request, eviction.get("deleteOptions") or {})
-    given = given._replace(dry_run=dry_run)
-    await admit_created(request, endpoint, context, "eviction", name, eviction, given)
+    write_options = write_options._replace(dry_run=dry_run)
+    await admit_created(request, endpoint, context, "eviction", name, eviction, write_options)
     options: Object = eviction.get("deleteOptions") or {}
     pod = await find_pod(request, endpoint)
     if not _ignores_budgets(pod):
         budget = _budget_of(pod, context)
-        if budget is not None and not _unhealthy_may_go(pod, budget):
-            await _spend(context, budget, info.namespace, name, dry_run=dry_run)
+        if budget is not None and not _may_evict_unhealthy(pod, budget):
+            await _charge_budget(context, budget, info.namespace, name, dry_run=dry_run)
             # The budget was charged for this pod, not for a later one with the same name.
             options.setdefault("preconditions", {}).setdefault("uid", pod["metadata"]["uid"])
     if not dry_run:
@@ -55,7 +55,9 @@ async def create(request: Request, endpoint: Endpoint, context: Context) -> Resp
 
 
 async def _mark_disrupted(endpoint: Endpoint, pod: Object, options: Object) -> None:
-    """Set the pod's DisruptionTarget condition if it meets the preconditions in ``options``, and move those past this write."""
+    """Set the pod's DisruptionTarget condition if it meets the preconditions in ``options``. A resourceVersion
+    precondition is then advanced to that of this write.
+    """
     preconditions = options.get("preconditions") or {}
 
     async def modify(current: Object) -> Object:
@@ -79,18 +81,18 @@ def _ignores_budgets(pod: Object) -> bool:
 def _budget_of(pod: Object, context: Context) -> Object | None:
     budgets = context.endpoint("policy", "poddisruptionbudgets")
     labels = meta.labels(pod)
-    found = []
+    matching = []
     for entry in budgets.cache.entries(f"{meta.namespace(pod)}/"):
         budget = budgets.decode_entry(entry)
         if from_label_selector(budget.get("spec", {}).get("selector")).matches(labels):
-            found.append(budget)
-    if len(found) > 1:
+            matching.append(budget)
+    if len(matching) > 1:
         text = "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support."
         raise errors.internal(text)
-    return found[0] if found else None
+    return matching[0] if matching else None
 
 
-def _unhealthy_may_go(pod: Object, budget: Object) -> bool:
+def _may_evict_unhealthy(pod: Object, budget: Object) -> bool:
     """Return whether an unready pod may be evicted without charging the budget, under its
     ``unhealthyPodEvictionPolicy``.
     """
@@ -102,7 +104,7 @@ def _unhealthy_may_go(pod: Object, budget: Object) -> bool:
     return status.get("currentHealthy", 0) >= status.get("desiredHealthy", 0) > 0
 
 
-async def _spend(context: Context, budget: Object, namespace: str, pod: str, *, dry_run: bool) -> None:
+async def _charge_budget(context: Context, budget: Object, namespace: str, pod: str, *, dry_run: bool) -> None:
     """Charge one disruption to the budget. Raises 429 if none is allowed."""
     endpoint = context.endpoint("policy", "poddisruptionbudgets")
     name = budget["metadata"]["name"]
@@ -110,7 +112,7 @@ async def _spend(context: Context, budget: Object, namespace: str, pod: str, *, 
     async def modify(current: Object) -> Object:
         new = copy_of(current)
         status = new.setdefault("status", {})
-        _require_room(endpoint, new, name)
+        _check_budget(endpoint, new, name)
         status["disruptionsAllowed"] = status.get("disruptionsAllowed", 0) - 1
         status.setdefault("disruptedPods", {})[pod] = meta.now_rfc3339()
         return new
@@ -118,11 +120,11 @@ async def _spend(context: Context, budget: Object, namespace: str, pod: str, *, 
     await commit.update(endpoint, endpoint.key(namespace, name), name, modify, dry_run=dry_run)
 
 
-def _require_room(endpoint: Endpoint, budget: Object, name: str) -> None:
+def _check_budget(endpoint: Endpoint, budget: Object, name: str) -> None:
     status = budget.get("status") or {}
     if status.get("observedGeneration", 0) < budget["metadata"].get("generation", 0):
         why = f"The disruption budget {name} is still being processed by the server."
-        raise _too_many(why, _RETRY_SECONDS)
+        raise _blocked_error(why, _RETRY_SECONDS)
     allowed = status.get("disruptionsAllowed", 0)
     if allowed < 0:
         raise errors.forbidden(endpoint.resource, name, "pdb disruptions allowed is negative")
@@ -131,12 +133,12 @@ def _require_room(endpoint: Endpoint, budget: Object, name: str) -> None:
             endpoint.resource, name, "DisruptedPods map too big - too many evictions not confirmed by PDB controller"
         )
     if allowed == 0:
-        wanted = status.get("desiredHealthy", 0)
+        desired = status.get("desiredHealthy", 0)
         healthy = status.get("currentHealthy", 0)
-        raise _too_many(f"The disruption budget {name} needs {wanted} healthy pods and has {healthy} currently")
+        raise _blocked_error(f"The disruption budget {name} needs {desired} healthy pods and has {healthy} currently")
 
 
-def _too_many(why: str, retry_seconds: int = 0) -> StatusError:
+def _blocked_error(why: str, retry_seconds: int = 0) -> StatusError:
     """Build the 429 for a blocked eviction. With ``retry_seconds``, client-go retries inside the call, which delays
     ``kubectl drain --timeout``.
     """

@@ -14,9 +14,9 @@ from urllib.parse import urlsplit, urlunsplit
 _ATTRIBUTES = {
     "a": "href", "applet": "codebase", "area": "href", "audio": "src", "base": "href", "blockquote": "cite",
     "body": "background", "button": "formaction", "command": "icon", "del": "cite", "embed": "src", "form": "action",
-    "frame": "longdesc src", "head": "profile", "html": "manifest", "iframe": "longdesc src", "img": "longdesc src usemap",
-    "input": "src usemap formaction", "ins": "cite", "link": "href", "object": "classid codebase data usemap", "q": "cite",
-    "script": "src", "source": "src", "video": "poster src",
+    "frame": "longdesc src", "head": "profile", "html": "manifest", "iframe": "longdesc src",
+    "img": "longdesc src usemap", "input": "src usemap formaction", "ins": "cite", "link": "href",
+    "object": "classid codebase data usemap", "q": "cite", "script": "src", "source": "src", "video": "poster src",
 }  # fmt: skip
 #: Raw-text elements, each with the pattern that ends it.
 _RAW_END = {
@@ -27,7 +27,7 @@ _COMMENT_END = re.compile("-->")
 #: How much of such an end tag may be at the end of one chunk, with the rest in the next.
 _LONGEST_END = len("</plaintext") - 1
 #: Text at the end of a chunk that may turn out to start a tag or comment.
-_BEGINNING = re.compile(r"<(!-?)?\Z")
+_PARTIAL_OPENING = re.compile(r"<(!-?)?\Z")
 #: Longer tags, such as an image with a data URL, are not rewritten.
 MAX_TAG = 64 * 1024
 _NAME = re.compile(r"<([a-zA-Z][^\s/>]*)")
@@ -73,62 +73,64 @@ class Rewriter:
 
     def __init__(self, change: Callable[[str], str]) -> None:
         self._change = change
-        self._held = ""
+        self._pending = ""
         #: The pattern that ends the comment or raw-text element in which the next chunk starts.
-        self._until: re.Pattern[str] | None = None
+        self._end_pattern: re.Pattern[str] | None = None
 
     def feed(self, data: bytes, *, last: bool = False) -> bytes:
-        text = self._held + data.decode("latin-1")
+        """Rewrite the next chunk and return the output that is complete. ``last`` also flushes the buffer."""
+        text = self._pending + data.decode("latin-1")
         parts: list[str] = []
-        done = 0
-        at = 0
-        while (found := self._markup(text, at)) >= 0:
-            at = found
-            if text.startswith("<!--", at):
-                self._until = _COMMENT_END
-                at = at + 4
+        copied_to = 0
+        position = 0
+        while (markup_start := self._next_markup(text, position)) >= 0:
+            position = markup_start
+            if text.startswith("<!--", position):
+                self._end_pattern = _COMMENT_END
+                position += len("<!--")
                 continue
-            tag = _NAME.match(text, at)
+            tag = _NAME.match(text, position)
             if tag is None:
-                if not last and _BEGINNING.match(text, at):
+                if not last and _PARTIAL_OPENING.match(text, position):
                     break
-                at += 1
+                position += 1
                 continue
             edits, end = self._attributes(text, tag)
             close = _TAG_END.match(text, end)
-            if close is None and not last and len(text) - at < MAX_TAG:
+            if close is None and not last and len(text) - position < MAX_TAG:
                 break
             for start, stop, new in edits:
-                parts += (text[done:start], new)
-                done = stop
+                parts += (text[copied_to:start], new)
+                copied_to = stop
             # Skip malformed markup, as browsers do.
-            at = close.end() if close is not None else max(end, at + 1)
+            position = close.end() if close is not None else max(end, position + 1)
             if close is not None:
-                self._until = _RAW_END.get(tag[1].lower())
+                self._end_pattern = _RAW_END.get(tag[1].lower())
         else:
-            at = len(text) if self._until is None or last else max(at, len(text) - _LONGEST_END)
+            position = len(text) if self._end_pattern is None or last else max(position, len(text) - _LONGEST_END)
         if last:
-            at = len(text)
-        self._held = text[at:]
-        return "".join((*parts, text[done:at])).encode("latin-1", "xmlcharrefreplace")
+            position = len(text)
+        self._pending = text[position:]
+        return "".join((*parts, text[copied_to:position])).encode("latin-1", "xmlcharrefreplace")
 
-    def _markup(self, text: str, at: int) -> int:
+    def _next_markup(self, text: str, position: int) -> int:
         """Return the offset of the next tag or comment, or a negative number if this chunk has none."""
-        if self._until is not None:
-            end = self._until.search(text, at)
+        if self._end_pattern is not None:
+            end = self._end_pattern.search(text, position)
             if end is None:
                 return -1
-            self._until, at = None, end.end()
-        return text.find("<", at)
+            self._end_pattern = None
+            position = end.end()
+        return text.find("<", position)
 
     def _attributes(self, text: str, tag: re.Match[str]) -> tuple[list[tuple[int, int, str]], int]:
         """Return a tag's edits as (start, end, replacement), and the offset at which its attributes end."""
-        wanted = _ATTRIBUTES.get(tag[1].lower(), "").split()
+        url_attributes = _ATTRIBUTES.get(tag[1].lower(), "").split()
         edits = []
         end = tag.end()
         while (attribute := _ATTRIBUTE.match(text, end)) is not None and attribute.end() > end:
             end = attribute.end()
-            if attribute[1].lower() in wanted and attribute.lastindex and attribute.lastindex > 1:
+            if attribute[1].lower() in url_attributes and attribute.lastindex and attribute.lastindex > 1:
                 group = attribute.lastindex
                 old = html.unescape(attribute[group])
                 new = self._change(old)

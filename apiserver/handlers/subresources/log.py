@@ -28,41 +28,40 @@ async def get(request: Request, endpoint: Endpoint, context: Context) -> Respons
     target = "/containerLogs/" + "/".join(map(quote, (request.info.namespace, request.info.name, container)))
     if options:
         target += "?" + urlencode(options)
-    answer = await context.kubelets.request(node_of(pod, context), "GET", target)
-    await raise_for_status(answer)
+    response = await context.kubelets.request(node_of(pod, context), "GET", target)
+    await raise_for_status(response)
     connection = request.scope.get("connection")
     if connection is not None:
-        connection.on_lost(answer.close)
-    return sockets.log(request, answer.body()) if as_socket else Stream(answer.body(), content_type=_TEXT)
+        connection.on_lost(response.close)
+    return sockets.log(request, response.body()) if as_socket else Stream(response.body(), content_type=_TEXT)
 
 
 def _kubelet_query(request: Request, query: PodLogOptions) -> dict[str, str]:
     """Validate ``PodLogOptions`` and convert them to the kubelet's query. Raises 422 for invalid values."""
-    found = []
+    field_errors = []
     options = {name: "true" for name in ("follow", "previous", "timestamps") if getattr(query, name)}
-    for name, number, least in (
+    for name, number, minimum in (
         ("tailLines", query.tail_lines, 0),
         ("limitBytes", query.limit_bytes, 1),
         ("sinceSeconds", query.since_seconds, 1),
     ):
         if number is None:
             continue
-        is_refused_below = name == "sinceSeconds" and query.since_time
-        if number < least and not is_refused_below:
-            found.append(
-                errors.invalid_value(name, number, f"must be greater than {'or equal to ' if not least else ''}0")
-            )
+        conflicts_with_since_time = name == "sinceSeconds" and query.since_time
+        if number < minimum and not conflicts_with_since_time:
+            detail = "must be greater than 0" if minimum else "must be greater than or equal to 0"
+            field_errors.append(errors.invalid_value(name, number, detail))
         options[name] = str(number)
     if query.since_time:
         if "sinceSeconds" in options:
             text = "at most one of `sinceTime` or `sinceSeconds` may be specified"
-            found.append(errors.forbidden_field("[]", text))  # how upstream prints an empty path
+            field_errors.append(errors.forbidden_field("[]", text))  # how upstream prints an empty path
         options["sinceTime"] = query.since_time
     stream = query.stream
     if stream:
         if stream not in ("All", "Stdout", "Stderr"):
-            found.append(errors.not_supported("stream", stream, ["All", "Stderr", "Stdout"]))
+            field_errors.append(errors.not_supported("stream", stream, ["All", "Stderr", "Stdout"]))
         options["stream"] = stream
-    if found:
-        raise errors.invalid(_OPTIONS, request.info.name, found)
+    if field_errors:
+        raise errors.invalid(_OPTIONS, request.info.name, field_errors)
     return options

@@ -12,12 +12,12 @@ from minik8s.apiserver.handlers.subresources.links import Links, Rewriter
 from minik8s.componentbase.net.httpstream import StreamedResponse
 
 #: Small chunks are gathered up to this size before rewriting, so that they cost no more than large ones.
-_PIECE = 64 * 1024
+_CHUNK_SIZE = 64 * 1024
 #: A compressed page that exceeds either size is passed on without rewriting.
 MAX_PACKED = 256 * 1024
 MAX_UNPACKED = 4 << 20
 #: zlib's ``wbits`` for each HTTP content encoding.
-_WINDOWS = {"gzip": 31, "deflate": -15}
+_WBITS = {"gzip": 31, "deflate": -15}
 Page = tuple[AsyncIterator[bytes], int | None]
 
 
@@ -29,29 +29,29 @@ async def changed(answer: StreamedResponse, links: Links) -> Page:
     encoding = answer.headers.get("content-encoding", "").lower()
     body = answer.body()
     if encoding in ("", "identity"):
-        first = await _take(body, _PIECE)
-        if len(first) < _PIECE:
-            whole = links.rewriter().feed(first, last=True)
-            return _chain(whole, body), answer.length if not first else len(whole)
+        first = await _read_at_least(body, _CHUNK_SIZE)
+        if len(first) < _CHUNK_SIZE:
+            page = links.rewriter().feed(first, last=True)
+            return _chain(page, body), answer.length if not first else len(page)
         return _rewritten(first, body, links.rewriter()), None
-    if encoding not in _WINDOWS:
+    if encoding not in _WBITS:
         return body, answer.length
-    packed = await _take(body, MAX_PACKED)
-    if len(packed) < MAX_PACKED:
-        again = await _repacked(packed, _WINDOWS[encoding], links.rewriter())
-        if again is not None:
-            return _chain(again, body), len(again)
-    return _chain(packed, body), answer.length
+    compressed = await _read_at_least(body, MAX_PACKED)
+    if len(compressed) < MAX_PACKED:
+        recompressed = await _rewrite_compressed(compressed, _WBITS[encoding], links.rewriter())
+        if recompressed is not None:
+            return _chain(recompressed, body), len(recompressed)
+    return _chain(compressed, body), answer.length
 
 
-async def _take(body: AsyncIterator[bytes], size: int) -> bytes:
+async def _read_at_least(body: AsyncIterator[bytes], size: int) -> bytes:
     """Read at least ``size`` bytes from the body, or fewer if it ends."""
-    taken = bytearray()
+    buffer = bytearray()
     async for chunk in body:
-        taken += chunk
-        if len(taken) >= size:
+        buffer += chunk
+        if len(buffer) >= size:
             break
-    return bytes(taken)
+    return bytes(buffer)
 
 
 async def _chain(first: bytes, rest: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
@@ -65,25 +65,25 @@ async def _rewritten(first: bytes, rest: AsyncIterator[bytes], rewriter: Rewrite
     data = first
     while data:
         yield rewriter.feed(data)
-        data = await _take(rest, _PIECE)
+        data = await _read_at_least(rest, _CHUNK_SIZE)
     yield rewriter.feed(b"", last=True)
 
 
-async def _repacked(packed: bytes, window: int, rewriter: Rewriter) -> bytes | None:
+async def _rewrite_compressed(compressed: bytes, window: int, rewriter: Rewriter) -> bytes | None:
     """Decompress, rewrite and recompress a page; return None if it is corrupt or too large."""
-    unpacker = zlib.decompressobj(window)
-    packer = zlib.compressobj(wbits=window)
+    decompressor = zlib.decompressobj(window)
+    compressor = zlib.compressobj(wbits=window)
     out = bytearray()
     size = 0
     try:
-        while not unpacker.eof:
-            plain = unpacker.decompress(packed, _PIECE)
-            packed = unpacker.unconsumed_tail
+        while not decompressor.eof:
+            plain = decompressor.decompress(compressed, _CHUNK_SIZE)
+            compressed = decompressor.unconsumed_tail
             size += len(plain)
-            if size > MAX_UNPACKED or not (plain or unpacker.eof):
+            if size > MAX_UNPACKED or not (plain or decompressor.eof):
                 return None
-            out += packer.compress(rewriter.feed(plain))
+            out += compressor.compress(rewriter.feed(plain))
             await asyncio.sleep(0)  # let other requests run
     except zlib.error:
         return None
-    return bytes(out + packer.compress(rewriter.feed(b"", last=True)) + packer.flush())
+    return bytes(out + compressor.compress(rewriter.feed(b"", last=True)) + compressor.flush())

@@ -26,21 +26,22 @@ from minik8s.componentbase.net import httpstream
 from minik8s.componentbase.net.httpstream import HttpError, Location, StreamedResponse
 from minik8s.componentbase.world import current_world
 
+_MAX_PORT = 65535
 #: Hop-by-hop and credential headers, which are never forwarded.
-_HOP = frozenset((
+_HOP_BY_HOP = frozenset((
     "connection", "keep-alive", "proxy-connection", "proxy-authenticate", "proxy-authorization", "te", "trailer",
     "transfer-encoding", "upgrade", "expect",
 ))  # fmt: skip
 _CREDENTIALS = ("authorization", "impersonate-")
 _FORWARDED = ("x-forwarded-for", "x-forwarded-uri")
 #: Response headers that are dropped: uvicorn sets the date, and the backend must not set the CORS policy.
-_NOT_RETURNED = _HOP | {
+_NOT_RETURNED = _HOP_BY_HOP | {
     "date", "access-control-allow-credentials", "access-control-allow-headers", "access-control-allow-methods",
     "access-control-allow-origin",
 }  # fmt: skip
 #: Characters that need no escaping in a path.
 SAFE = "/~!$&'()*+,;=:@"
-_PORTS = {"": 80, "http": 80, "https": 443}
+_DEFAULT_PORTS = {"": 80, "http": 80, "https": 443}
 
 
 async def node(request: Request, endpoint: Endpoint, context: Context) -> Response | Stream | None:
@@ -49,21 +50,20 @@ async def node(request: Request, endpoint: Endpoint, context: Context) -> Respon
     kubelet = context.kubelets.location(find_node(name, context))
     if not port or port == str(kubelet.port):
         return await _forward(request, endpoint, context, kubelet)
-    return await _forward(request, endpoint, context, _location(scheme, _allowed(kubelet.host), port))
+    return await _forward(request, endpoint, context, _location(scheme, _check_host(kubelet.host), port))
 
 
 async def pod(request: Request, endpoint: Endpoint, context: Context) -> Response | Stream | None:
     scheme, name, port = split_name(request.info.name, "pod")
     await endpoint.cacher.consistent()
-    found = _lookup(endpoint, request.info.namespace, name)
-    if found is None:
+    target_pod = _lookup(endpoint, request.info.namespace, name)
+    if target_pod is None:
         raise endpoint.not_found(name)
     if not port:
-        ports = [c["ports"][0]["containerPort"] for c in found["spec"].get("containers") or () if c.get("ports")]
+        ports = [c["ports"][0]["containerPort"] for c in target_pod["spec"].get("containers") or () if c.get("ports")]
         port = str(ports[0]) if ports else ""
-    return await _forward(
-        request, endpoint, context, _location(scheme, _allowed(_pod_ips(found)[0], found, context), port)
-    )
+    host = _check_host(_pod_ips(target_pod)[0], target_pod, context)
+    return await _forward(request, endpoint, context, _location(scheme, host, port))
 
 
 async def service(request: Request, endpoint: Endpoint, context: Context) -> Response | Stream | None:
@@ -72,28 +72,23 @@ async def service(request: Request, endpoint: Endpoint, context: Context) -> Res
     scheme, name, port = split_name(request.info.name, "service")
     await endpoint.cacher.consistent()
     if port.isdigit():
-        found = _lookup(endpoint, namespace, name)
-        if found is None:
-            raise endpoint.not_found(name)
-        names = [p.get("name", "") for p in found["spec"].get("ports") or () if p["port"] == int(port)]
-        if not names:
-            text = f"no service port {int(port)} found for service {errors.quote(name)}"
-            raise errors.service_unavailable(text)
-        port = names[0]
-    endpoints = context.endpoint("", "endpoints")
-    found = _lookup(endpoints, namespace, name)
-    if found is None:
+        port = _service_port_name(endpoint, namespace, name, port)
+    endpoints = _lookup(context.endpoint("", "endpoints"), namespace, name)
+    if endpoints is None:
         raise endpoint.not_found(name)  # names the requested resource, as upstream
-    subsets = found.get("subsets") or []
+    subsets = endpoints.get("subsets") or []
     if not subsets:
         raise errors.service_unavailable(f"no endpoints available for service {errors.quote(name)}")
+
     for subset in current_world().random.sample(subsets, len(subsets)):
-        number = next((p["port"] for p in subset.get("ports") or () if p.get("name", "") == port), None)
+        number = next((entry["port"] for entry in subset.get("ports") or () if entry.get("name", "") == port), None)
+        if number is None:
+            continue
         addresses = subset.get("addresses") or []
-        for address in current_world().random.sample(addresses, len(addresses)) if number is not None else ():
-            backing = _pod_behind(address, namespace, context)
-            if backing is not None:
-                host = _allowed(address["ip"], backing, context)
+        for address in current_world().random.sample(addresses, len(addresses)):
+            backend_pod = _pod_behind(address, namespace, context)
+            if backend_pod is not None:
+                host = _check_host(address["ip"], backend_pod, context)
                 return await _forward(request, endpoint, context, _location(scheme, host, str(number)))
     raise errors.service_unavailable(f"no endpoints available for service {errors.quote(request.info.name)}")
 
@@ -103,15 +98,29 @@ async def service(request: Request, endpoint: Endpoint, context: Context) -> Res
 
 def split_name(text: str, what: str) -> tuple[str, str, str]:
     """Split ``[scheme:]name[:port]`` into its parts, which are empty if omitted. Raises 400 if it is invalid."""
-    parts = text.split(":")
-    scheme, name, port = {1: ("", *parts, ""), 2: ("", *parts), 3: tuple(parts)}.get(len(parts), ("", "", ""))
-    if not name or scheme not in _PORTS:
-        raise errors.bad_request(f"invalid {what} request {errors.quote(text)}")
-    return scheme, name, port
+    match text.split(":"):
+        case [name] if name:
+            return "", name, ""
+        case [name, port] if name:
+            return "", name, port
+        case [scheme, name, port] if name and scheme in _DEFAULT_PORTS:
+            return scheme, name, port
+    raise errors.bad_request(f"invalid {what} request {errors.quote(text)}")
+
+
+def _service_port_name(services: Endpoint, namespace: str, name: str, number: str) -> str:
+    """Return the name of a Service's port, by which its Endpoints list it."""
+    target_service = _lookup(services, namespace, name)
+    if target_service is None:
+        raise services.not_found(name)
+    for port in target_service["spec"].get("ports") or ():
+        if port["port"] == int(number):
+            return str(port.get("name", ""))
+    raise errors.service_unavailable(f"no service port {int(number)} found for service {errors.quote(name)}")
 
 
 def _location(scheme: str, host: str, port: str) -> Location:
-    if port and not (port.isdigit() and int(port) < 65536):
+    if port and not (port.isdigit() and int(port) <= _MAX_PORT):
         # Upstream reports this when it dials.
         text = f"error trying to reach service: dial tcp: lookup tcp/{port}: unknown port"
         raise errors.service_unavailable(text)
@@ -120,10 +129,10 @@ def _location(scheme: str, host: str, port: str) -> Location:
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # as upstream: encrypt, but do not verify the server
         tls.check_hostname = False
         tls.verify_mode = ssl.CERT_NONE
-    return Location(host, int(port) if port else _PORTS[scheme], tls)
+    return Location(host, int(port) if port else _DEFAULT_PORTS[scheme], tls)
 
 
-def _allowed(host: str, pod: Object | None = None, context: Context | None = None) -> str:
+def _check_host(host: str, pod: Object | None = None, context: Context | None = None) -> str:
     """Return the host if it may be proxied to. Raises 400 for loopback and similar addresses, which a pod's status
     could name.
 
@@ -135,8 +144,8 @@ def _allowed(host: str, pod: Object | None = None, context: Context | None = Non
         raise errors.bad_request("address not allowed") from None
     address = getattr(address, "ipv4_mapped", None) or address  # ::ffff:127.0.0.1 connects to 127.0.0.1
     if pod is not None and context is not None and address.is_loopback and pod["spec"].get("nodeName"):
-        home = find_node(pod["spec"]["nodeName"], context)
-        if context.kubelets.location(home).host == host:
+        pod_node = find_node(pod["spec"]["nodeName"], context)
+        if context.kubelets.location(pod_node).host == host:
             return host
     if address.is_loopback or address.is_link_local or address.is_multicast or address.is_unspecified:
         raise errors.bad_request("address not allowed")
@@ -145,15 +154,15 @@ def _allowed(host: str, pod: Object | None = None, context: Context | None = Non
 
 def _pod_ips(pod: Object) -> list[str]:
     """Return the pod's IP addresses, one per family, the primary first."""
-    return [str(found.get("ip") or "") for found in (pod.get("status") or {}).get("podIPs") or [{}]]
+    return [str(entry.get("ip") or "") for entry in (pod.get("status") or {}).get("podIPs") or [{}]]
 
 
 def _pod_behind(address: Object, namespace: str, context: Context) -> Object | None:
     reference = address.get("targetRef") or {}
     if reference.get("namespace") != namespace:
         return None
-    found = _lookup(context.endpoint("", "pods"), namespace, reference.get("name", ""))
-    return found if found is not None and address["ip"] in _pod_ips(found) else None
+    target_pod = _lookup(context.endpoint("", "pods"), namespace, reference.get("name", ""))
+    return target_pod if target_pod is not None and address["ip"] in _pod_ips(target_pod) else None
 
 
 def _lookup(endpoint: Endpoint, namespace: str, name: str) -> Object | None:
@@ -194,28 +203,31 @@ def _target(info: RequestInfo) -> tuple[str, str]:
 
 
 def headers_for(request: Request, uri: str) -> list[tuple[str, str]]:
-    named = {word.strip().lower() for word in request.header(b"connection").split(",")}
-    kept: list[tuple[str, str]] = []
+    """Return the headers to send to the backend: the client's, without hop-by-hop headers and credentials."""
+    connection_headers = {word.strip().lower() for word in request.header(b"connection").split(",")}
+    forwarded: list[tuple[str, str]] = []
     for raw, value in request.scope["headers"]:
         name = raw.decode("latin-1")
-        if name in _HOP or name.startswith(_CREDENTIALS) or name in _FORWARDED:
+        if name in _HOP_BY_HOP or name.startswith(_CREDENTIALS) or name in _FORWARDED:
             continue
-        if name in named and name != "content-length":  # without its length a body would be read as the next request
+        if (
+            name in connection_headers and name != "content-length"
+        ):  # without its length a body would be read as the next request
             continue
         text = value.decode("latin-1")
-        kept.append((name, without_token(text) if name == "sec-websocket-protocol" else text))
+        forwarded.append((name, without_token(text) if name == "sec-websocket-protocol" else text))
     client = request.scope.get("client")
-    before = request.header(b"x-forwarded-for")
+    forwarded_for = request.header(b"x-forwarded-for")
     if client:
-        kept.append(("X-Forwarded-For", f"{before}, {client[0]}" if before else client[0]))
-    kept.append(("X-Forwarded-Uri", quote(uri, safe=SAFE)))
+        forwarded.append(("X-Forwarded-For", f"{forwarded_for}, {client[0]}" if forwarded_for else client[0]))
+    forwarded.append(("X-Forwarded-Uri", quote(uri, safe=SAFE)))
     if upgrading(request):
-        kept += [("Connection", "Upgrade"), ("Upgrade", request.header(b"upgrade"))]
+        forwarded += [("Connection", "Upgrade"), ("Upgrade", request.header(b"upgrade"))]
     else:
-        kept.append(("Connection", "close"))
+        forwarded.append(("Connection", "close"))
         if request.header(b"transfer-encoding"):
-            kept.append(("Transfer-Encoding", "chunked"))
-    return kept
+            forwarded.append(("Transfer-Encoding", "chunked"))
+    return forwarded
 
 
 async def _exchange(
@@ -224,21 +236,24 @@ async def _exchange(
     upgrade = upgrading(request)
     links = Links(prefix, location.authority, request.header(b"host"))
     try:
-        answer = await httpstream.send(location, request.method, target, headers, b"" if upgrade else body_of(request))
-        if not upgrade or answer.status >= 400:
-            return await passed(request, answer, links)
+        response = await httpstream.send(
+            location, request.method, target, headers, b"" if upgrade else body_of(request)
+        )
+        if not upgrade or response.status >= 400:
+            return await passed(request, response, links)
     except HttpError as error:
         if upgrade:
             raise StatusError(500, "", f"error dialing backend: {error}", {}) from None
         raise errors.service_unavailable(f"error trying to reach service: {error}") from None
-    if answer.status != 101:
-        answer.close()
-        raise StatusError(500, "", f"invalid upgrade response: status code {answer.status}", {})
-    await httpstream.splice(answer, *request.scope["connection"].take_over())
+    if response.status != 101:
+        response.close()
+        raise StatusError(500, "", f"invalid upgrade response: status code {response.status}", {})
+    await httpstream.splice(response, *request.scope["connection"].take_over())
     return None
 
 
 async def passed(request: Request, answer: StreamedResponse, links: Links) -> "ProxiedResponse":
+    """Wrap a backend's response for the client, rewriting the links of an HTML page."""
     if answer.status == 101:
         answer.close()
         raise HttpError("unexpected 101 Switching Protocols")
@@ -247,10 +262,8 @@ async def passed(request: Request, answer: StreamedResponse, links: Links) -> "P
         connection.on_lost(answer.close)
     body: AsyncIterator[bytes] = answer.body()
     length = answer.length
-    if (
-        answer.headers.get("content-type", "").partition(";")[0].strip() == "text/html"
-        and "location" not in answer.headers
-    ):
+    media_type = answer.headers.get("content-type", "").partition(";")[0].strip()
+    if media_type == "text/html" and "location" not in answer.headers:
         body, length = await pages.changed(answer, links)
     return ProxiedResponse(answer, links, body, length)
 
@@ -275,8 +288,8 @@ class ProxiedResponse(Stream):
     """A backend's response, streamed to the client. ``length`` is its size in bytes, if known."""
 
     def __init__(self, answer: StreamedResponse, links: Links, body: AsyncIterator[bytes], length: int | None) -> None:
-        named = {word.strip().lower() for word in answer.headers.get("connection", "").split(",")}
-        headers = [(k, v) for k, v in answer.listed if k not in _NOT_RETURNED and k not in named]
+        connection_headers = {word.strip().lower() for word in answer.headers.get("connection", "").split(",")}
+        headers = [(k, v) for k, v in answer.listed if k not in _NOT_RETURNED and k not in connection_headers]
         headers = [(k, links.url(v) if k == "location" else v) for k, v in headers]
         if length is not None:
             headers.append(("content-length", str(length)))

@@ -27,7 +27,7 @@ from minik8s.apiserver.response import Response, json_response
 _SCALE = ("autoscaling", "v1", "Scale")
 _RESOURCE = Resource(*_SCALE, "scales", "scale", namespaced=True)
 #: Computes the new Scale, with its ``managedFields``, from the current one.
-Wanted = Callable[[Object], Object]
+ChangeScale = Callable[[Object], Object]
 
 
 def _schema() -> Schema:
@@ -37,7 +37,7 @@ def _schema() -> Schema:
 
 
 @cache
-def _fields() -> FieldManager:
+def _field_manager() -> FieldManager:
     group, version, kind = _SCALE
     return FieldManager(_schema(), group, version, kind, subresource="scale")
 
@@ -57,11 +57,11 @@ async def update(request: Request, endpoint: Endpoint, context: Context) -> Resp
     sent.setdefault("metadata", {})
     check_name(sent, request.info.name)
 
-    def wanted(current: Object) -> Object:
+    def change_scale(current: Object) -> Object:
         check_uid(endpoint, sent, current)
-        return _fields().update(current, sent, options.manager)
+        return _field_manager().update(current, sent, options.manager)
 
-    return await _write(request, endpoint, context, wanted, options)
+    return await _write(request, endpoint, context, change_scale, options)
 
 
 async def patch(request: Request, endpoint: Endpoint, context: Context) -> Response:
@@ -70,11 +70,11 @@ async def patch(request: Request, endpoint: Endpoint, context: Context) -> Respo
     options = decode.options(request)
     sent = await read_patch(request, _schema(), options)
 
-    def wanted(current: Object) -> Object:
+    def change_scale(current: Object) -> Object:
         patched = sent.patched(request, current, endpoint.resource, _SCALE)
-        return _fields().update(current, patched, options.manager)
+        return _field_manager().update(current, patched, options.manager)
 
-    return await _write(request, endpoint, context, wanted, options)
+    return await _write(request, endpoint, context, change_scale, options)
 
 
 async def _apply(request: Request, endpoint: Endpoint, context: Context) -> Response:
@@ -83,45 +83,49 @@ async def _apply(request: Request, endpoint: Endpoint, context: Context) -> Resp
     options = decode.options(request, applying=True)
     config = await read_configuration(request, options)
 
-    def wanted(current: Object) -> Object:
-        applied = _fields().apply(current, config, options.manager, force=options.force)
+    def change_scale(current: Object) -> Object:
+        applied = _field_manager().apply(current, config, options.manager, force=options.force)
         return decode_object(applied, endpoint.resource, kind=_SCALE).obj
 
-    return await _write(request, endpoint, context, wanted, options)
+    return await _write(request, endpoint, context, change_scale, options)
 
 
 def _validate(resource: Resource, scale: Object, metadata: Object) -> None:
-    """Raise 422 if a built-in kind's Scale is invalid, or 409 if it names another UID than the object's ``metadata``."""
-    if found := validate_scale(scale):
-        raise errors.invalid(_RESOURCE, metadata["name"], found)
+    """Raise 422 if a built-in kind's Scale is invalid, or 409 if its UID is not that in ``metadata``."""
+    if field_errors := validate_scale(scale):
+        raise errors.invalid(_RESOURCE, metadata["name"], field_errors)
     uid = scale["metadata"].get("uid")
     if uid and uid != metadata["uid"]:
         why = f"Precondition failed: UID in precondition: {uid}, UID in object meta: {metadata['uid']}"
         raise errors.conflict(replace(resource, plural=f"{resource.plural}/scale"), metadata["name"], why)
 
 
-async def _write(request: Request, endpoint: Endpoint, context: Context, wanted: Wanted, options: Options) -> Response:
+async def _write(
+    request: Request, endpoint: Endpoint, context: Context, change_scale: ChangeScale, options: Options
+) -> Response:
     info = request.info
     scaling = endpoint.strategy.scaling
     api_version = endpoint.resource.api_version
     versions = scaling._replicas_by_version
-    before = len(request.warnings)
+    warning_count = len(request.warnings)
 
     async def modify(current: Object) -> Object:
-        del request.warnings[before:]  # from an attempt that lost a race
-        owners = current["metadata"].get("managedFields") or []
+        del request.warnings[warning_count:]  # from an attempt that lost a race
+        object_managers = current["metadata"].get("managedFields") or []
         new = copy_of(current)
         metadata = new["metadata"]
         try:
-            shown = scaling.before(current)
-            shown["metadata"]["managedFields"] = to_scale(owners, api_version, scaling.replicas, versions)
-            scale = wanted(shown)
-            scalers = scale["metadata"].get("managedFields") or []
-            left = to_object(owners, scalers, api_version, scaling.replicas, versions)
-            metadata["managedFields"] = left
+            current_scale = scaling.before(current)
+            current_scale["metadata"]["managedFields"] = to_scale(
+                object_managers, api_version, scaling.replicas, versions
+            )
+            scale = change_scale(current_scale)
+            scale_managers = scale["metadata"].get("managedFields") or []
+            managed_fields = to_object(object_managers, scale_managers, api_version, scaling.replicas, versions)
+            metadata["managedFields"] = managed_fields
         except ManagedFieldsError as error:
             raise errors.StatusError(500, "", f"failed to decode managed fields: {error}") from None
-        if not left:
+        if not managed_fields:
             del metadata["managedFields"]
         scaling.write(new, scale)
         if endpoint.resource.definition is None:

@@ -21,9 +21,10 @@ from minik8s.componentbase.net import httpstream
 from minik8s.componentbase.net.httpstream import HttpError
 
 #: The request headers forwarded to the kubelet: those of the upgrade, and no credentials.
-_PASSED = ("connection", "upgrade", "x-stream-protocol-version")
+_FORWARDED_HEADERS = ("connection", "upgrade", "x-stream-protocol-version")
 
 
+_MAX_PORT = 65535
 _PROTOCOL = b"sec-websocket-protocol"
 
 
@@ -41,7 +42,7 @@ async def port_forward(request: Request, endpoint: Endpoint, context: Context) -
     pod = await find_pod(request, endpoint)
     node = node_of(pod, context)
     target = f"/portForward/{quote(request.info.namespace)}/{quote(request.info.name)}"
-    await _join(request, endpoint, context, node, target, ports)
+    await _tunnel(request, endpoint, context, node, target, ports)
 
 
 async def _container_stream(
@@ -54,12 +55,12 @@ async def _container_stream(
         phase = pod["status"]["phase"]
         raise errors.bad_request(f"cannot {action} into a container in a completed pod; current phase is {phase}")
     # The kubelet uses different parameter names.
-    for ours, theirs in (("stdin", "input"), ("stdout", "output"), ("stderr", "error"), ("tty", "tty")):
-        if getattr(options, ours):
-            parameters.append((theirs, "1"))
+    for option, parameter in (("stdin", "input"), ("stdout", "output"), ("stderr", "error"), ("tty", "tty")):
+        if getattr(options, option):
+            parameters.append((parameter, "1"))
     names = (request.info.namespace, request.info.name, container)
     target = f"/{action}/" + "/".join(map(quote, names))
-    await _join(request, endpoint, context, node_of(pod, context), target, parameters)
+    await _tunnel(request, endpoint, context, node_of(pod, context), target, parameters)
 
 
 def _ports(options: PodStreamOptions) -> list[int]:
@@ -70,7 +71,7 @@ def _ports(options: PodStreamOptions) -> list[int]:
         if not (text.isascii() and text.isdigit()):
             raise errors.bad_request(f"{prefix}: invalid syntax")
         digits = text.lstrip("0") or "0"
-        if len(digits) > 5 or int(digits) > 0xFFFF:
+        if len(digits) > len(str(_MAX_PORT)) or int(digits) > _MAX_PORT:
             raise errors.bad_request(f"{prefix}: value out of range")
         ports.append(int(digits))
     return ports
@@ -83,7 +84,20 @@ def _options(request: Request) -> Object:
     return {**streams, "ports": ports, "container": options.container, "command": list(options.command)}
 
 
-async def _join(
+def _upgrade_headers(request: Request) -> list[tuple[str, str]]:
+    """Return the client's headers for the upgrade, without a bearer token among the WebSocket protocols."""
+    headers = []
+    for name, raw_value in request.scope["headers"]:
+        if name.decode() in _FORWARDED_HEADERS or name.startswith(b"sec-websocket-"):
+            value = raw_value.decode("latin-1")
+            if name == _PROTOCOL:
+                value = without_token(value)
+            if value:
+                headers.append((name.decode(), value))
+    return headers
+
+
+async def _tunnel(
     request: Request,
     endpoint: Endpoint,
     context: Context,
@@ -91,25 +105,21 @@ async def _join(
     target: str,
     parameters: list[tuple[str, str]],
 ) -> None:
+    """Admit the connection, send its upgrade to the kubelet, and splice the two connections."""
     await admit_connection(request, endpoint, context, _options(request))
     location = context.kubelets.location(dict(node))
     if "upgrade" not in request.header(b"connection").lower():
         raise errors.bad_request("Upgrade request required")
-    headers = [
-        (name.decode(), without_token(value.decode("latin-1")) if name == _PROTOCOL else value.decode("latin-1"))
-        for name, value in request.scope["headers"]
-        if name.decode() in _PASSED or name.startswith(b"sec-websocket-")
-    ]
-    headers = [(name, value) for name, value in headers if value]
+    headers = _upgrade_headers(request)
     if parameters:
         target += "?" + urlencode(parameters)
     headers.append(("Host", location.authority))
     try:
-        answer = await httpstream.send(location, request.method, target, headers)
+        response = await httpstream.send(location, request.method, target, headers)
     except HttpError as error:
         raise StatusError(500, "", f"error dialing backend: {error}", {}) from None
-    if answer.status != 101:
-        await raise_for_status(answer)
-        answer.close()
-        raise StatusError(500, "", f"invalid upgrade response: status code {answer.status}", {})
-    await httpstream.splice(answer, *request.scope["connection"].take_over())
+    if response.status != 101:
+        await raise_for_status(response)
+        response.close()
+        raise StatusError(500, "", f"invalid upgrade response: status code {response.status}", {})
+    await httpstream.splice(response, *request.scope["connection"].take_over())
