@@ -50,8 +50,8 @@ async def apply_server_side(session: Session, item: Info, options: ApplyOptions)
         raise
     failure = f"failed to migrate {LAST_APPLIED} for Server-Side Apply"
     try:
-        if options.field_manager == "kubectl" and (keeper := _annotation_to_keep(applied)):
-            applied = await send(keeper, fieldManager="kubectl-last-applied")
+        if options.field_manager == "kubectl" and (annotation_only := _annotation_configuration(applied)):
+            applied = await send(annotation_only, fieldManager="kubectl-last-applied")
         failure = "server rejected managed fields migration to Server-Side Apply"
         if patch := _handover(applied, options.field_manager):
             await session.client.json("PATCH", path, body=patch, content_type=JSON_PATCH, params=params)
@@ -64,15 +64,16 @@ async def apply_server_side(session: Session, item: Info, options: ApplyOptions)
 
 
 def _annotation_owners(obj: Object, operation: str) -> set[str]:
-    return {
-        entry["manager"]
-        for entry in obj["metadata"].get("managedFields") or []
-        if entry["operation"] == operation
-        and f"f:{LAST_APPLIED}" in entry.get("fieldsV1", {}).get("f:metadata", {}).get("f:annotations", {})
-    }
+    """Return the managers that own the last-applied annotation through this operation (``Apply`` or ``Update``)."""
+    owners = set()
+    for entry in obj["metadata"].get("managedFields") or []:
+        annotations = entry.get("fieldsV1", {}).get("f:metadata", {}).get("f:annotations", {})
+        if entry["operation"] == operation and f"f:{LAST_APPLIED}" in annotations:
+            owners.add(entry["manager"])
+    return owners
 
 
-def _annotation_to_keep(obj: Object) -> Object | None:
+def _annotation_configuration(obj: Object) -> Object | None:
     """Return a configuration with the last-applied annotation alone, unless an applier owns that already."""
     meta = obj["metadata"]
     text = (meta.get("annotations") or {}).get(LAST_APPLIED)
@@ -88,33 +89,38 @@ def _annotation_to_keep(obj: Object) -> Object | None:
 
 def _handover(obj: Object, manager: str) -> list[Object]:
     """Return the JSON patch that gives the client-side appliers' fields to ``manager``; empty if there are none."""
-    client_side = _annotation_owners(obj, "Update")
-    old: list[Object] = []
-    kept: list[Object] = []
+    client_side_managers = _annotation_owners(obj, "Update")
+    client_side: list[Object] = []
+    remaining: list[Object] = []
     for entry in obj["metadata"].get("managedFields") or []:
-        is_old = entry["manager"] in client_side and entry["operation"] == "Update" and not entry.get("subresource")
-        (old if is_old else kept).append(dict(entry))
-    if not old:
+        if _is_entry_of(entry, client_side_managers, "Update"):
+            client_side.append(dict(entry))
+        else:
+            remaining.append(dict(entry))
+    if not client_side:
         return []
-    heir = next(
-        (e for e in kept if (e["manager"], e["operation"]) == (manager, "Apply") and not e.get("subresource")), None
-    )
-    if heir is None:
-        heir = old.pop(0) | {"manager": manager, "operation": "Apply"}
-        kept.append(heir)
-    for entry in old:
-        if entry["apiVersion"] == heir["apiVersion"]:
-            heir["fieldsV1"] = _union(heir["fieldsV1"], entry["fieldsV1"])
+
+    applier = next((entry for entry in remaining if _is_entry_of(entry, {manager}, "Apply")), None)
+    if applier is None:
+        applier = client_side.pop(0) | {"manager": manager, "operation": "Apply"}
+        remaining.append(applier)
+    for entry in client_side:
+        if entry["apiVersion"] == applier["apiVersion"]:
+            applier["fieldsV1"] = _union(applier["fieldsV1"], entry["fieldsV1"])
     return [
-        {"op": "replace", "path": "/metadata/managedFields", "value": kept},
+        {"op": "replace", "path": "/metadata/managedFields", "value": remaining},
         {"op": "replace", "path": "/metadata/resourceVersion", "value": obj["metadata"]["resourceVersion"]},
     ]
 
 
-def _union(one: Object, other: Object) -> Object:
+def _is_entry_of(entry: Object, managers: set[str], operation: str) -> bool:
+    return entry["manager"] in managers and entry["operation"] == operation and not entry.get("subresource")
+
+
+def _union(first: Object, second: Object) -> Object:
     """Unite two FieldsV1 sets. An empty node is a member itself, which a node with children marks by ``.``."""
-    if not one and not other:
+    if not first and not second:
         return {}
-    one = one or {".": {}}
-    other = other or {".": {}}
-    return one | other | {key: _union(one[key], other[key]) for key in one.keys() & other.keys()}
+    first = first or {".": {}}
+    second = second or {".": {}}
+    return first | second | {key: _union(first[key], second[key]) for key in first.keys() & second.keys()}

@@ -2,48 +2,66 @@
 
 from __future__ import annotations
 
+from operator import attrgetter
 from typing import TYPE_CHECKING
 
 from minik8s.cli.printers import printing
+from minik8s.cli.resource.discovery import ApiResource
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session
 
 if TYPE_CHECKING:
     from minik8s.cli.options.commands import ApiResourcesOptions, ApiVersionsOptions
 
+#: The order of the resources, by ``--sort-by``.
+_SORT_KEYS = {"": attrgetter("group", "plural"), "name": attrgetter("plural"), "kind": attrgetter("kind")}
+
 
 async def api_resources(session: Session, options: ApiResourcesOptions) -> int:
-    # Keep only the preferred version of each resource, which the server lists first.
-    rows = list(
-        {(r.group, r.plural): r for r in reversed(await session.mapper.resources(fresh=not options.cached))}.values()
-    )[::-1]
+    resources = _preferred_versions(await session.mapper.resources(fresh=not options.cached))
     if options.output not in ("", "wide", "name"):
         raise CliError(f"--output {options.output} is not available")
-    if options.sort_by not in ("", "name", "kind"):
+    if options.sort_by not in _SORT_KEYS:
         raise CliError("--sort-by accepts only name or kind")
-    if "namespaced" in options.given:
-        rows = [r for r in rows if r.namespaced == options.namespaced]
-    if "api-group" in options.given:
-        rows = [r for r in rows if r.group == options.api_group]
-    rows = [r for r in rows if {*options.verbs} <= {*r.verbs} and {*options.categories} <= {*r.categories}]
-    rows = sorted(
-        rows,
-        key=lambda r: r.kind if options.sort_by == "kind" else r.plural if options.sort_by else (r.group, r.plural),
-    )
+    resources = [resource for resource in resources if _is_selected(resource, options)]
+    resources.sort(key=_SORT_KEYS[options.sort_by])
+
     if options.output == "name":
-        for row in rows:
-            print(f"{row.plural}.{row.group}" if row.group else row.plural)
+        for resource in resources:
+            print(f"{resource.plural}.{resource.group}" if resource.group else resource.plural)
         return 0
+    is_wide = options.output == "wide"
     header = ["NAME", "SHORTNAMES", "APIVERSION", "NAMESPACED", "KIND"]
-    lines = [[r.plural, ",".join(r.short_names), r.api_version, str(r.namespaced).lower(), r.kind] for r in rows]
-    if options.output == "wide":
+    if is_wide:
         header += ["VERBS", "CATEGORIES"]
-        lines = [[*line, ",".join(r.verbs), ",".join(r.categories)] for line, r in zip(lines, rows, strict=True)]
-    printing.columns(lines, header=None if options.no_headers else header)
+    rows = [_row(resource, is_wide) for resource in resources]
+    printing.columns(rows, header=None if options.no_headers else header)
     return 0
 
 
+def _preferred_versions(resources: list[ApiResource]) -> list[ApiResource]:
+    """Keep only the preferred version of each resource, which the server lists first."""
+    by_name = {(resource.group, resource.plural): resource for resource in reversed(resources)}
+    return list(reversed(by_name.values()))
+
+
+def _is_selected(resource: ApiResource, options: ApiResourcesOptions) -> bool:
+    if "namespaced" in options.given and resource.namespaced != options.namespaced:
+        return False
+    if "api-group" in options.given and resource.group != options.api_group:
+        return False
+    return set(options.verbs) <= set(resource.verbs) and set(options.categories) <= set(resource.categories)
+
+
+def _row(resource: ApiResource, is_wide: bool) -> list[str]:
+    namespaced = str(resource.namespaced).lower()
+    row = [resource.plural, ",".join(resource.short_names), resource.api_version, namespaced, resource.kind]
+    if is_wide:
+        row += [",".join(resource.verbs), ",".join(resource.categories)]
+    return row
+
+
 async def api_versions(session: Session, options: ApiVersionsOptions) -> int:
-    for found in sorted({r.api_version for r in await session.mapper.resources(fresh=True)}):
-        print(found)
+    for api_version in sorted({resource.api_version for resource in await session.mapper.resources(fresh=True)}):
+        print(api_version)
     return 0

@@ -35,43 +35,49 @@ def main(arguments: list[str]) -> int:
 
 
 async def apply(session: Session, options: ApplyOptions) -> int:
-    if options.words:
-        raise UsageError(f"Unexpected args: [{' '.join(options.words)}]")
-    if options.server_side and writer.dry_run(options) == "client":
-        raise CliError("--dry-run=client doesn't work with --server-side (did you mean --dry-run=server instead?)")
+    _check_flags(options)
     if options.server_side and "field-manager" not in options.given:
         options.field_manager = "kubectl"
-    if options.subresource and not options.server_side:
-        raise CliError("--subresource can only be used with --server-side")
-    pruning.check(options)
+    apply_one = apply_server_side if options.server_side else apply_object
     failures = Failures()
     items = builder.filter_by_labels(await builder.from_files(session, options, failures), options.selector)
     if not items and not failures.any:
         raise CliError("no objects passed to apply")
-    looked_through = await pruning.kinds(session, options) if options.prune else []
+    prunable_kinds = await pruning.kinds(session, options) if options.prune else []
     print_at_the_end = printing.output_format(options) not in ("", "name")
+
     applied: list[Object] = []
     for item in items:
         try:
             _require_name(item, options)
             if writer.dry_run(options) == "none":
                 await session.mapper.served(item.resource)
-            obj, done = await (apply_server_side if options.server_side else apply_object)(session, item, options)
+            obj, outcome = await apply_one(session, item, options)
         except (ApiError, CliError) as error:
             failures.add(error, getattr(error, "__notes__", [""])[0])
             continue
-        if done != "created" and obj["metadata"].get("deletionTimestamp"):
+        if outcome != "created" and obj["metadata"].get("deletionTimestamp"):
             print_error(f"Warning: Detected changes to resource {item.name} which is currently being deleted.")
         applied.append(obj)
         if not print_at_the_end:
-            writer.report(options, item.label, done, obj)
+            writer.report(options, item.label, outcome, obj)
     if failures.report():
         return 1
     if print_at_the_end:
         printing.print_with_flags(options, applied, [item.label for item in items], as_list=False, list_metadata={})
     if options.prune:
-        await pruning.prune(session, options, looked_through, applied)
+        await pruning.prune(session, options, prunable_kinds, applied)
     return 0
+
+
+def _check_flags(options: ApplyOptions) -> None:
+    if options.words:
+        raise UsageError(f"Unexpected args: [{' '.join(options.words)}]")
+    if options.server_side and writer.dry_run(options) == "client":
+        raise CliError("--dry-run=client doesn't work with --server-side (did you mean --dry-run=server instead?)")
+    if options.subresource and not options.server_side:
+        raise CliError("--subresource can only be used with --server-side")
+    pruning.check(options)
 
 
 def _require_name(item: builder.Info, options: ApplyOptions) -> None:
@@ -85,6 +91,11 @@ def _require_name(item: builder.Info, options: ApplyOptions) -> None:
 
 def _retrieving(item: builder.Info) -> str:
     return f'retrieving current configuration of:\n{_identity(item)}\nfrom server for: "{item.source}"'
+
+
+def _patching(item: builder.Info, patch: Object) -> str:
+    source = f'"{item.source}"'
+    return f"applying patch:\n{go_json(patch)}to:\n{_identity(item)}\nfor: {source}: error when patching {source}"
 
 
 def _identity(item: builder.Info) -> str:
@@ -108,6 +119,7 @@ def _doing(step: str) -> Iterator[None]:
 
 
 def last_applied(live: Object) -> Object:
+    """Return the configuration in the object's last-applied annotation, or an empty one."""
     text = (live["metadata"].get("annotations") or {}).get(LAST_APPLIED)
     if not text:
         return {}
@@ -138,14 +150,10 @@ async def apply_object(session: Session, item: builder.Info, options: ApplyOptio
             _check_conflicts(item, patch, live)
         if not patch:
             return live, "unchanged"
-        source = f'"{item.source}"'
         try:
-            with _doing(
-                f"applying patch:\n{go_json(patch)}to:\n{_identity(item)}\nfor: {source}: error when patching {source}"
-            ):
-                return await writer.send(
-                    session, options, "PATCH", item, patch, content_type=content_type
-                ), "configured"
+            with _doing(_patching(item, patch)):
+                patched = await writer.send(session, options, "PATCH", item, patch, content_type=content_type)
+            return patched, "configured"
         except ApiError as error:
             if options.force and error.reason in ("Conflict", "Invalid"):
                 return await _delete_and_create(session, item, modified, live, options), "configured"
@@ -175,9 +183,9 @@ async def _delete_and_create(
 
 def _warn_of_missing_annotation(item: builder.Info) -> None:
     print(
-        f"Warning: resource {item.resource.plural}/{item.name} is missing the {LAST_APPLIED} annotation which is required by "
-        "mk8s apply. mk8s apply should only be used on resources created declaratively by either mk8s create --save-config "
-        "or mk8s apply. The missing annotation will be patched automatically.",
+        f"Warning: resource {item.resource.plural}/{item.name} is missing the {LAST_APPLIED} annotation which is "
+        "required by mk8s apply. mk8s apply should only be used on resources created declaratively by either mk8s "
+        "create --save-config or mk8s apply. The missing annotation will be patched automatically.",
         file=sys.stderr,
     )
 
@@ -199,14 +207,14 @@ def merge(item: builder.Info, modified: Object, live: Object) -> tuple[Any, str]
 
 def _check_conflicts(item: builder.Info, patch: Object, live: Object) -> None:
     """Raise CliError if the patch would overwrite a field that another client changed since the last apply."""
-    theirs, _ = merge(item, live, last_applied(live) or live)
-    if _conflicts(patch, theirs):
+    other_changes, _ = merge(item, live, last_applied(live) or live)
+    if _conflicts(patch, other_changes):
         raise CliError(
             f"{item.label}: the files conflict with changes made since the last apply; use --overwrite to replace them"
         )
 
 
-def _conflicts(one: Any, other: Any) -> bool:
-    if isinstance(one, dict) and isinstance(other, dict):
-        return any(_conflicts(one[key], other[key]) for key in one.keys() & other.keys() if key != "annotations")
-    return bool(one != other)
+def _conflicts(first: Any, second: Any) -> bool:
+    if isinstance(first, dict) and isinstance(second, dict):
+        return any(_conflicts(first[key], second[key]) for key in first.keys() & second.keys() if key != "annotations")
+    return bool(first != second)

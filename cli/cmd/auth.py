@@ -15,8 +15,8 @@ if TYPE_CHECKING:
 
 
 _VERBS = (
-    "get", "list", "watch", "create", "update", "patch", "delete", "deletecollection", "use", "bind", "impersonate", "*",
-    "approve", "sign", "escalate", "attest",
+    "get", "list", "watch", "create", "update", "patch", "delete", "deletecollection", "use", "bind", "impersonate",
+    "*", "approve", "sign", "escalate", "attest",
 )  # fmt: skip
 
 
@@ -28,25 +28,26 @@ async def can_i(session: Session, options: AuthCanIOptions) -> int:
             "you must specify two arguments: verb resource or verb resource/resourceName.\n"
             "See 'mk8s auth can-i -h' for help and examples."
         )
-    verb, what, *names = options.words
-    if what.startswith("/"):
-        spec: Object = {"nonResourceAttributes": {"path": what, "verb": verb}}
+    verb, target, *names = options.words
+    if target.startswith("/"):
+        spec: Object = {"nonResourceAttributes": {"path": target, "verb": verb}}
     else:
-        spec = {"resourceAttributes": await _attributes(session, options, verb, what, names)}
-    if verb not in _VERBS and not what.startswith("/"):
+        spec = {"resourceAttributes": await _attributes(session, options, verb, target, names)}
+    if verb not in _VERBS and not target.startswith("/"):
         print(f"Warning: verb '{verb}' is not a known verb\n", file=sys.stderr)
     review = {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "metadata": {}, "spec": spec}
-    answer = await session.client.resource("authorization.k8s.io/v1", "selfsubjectaccessreviews").create(review)
-    status = answer["status"]
+    response = await session.client.resource("authorization.k8s.io/v1", "selfsubjectaccessreviews").create(review)
+    status = response["status"]
     if not options.quiet:
-        why = f" - {status['reason']}" if status.get("reason") and not status.get("allowed") else ""
-        why += f" - {status['evaluationError']}" if status.get("evaluationError") else ""
-        print("yes" if status.get("allowed") else f"no{why}")
+        explanation = f" - {status['reason']}" if status.get("reason") and not status.get("allowed") else ""
+        explanation += f" - {status['evaluationError']}" if status.get("evaluationError") else ""
+        print("yes" if status.get("allowed") else f"no{explanation}")
     return 0 if status.get("allowed") else 1
 
 
-async def _attributes(session: Session, options: AuthCanIOptions, verb: str, what: str, names: list[str]) -> Object:
-    kind, _, name = what.partition("/")
+async def _attributes(session: Session, options: AuthCanIOptions, verb: str, target: str, names: list[str]) -> Object:
+    """Return the ``resourceAttributes`` of the access review. An unknown resource type only causes a warning."""
+    kind, _, name = target.partition("/")
     name = names[0] if names else name
     attributes: Object = {"verb": verb, "name": name, "subresource": options.subresource}
     attributes["namespace"] = "" if options.all_namespaces else session.namespace
@@ -68,38 +69,44 @@ async def _attributes(session: Session, options: AuthCanIOptions, verb: str, wha
 async def _list(session: Session, options: AuthCanIOptions) -> int:
     spec = {"namespace": session.namespace}
     review = {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectRulesReview", "metadata": {}, "spec": spec}
-    answer = await session.client.resource("authorization.k8s.io/v1", "selfsubjectrulesreviews").create(review)
+    response = await session.client.resource("authorization.k8s.io/v1", "selfsubjectrulesreviews").create(review)
     rows = []
-    for rule in answer["status"].get("resourceRules") or []:
+    for rule in response["status"].get("resourceRules") or []:
         for group in rule.get("apiGroups") or []:
             for resource in rule.get("resources") or []:
                 name = f"{resource}.{group}" if group else resource
-                rows.append([name, "[]", _listed(rule.get("resourceNames")), _listed(rule["verbs"])])
-    for rule in answer["status"].get("nonResourceRules") or []:
-        rows += [["", f"[{url}]", "[]", _listed(rule["verbs"])] for url in rule.get("nonResourceURLs") or []]
+                rows.append([name, "[]", _go_list(rule.get("resourceNames")), _go_list(rule["verbs"])])
+    for rule in response["status"].get("nonResourceRules") or []:
+        rows += [["", f"[{url}]", "[]", _go_list(rule["verbs"])] for url in rule.get("nonResourceURLs") or []]
     header = ["Resources", "Non-Resource URLs", "Resource Names", "Verbs"]
-    # kubectl sorts the rules by their string form.
-    rows.sort(
-        key=lambda row: (row[3], "[]" if "." not in row[0] else f"[{row[0].partition('.')[2]}]", f"[{row[0]}]", row[1])
-    )
+    rows.sort(key=_rule_order)
     printing.columns(rows, header=None if options.no_headers else header)
     return 0
 
 
-def _listed(values: list[str] | None) -> str:
+def _rule_order(row: list[str]) -> tuple[str, ...]:
+    """Return a row's sort key. kubectl sorts the rules by their string form."""
+    resource, urls, _, verbs = row
+    _, _, group = resource.partition(".")
+    return verbs, f"[{group}]", f"[{resource}]", urls
+
+
+def _go_list(values: list[str] | None) -> str:
     return f"[{' '.join(values or [])}]"
 
 
 async def whoami(session: Session, options: AuthWhoamiOptions) -> int:
     review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview", "metadata": {}}
-    answer = await session.client.resource("authentication.k8s.io/v1", "selfsubjectreviews").create(review)
+    response = await session.client.resource("authentication.k8s.io/v1", "selfsubjectreviews").create(review)
     if printing.output_format(options):
-        printing.print_with_flags(options, [answer], ["selfsubjectreview.authentication.k8s.io/"], as_list=False)
+        printing.print_with_flags(options, [response], ["selfsubjectreview.authentication.k8s.io/"], as_list=False)
         return 0
-    user = answer["status"]["userInfo"]
+    user = response["status"]["userInfo"]
     rows = [["Username", user["username"]]]
-    rows += [["UID", user["uid"]]] if user.get("uid") else []
-    rows += [["Groups", _listed(user["groups"])]] if user.get("groups") else []
-    rows += [[f"Extra: {key}", _listed(values)] for key, values in sorted((user.get("extra") or {}).items())]
+    if user.get("uid"):
+        rows.append(["UID", user["uid"]])
+    if user.get("groups"):
+        rows.append(["Groups", _go_list(user["groups"])])
+    rows += [[f"Extra: {key}", _go_list(values)] for key, values in sorted((user.get("extra") or {}).items())]
     printing.columns(rows, header=["ATTRIBUTE", "VALUE"])
     return 0

@@ -20,12 +20,13 @@ if TYPE_CHECKING:
 
 
 _GROUP = "rbac.authorization.k8s.io"
-_PROTECTED = "rbac.authorization.kubernetes.io/autoupdate"
-_RULE = {
+_AUTOUPDATE = "rbac.authorization.kubernetes.io/autoupdate"
+#: JSON field -> the name of Go's struct field, which kubectl prints.
+_RULE_FIELDS = {
     "verbs": "Verbs", "apiGroups": "APIGroups", "resources": "Resources", "resourceNames": "ResourceNames",
     "nonResourceURLs": "NonResourceURLs",
 }  # fmt: skip
-_SUBJECT = {"kind": "Kind", "apiGroup": "APIGroup", "name": "Name", "namespace": "Namespace"}
+_SUBJECT_FIELDS = {"kind": "Kind", "apiGroup": "APIGroup", "name": "Name", "namespace": "Namespace"}
 
 
 async def reconcile(session: Session, options: AuthReconcileOptions) -> int:
@@ -47,28 +48,30 @@ async def _reconcile(session: Session, options: AuthReconcileOptions, item: Info
         if not error.not_found:
             raise
         live = None
-    binding = item.resource.kind.endswith("Binding")
-    field, remove = (
-        ("subjects", options.remove_extra_subjects) if binding else ("rules", options.remove_extra_permissions)
-    )
+    is_binding = item.resource.kind.endswith("Binding")
+    field = "subjects" if is_binding else "rules"
+    remove = options.remove_extra_subjects if is_binding else options.remove_extra_permissions
+
     wanted, operation, missing, extra = plan(item.found, live, field, remove=remove)
-    protected = ((live or {}).get("metadata", {}).get("annotations") or {}).get(_PROTECTED) == "false"
+    protected = ((live or {}).get("metadata", {}).get("annotations") or {}).get(_AUTOUPDATE) == "false"
     if operation and options.dry_run == "none" and not protected:
         wanted = await _write(session, item, wanted, operation)
     writer.report(options, item.label, "reconciled", wanted)
     if not operation:
         return
-    caveat = f", but object opted out ({_PROTECTED}: false)" if protected else ""
+    caveat = f", but object opted out ({_AUTOUPDATE}: false)" if protected else ""
     print(f"\treconciliation required {operation}{caveat}", file=sys.stderr)
-    shown = [(f"missing {field} added", missing)] + ([(f"extra {field} removed", extra)] if remove else [])
-    for title, entries in shown:
-        if entries:
-            print(
-                f"\t{title}:",
-                *(f"\t\t{_format_struct(entry, _SUBJECT if binding else _RULE)}" for entry in entries),
-                sep="\n",
-                file=sys.stderr,
-            )
+    struct_fields = _SUBJECT_FIELDS if is_binding else _RULE_FIELDS
+    _print_entries(f"missing {field} added", missing, struct_fields)
+    if remove:
+        _print_entries(f"extra {field} removed", extra, struct_fields)
+
+
+def _print_entries(title: str, entries: list[Object], struct_fields: dict[str, str]) -> None:
+    if entries:
+        print(f"\t{title}:", file=sys.stderr)
+    for entry in entries:
+        print(f"\t\t{_format_struct(entry, struct_fields)}", file=sys.stderr)
 
 
 async def _write(session: Session, item: Info, wanted: Object, operation: str) -> Object:
@@ -101,16 +104,16 @@ def plan(
     - the entries that ``live`` is missing
     - the entries that only ``live`` has
     """
-    here = expected.get(field) or []
+    expected_entries = expected.get(field) or []
     if live is None:
-        return expected, "create", here, []
-    there = live.get(field) or []
+        return expected, "create", expected_entries, []
+    live_entries = live.get(field) or []
     if field == "rules":
-        missing = uncovered(there, here)
-        extra = uncovered(here, there)
+        missing = uncovered(live_entries, expected_entries)
+        extra = uncovered(expected_entries, live_entries)
     else:
-        missing = [s for s in here if s not in there]
-        extra = [s for s in there if s not in here]
+        missing = [subject for subject in expected_entries if subject not in live_entries]
+        extra = [subject for subject in live_entries if subject not in expected_entries]
     meta = {**live["metadata"]}
     for kind in ("labels", "annotations"):
         merged = {**(expected["metadata"].get(kind) or {}), **(meta.get(kind) or {})}
@@ -120,20 +123,23 @@ def plan(
         return {**live, **expected, "metadata": meta}, "recreate", missing, extra
     wanted = {**live, "metadata": meta}
     if remove and (missing or extra):
-        wanted[field] = here
+        wanted[field] = expected_entries
     elif missing:
-        wanted[field] = there + missing
+        wanted[field] = live_entries + missing
     if "aggregationRule" in expected:
         wanted["aggregationRule"] = _aggregated(expected["aggregationRule"], live.get("aggregationRule"), remove=remove)
     return wanted, "update" if wanted != live else "", missing, extra
 
 
 def _aggregated(expected: Object, live: Object | None, *, remove: bool) -> Object:
-    here = expected.get("clusterRoleSelectors") or []
-    there = (live or {}).get("clusterRoleSelectors") or []
+    expected_entries = expected.get("clusterRoleSelectors") or []
+    live_entries = (live or {}).get("clusterRoleSelectors") or []
     if remove:
-        return {"clusterRoleSelectors": here}
-    return {"clusterRoleSelectors": there + [selector for selector in here if selector not in there]}
+        return {"clusterRoleSelectors": expected_entries}
+    return {
+        "clusterRoleSelectors": live_entries
+        + [selector for selector in expected_entries if selector not in live_entries]
+    }
 
 
 # --- rule coverage ---
@@ -141,37 +147,39 @@ def _aggregated(expected: Object, live: Object | None, *, remove: bool) -> Objec
 
 def breakdown_rule(rule: Object) -> list[Object]:
     """Break a policy rule down into rules that each allow one verb on one resource or URL."""
-    found: list[Object] = []
+    rules: list[Object] = []
     names = [{"resourceNames": [name]} for name in rule.get("resourceNames") or []] or [{}]
     for group, resource, verb in product(rule.get("apiGroups") or [], rule.get("resources") or [], rule["verbs"]):
-        found += [{"apiGroups": [group], "resources": [resource], "verbs": [verb], **name} for name in names]
-    found += [
+        rules += [{"apiGroups": [group], "resources": [resource], "verbs": [verb], **name} for name in names]
+    rules += [
         {"nonResourceURLs": [url], "verbs": [verb]}
         for url, verb in product(rule.get("nonResourceURLs") or [], rule["verbs"])
     ]
-    return found
+    return rules
 
 
 def uncovered(owned: list[Object], wanted: list[Object]) -> list[Object]:
     """Return the single-permission rules that ``wanted`` allows and ``owned`` does not."""
-    return [one for rule in wanted for one in breakdown_rule(rule) if not any(_covers(rule_, one) for rule_ in owned)]
+    permissions = [permission for rule in wanted for permission in breakdown_rule(rule)]
+    return [permission for permission in permissions if not any(_covers(rule, permission) for rule in owned)]
 
 
-def _covers(rule: Object, one: Object) -> bool:
-    if not _has(rule, "verbs", one["verbs"][0]):
+def _covers(rule: Object, permission: Object) -> bool:
+    """Return whether a rule allows a single permission from :func:`breakdown_rule`."""
+    if not _has(rule, "verbs", permission["verbs"][0]):
         return False
-    if "nonResourceURLs" in one:
-        path = one["nonResourceURLs"][0]
+    if "nonResourceURLs" in permission:
+        path = permission["nonResourceURLs"][0]
         urls = rule.get("nonResourceURLs") or []
         return path in urls or any(url.endswith("*") and path.startswith(url[:-1]) for url in urls)
-    resource = one["resources"][0]
+    resource = permission["resources"][0]
     _, _, subresource = resource.partition("/")
-    named = _has(rule, "resources", resource) or (
+    covers_resource = _has(rule, "resources", resource) or (
         subresource != "" and f"*/{subresource}" in (rule.get("resources") or [])
     )
     names = rule.get("resourceNames") or []
-    allowed = not names or ("resourceNames" in one and one["resourceNames"][0] in names)
-    return named and _has(rule, "apiGroups", one["apiGroups"][0]) and allowed
+    covers_name = not names or ("resourceNames" in permission and permission["resourceNames"][0] in names)
+    return covers_resource and _has(rule, "apiGroups", permission["apiGroups"][0]) and covers_name
 
 
 def _has(rule: Object, field: str, value: str) -> bool:
@@ -180,6 +188,6 @@ def _has(rule: Object, field: str, value: str) -> bool:
 
 def _format_struct(entry: Object, fields: dict[str, str]) -> str:
     """Format a rule or subject as Go's ``%+v`` prints a struct."""
-    shown = {name: entry.get(field, [] if fields is _RULE else "") for field, name in fields.items()}
+    shown = {name: entry.get(field, [] if fields is _RULE_FIELDS else "") for field, name in fields.items()}
     texts = {name: f"[{' '.join(value)}]" if isinstance(value, list) else value for name, value in shown.items()}
     return "{" + " ".join(f"{name}:{text}" for name, text in texts.items()) + "}"

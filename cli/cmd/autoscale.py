@@ -25,9 +25,10 @@ async def autoscale(session: Session, options: AutoscaleOptions) -> int:
         )
     for item in await builder.select(session, options, options.words):
         if "scale" not in item.resource.subresources:
-            where = f"{item.resource.group}/{item.resource.version}, Resource={item.resource.plural}"
+            gvr = f"{item.resource.group}/{item.resource.version}, Resource={item.resource.plural}"
             raise CliError(
-                f"cannot autoscale a {item.resource.kind}: could not find scale subresource for {where} in discovery information"
+                f"cannot autoscale a {item.resource.kind}: could not find scale subresource for {gvr} in discovery "
+                "information"
             )
         reference = {"kind": item.resource.kind, "name": item.name, "apiVersion": item.resource.api_version}
         spec: Object = {"scaleTargetRef": reference}
@@ -35,10 +36,10 @@ async def autoscale(session: Session, options: AutoscaleOptions) -> int:
             spec["minReplicas"] = options.min
         spec["maxReplicas"] = options.max
         if options.cpu_percent >= 0:
-            wanted = {"type": "Utilization", "averageUtilization": options.cpu_percent}
-            spec["metrics"] = [{"type": "Resource", "resource": {"name": "cpu", "target": wanted}}]
-        made = new_object("autoscaling/v2", "HorizontalPodAutoscaler", options.name or item.name)
+            target = {"type": "Utilization", "averageUtilization": options.cpu_percent}
+            spec["metrics"] = [{"type": "Resource", "resource": {"name": "cpu", "target": target}}]
+        autoscaler = new_object("autoscaling/v2", "HorizontalPodAutoscaler", options.name or item.name)
         options.done = "autoscaled"
         status = {"desiredReplicas": 0, "currentMetrics": None}
-        await create_generated(session, options, {**made, "spec": spec, "status": status}, "")
+        await create_generated(session, options, {**autoscaler, "spec": spec, "status": status}, "")
     return 0

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.util.errors import CliError, Failures
@@ -14,31 +14,46 @@ if TYPE_CHECKING:
     from minik8s.cli.options.commands import CertificateOptions
 
 
+class _Decision(NamedTuple):
+    verb: str
+    condition_type: str
+    opposite_type: str
+
+
+_APPROVE = _Decision("approve", "Approved", "Denied")
+_DENY = _Decision("deny", "Denied", "Approved")
+
+
 async def approve_or_deny(session: Session, options: CertificateOptions) -> int:
     """Approve or deny CertificateSigningRequests, depending on the command's name."""
-    approve = options.command.endswith("approve")
+    decision = _APPROVE if options.command.endswith("approve") else _DENY
     if not (options.words or options.filename or options.kustomize):
         raise CliError("one or more CSRs must be specified as <name> or -f <filename>")
     words = ["certificatesigningrequests", *options.words] if options.words else []
+
     failures = Failures()
-    kind, other, done = ("Approved", "Denied", "approved") if approve else ("Denied", "Approved", "denied")
     for item in await builder.select(session, options, words, failures=failures):
-        conditions = (item.found.get("status") or {}).get("conditions") or []
-        if any(condition["type"] == other for condition in conditions):
-            raise CliError(f"certificate signing request {item.name} is already {other.lower()}")
-        if options.force or not any(condition["type"] == kind for condition in conditions):
-            now = datetime.now(UTC).isoformat(timespec="seconds").replace("+00:00", "Z")
-            condition = {"type": kind, "status": "True", "reason": f"Kubectl{'Approve' if approve else 'Deny'}"}
-            condition |= {"message": f"This CSR was {done} by kubectl certificate {'approve' if approve else 'deny'}."}
-            condition |= {"lastUpdateTime": now}
-            changed = {
-                **item.found,
-                "status": {**(item.found.get("status") or {}), "conditions": [*conditions, condition]},
-            }
+        status = item.found.get("status") or {}
+        conditions = status.get("conditions") or []
+        types = {condition["type"] for condition in conditions}
+        if decision.opposite_type in types:
+            raise CliError(f"certificate signing request {item.name} is already {decision.opposite_type.lower()}")
+        if options.force or decision.condition_type not in types:
+            changed = {**item.found, "status": {**status, "conditions": [*conditions, _condition(decision)]}}
             try:
                 item.object = await item.resource.at(session.client).update(changed, subresource="approval")
             except ApiError as error:
                 failures.add(error)
                 continue
-        writer.report(options, item.label, done, item.found)
+        writer.report(options, item.label, decision.condition_type.lower(), item.found)
     return failures.report()
+
+
+def _condition(decision: _Decision) -> dict[str, str]:
+    return {
+        "type": decision.condition_type,
+        "status": "True",
+        "reason": f"Kubectl{decision.verb.capitalize()}",
+        "message": f"This CSR was {decision.condition_type.lower()} by kubectl certificate {decision.verb}.",
+        "lastUpdateTime": datetime.now(UTC).isoformat(timespec="seconds").replace("+00:00", "Z"),
+    }

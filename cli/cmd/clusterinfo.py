@@ -25,29 +25,30 @@ _KINDS = (
 async def dump(session: Session, options: ClusterInfoDumpOptions) -> int:
     if options.output not in ("json", "yaml"):
         raise CliError("--output must be 'yaml' or 'json'")
-    _write(options, "nodes", await session.client.resource("v1", "nodes").list())
+    _dump_object(options, "nodes", await session.client.resource("v1", "nodes").list())
     namespaces = options.namespaces or sorted({session.namespace, "kube-system"})
     if options.all_namespaces:
         listed = await session.client.resource("v1", "namespaces").list()
         namespaces = [item["metadata"]["name"] for item in listed["items"]]
     for namespace in namespaces:
-        found: Object = {}
+        lists = {}
         for api_version, plural in _KINDS:
-            found = await session.client.resource(api_version, plural).list(namespace)
-            _write(options, f"{namespace}/{plural}", found)
-        for pod in found["items"]:
-            await _logs(session, options, namespace, pod)
+            lists[plural] = await session.client.resource(api_version, plural).list(namespace)
+            _dump_object(options, f"{namespace}/{plural}", lists[plural])
+        for pod in lists["pods"]["items"]:
+            await _dump_logs(session, options, namespace, pod)
     if options.output_directory not in ("", "-"):
         print(f"Cluster info dumped to {options.output_directory}")
     return 0
 
 
-def _write(options: ClusterInfoDumpOptions, name: str, obj: Object) -> None:
+def _dump_object(options: ClusterInfoDumpOptions, name: str, obj: Object) -> None:
     text = printing.dump_yaml(obj) if options.output == "yaml" else pretty_json(obj, sort=False) + "\n"
-    _put(options, f"{name}.{options.output}", text)
+    _dump_text(options, f"{name}.{options.output}", text)
 
 
-def _put(options: ClusterInfoDumpOptions, name: str, text: str) -> None:
+def _dump_text(options: ClusterInfoDumpOptions, name: str, text: str) -> None:
+    """Write text to the file ``name`` in ``--output-directory``, or to standard output without that flag."""
     if options.output_directory in ("", "-"):
         sys.stdout.write(text)
         return
@@ -56,19 +57,19 @@ def _put(options: ClusterInfoDumpOptions, name: str, text: str) -> None:
     path.write_text(text)
 
 
-async def _logs(session: Session, options: ClusterInfoDumpOptions, namespace: str, pod: Object) -> None:
+async def _dump_logs(session: Session, options: ClusterInfoDumpOptions, namespace: str, pod: Object) -> None:
     name = pod["metadata"]["name"]
     path = session.client.resource("v1", "pods").path(namespace, name, "log")
     text = ""
     for container in [*(pod["spec"].get("initContainers") or []), *pod["spec"]["containers"]]:
         text += f"==== START logs for container {container['name']} of pod {namespace}/{name} ====\n"
         try:
-            answer = await session.client.request("GET", path, params={"container": container["name"]})
-            text += answer.content.decode(errors="replace")
+            response = await session.client.request("GET", path, params={"container": container["name"]})
+            text += response.content.decode(errors="replace")
         except ApiError as error:
             text += f"Request log error: {error}\n"
         text += f"==== END logs for container {container['name']} of pod {namespace}/{name} ====\n"
-    _put(options, f"{namespace}/{name}/logs.txt", text)
+    _dump_text(options, f"{namespace}/{name}/logs.txt", text)
 
 
 async def cluster_info(session: Session, options: ClusterInfoOptions) -> int:

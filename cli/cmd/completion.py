@@ -56,22 +56,21 @@ def complete(arguments: list[str]) -> int:
     from minik8s.cli.table import find
     from minik8s.cli.util.session import execute
 
-    *before, beginning = arguments or [""]
+    *before, prefix = arguments or [""]
     name, rest = find(before)
     command = COMMANDS.get(name)
     flags = flags_of(CONNECTION + ((command.flags or "") if command else ""))
-    if beginning.startswith("-"):
-        _print_candidates([(f"--{flag.name}", flag.help) for flag in sorted(flags)], beginning)
+    if prefix.startswith("-"):
+        _print_candidates([(f"--{flag.name}", flag.help) for flag in sorted(flags)], prefix)
     elif command is None or (subcommands_of(name) and not rest):
         listed = subcommands_of(name) if command else [c for c in COMMANDS.values() if " " not in c.name]
-        _print_candidates([(c.name.rpartition(" ")[2], c.summary) for c in listed], beginning)
-    if command is None or command.flags is None or beginning.startswith("-") or not command.function:
+        _print_candidates([(c.name.rpartition(" ")[2], c.summary) for c in listed], prefix)
+    if command is None or command.flags is None or prefix.startswith("-") or not command.function:
         return 0
 
-    async def ask(session: Session, options: GlobalOptions) -> int:
-        _print_candidates(
-            [(word, "") for word in await _argument_candidates(session, command.usage, options)], beginning
-        )
+    async def complete_argument(session: Session, options: GlobalOptions) -> int:
+        words = await _argument_candidates(session, command.usage, options)
+        _print_candidates([(word, "") for word in words], prefix)
         return 0
 
     try:
@@ -79,27 +78,28 @@ def complete(arguments: list[str]) -> int:
     except Exception:
         return 0
     sys.stderr = open(os.devnull, "w")  # noqa: SIM115
-    execute(ask, options)
+    execute(complete_argument, options)
     return 0
 
 
-def _print_candidates(candidates: list[tuple[str, str]], beginning: str) -> None:
-    for word, what in candidates:
-        if word.startswith(beginning):
-            print(f"{word}\t{what}" if what else word)
+def _print_candidates(candidates: list[tuple[str, str]], prefix: str) -> None:
+    for word, description in candidates:
+        if word.startswith(prefix):
+            print(f"{word}\t{description}" if description else word)
 
 
 async def _argument_candidates(session: Session, usage: str, options: GlobalOptions) -> list[str]:
     """Return the resource types, object names or contexts that the command's usage line expects next."""
     words: list[str] = options.words
-    first = next((w for w in ("POD", "NODE", "CONTEXT", "TYPE", "RESOURCE") if w in usage.split("--")[0]), "")
-    if first == "CONTEXT":
+    before_flags = usage.split("--")[0]
+    placeholder = next((word for word in ("POD", "NODE", "CONTEXT", "TYPE", "RESOURCE") if word in before_flags), "")
+    if placeholder == "CONTEXT":
         from minik8s.cli.cmd.config import Kubeconfig
 
         return [entry["name"] for entry in Kubeconfig(options).entries("contexts")]
-    if first in ("POD", "NODE"):
-        return [] if words else await _names(session, "pods" if first == "POD" else "nodes")
-    if not first:
+    if placeholder in ("POD", "NODE"):
+        return [] if words else await _names(session, f"{placeholder.lower()}s")
+    if not placeholder:
         return []
     if words:
         return await _names(session, words[0]) if "/" not in words[0] else []
@@ -115,16 +115,16 @@ async def _names(session: Session, kind: str) -> list[str]:
 
 async def plugins(session: Session, options: PluginListOptions) -> int:
     """List the ``kubectl-*`` executables on the PATH. ``mk8s foo`` runs ``kubectl-foo``."""
-    found = []
+    paths = []
     for folder in os.environ.get("PATH", "").split(os.pathsep):
         try:
             names = sorted(name for name in os.listdir(folder or ".") if name.startswith("kubectl-"))
         except OSError:
             continue
-        found += [os.path.join(folder, name) for name in names if os.access(os.path.join(folder, name), os.X_OK)]
-    if not found:
+        paths += [os.path.join(folder, name) for name in names if os.access(os.path.join(folder, name), os.X_OK)]
+    if not paths:
         raise CliError("unable to find any kubectl plugins in your PATH")
     print("The following compatible plugins are available:\n")
-    for path in found:
+    for path in paths:
         print(os.path.basename(path) if options.name_only else path)
     return 0

@@ -47,18 +47,20 @@ class Kubeconfig:
     def __init__(
         self, options: GlobalOptions, *, together: bool = False, holding: tuple[str, str] | None = None
     ) -> None:
-        named = kubeconfig_path(options)
-        listed = [named] if named else list(filter(None, os.environ.get("KUBECONFIG", "").split(os.pathsep)))
-        listed = listed or [os.path.expanduser("~/.kube/config")]
-        documents = {file: kubeconfigfile.read(file) for file in listed if os.path.exists(file)}
+        explicit_path = kubeconfig_path(options)
+        paths = (
+            [explicit_path] if explicit_path else list(filter(None, os.environ.get("KUBECONFIG", "").split(os.pathsep)))
+        )
+        paths = paths or [os.path.expanduser("~/.kube/config")]
+        documents = {file: kubeconfigfile.read(file) for file in paths if os.path.exists(file)}
         holders = [file for file, document in documents.items() if holding and _holds(document, *holding)]
-        file = next(iter(holders or documents), listed[-1])
+        file = next(iter(holders or documents), paths[-1])
         self.path = Path(file)
         self.document: Document = documents.get(file, {})
         if together and len(documents) > 1:
             self.document = kubeconfigfile.merged(list(documents))
             for section in _SECTIONS:
-                self.document[section].sort(key=lambda entry: str(entry["name"]))
+                self.document[section].sort(key=_entry_name)
         current = (document.get("current-context") for document in documents.values())
         self.current: str = options.context or next(filter(None, current), "")
 
@@ -73,20 +75,25 @@ class Kubeconfig:
         entry = self.find(section, name)
         if entry is None:
             entry = {"name": name, _SECTIONS[section]: {}}
-            self.document[section] = sorted([*self.entries(section), entry], key=lambda e: str(e["name"]))
+            self.document[section] = sorted([*self.entries(section), entry], key=_entry_name)
         if entry.get(_SECTIONS[section]) is None:
             entry[_SECTIONS[section]] = {}
         return entry[_SECTIONS[section]]
 
     def write(self) -> None:
-        whole = {"apiVersion": "v1", "kind": "Config", **self.document}
-        if wrong := kubeconfigfile.problem(whole):
-            raise CliError(f"{self.path} was not changed: {wrong[1]}")
+        document = {"apiVersion": "v1", "kind": "Config", **self.document}
+        if problem := kubeconfigfile.problem(document):
+            _, message = problem
+            raise CliError(f"{self.path} was not changed: {message}")
         try:
             self.path.parent.mkdir(parents=True, exist_ok=True)
-            statefile.write(self.path.resolve(), printing.dump_yaml(whole).encode())
+            statefile.write(self.path.resolve(), printing.dump_yaml(document).encode())
         except OSError as error:
             raise write_error(self.path, error) from None
+
+
+def _entry_name(entry: Document) -> str:
+    return str(entry["name"])
 
 
 def _holds(document: Document, section: str, name: str) -> bool:
@@ -135,16 +142,16 @@ async def get_contexts(session: Session, options: ConfigGetContextsOptions) -> i
         if config.find("contexts", name) is None:
             raise CliError(f"context {name} not found")
     chosen = [e for e in config.entries("contexts") if not options.words or e["name"] in options.words]
-    chosen.sort(key=lambda entry: str(entry["name"]))
+    chosen.sort(key=_entry_name)
     if options.output == "name":
         for entry in chosen:
             print(entry["name"])
         return 0
     rows = []
     for entry in chosen:
-        inner = entry["context"] or {}
+        context = entry["context"] or {}
         mark = "*" if entry["name"] == config.current else ""
-        rows.append([mark, entry["name"], *(inner.get(field) or "" for field in ("cluster", "user", "namespace"))])
+        rows.append([mark, entry["name"], *(context.get(field) or "" for field in ("cluster", "user", "namespace"))])
     printing.columns(
         rows, header=None if options.no_headers else ["CURRENT", "NAME", "CLUSTER", "AUTHINFO", "NAMESPACE"]
     )
@@ -154,9 +161,8 @@ async def get_contexts(session: Session, options: ConfigGetContextsOptions) -> i
 async def get_names(session: Session, options: ConfigGetNamesOptions) -> int:
     """Print the names of all clusters or users, for ``get-clusters`` and ``get-users``."""
     print("NAME")
-    for entry in sorted(
-        Kubeconfig(options, together=True).entries(options.command.rpartition("-")[2]), key=lambda e: str(e["name"])
-    ):
+    section = options.command.rpartition("-")[2]
+    for entry in sorted(Kubeconfig(options, together=True).entries(section), key=_entry_name):
         print(entry["name"])
     return 0
 
@@ -164,13 +170,13 @@ async def get_names(session: Session, options: ConfigGetNamesOptions) -> int:
 async def delete_entry(session: Session, options: ConfigDeleteOptions) -> int:
     """Delete a kubeconfig entry, for ``delete-cluster``, ``delete-context`` and ``delete-user``."""
     name = _single_argument(options)
-    what = options.command.rpartition("-")[2]
-    config = Kubeconfig(options, holding=(f"{what}s", name))
-    if config.find(f"{what}s", name) is None:
-        raise CliError(f"cannot delete {what} {name}, not in {config.path}")
-    config.document[f"{what}s"] = [e for e in config.entries(f"{what}s") if e["name"] != name]
+    kind = options.command.rpartition("-")[2]
+    config = Kubeconfig(options, holding=(f"{kind}s", name))
+    if config.find(f"{kind}s", name) is None:
+        raise CliError(f"cannot delete {kind} {name}, not in {config.path}")
+    config.document[f"{kind}s"] = [e for e in config.entries(f"{kind}s") if e["name"] != name]
     config.write()
-    print(f"deleted {what} {name} from {config.path}")
+    print(f"deleted {kind} {name} from {config.path}")
     return 0
 
 
@@ -204,13 +210,13 @@ async def set_context(session: Session, options: ConfigSetContextOptions) -> int
     if not name:
         raise CliError("no current context is set")
     config = Kubeconfig(options, holding=("contexts", name))
-    done = "created" if config.find("contexts", name) is None else "modified"
-    inner = config.inner("contexts", name)
+    outcome = "created" if config.find("contexts", name) is None else "modified"
+    context = config.inner("contexts", name)
     for field in ("cluster", "user", "namespace"):
         if field in options.given:
-            inner[field] = getattr(options, field)
+            context[field] = getattr(options, field)
     config.write()
-    print(f'Context "{name}" {done}.')
+    print(f'Context "{name}" {outcome}.')
     return 0
 
 
@@ -254,17 +260,17 @@ async def unset_property(session: Session, options: ConfigUnsetOptions) -> int:
 async def set_cluster(session: Session, options: ConfigSetClusterOptions) -> int:
     name = _single_argument(options)
     config = Kubeconfig(options, holding=("clusters", name))
-    inner = config.inner("clusters", name)
+    cluster = config.inner("clusters", name)
     for field in ("server", "tls-server-name", "insecure-skip-tls-verify", "proxy-url"):
         if field in options.given:
-            inner[field] = getattr(options, field.replace("-", "_"))
-    _set_file(options, inner, "certificate-authority")
+            cluster[field] = getattr(options, field.replace("-", "_"))
+    _set_file(options, cluster, "certificate-authority")
     # The two contradict each other, so setting one clears the other.
     if "insecure-skip-tls-verify" in options.given and options.insecure_skip_tls_verify:
-        inner.pop("certificate-authority", None)
-        inner.pop("certificate-authority-data", None)
+        cluster.pop("certificate-authority", None)
+        cluster.pop("certificate-authority-data", None)
     elif options.certificate_authority:
-        inner.pop("insecure-skip-tls-verify", None)
+        cluster.pop("insecure-skip-tls-verify", None)
     config.write()
     print(f'Cluster "{name}" set.')
     return 0
@@ -273,23 +279,23 @@ async def set_cluster(session: Session, options: ConfigSetClusterOptions) -> int
 async def set_credentials(session: Session, options: ConfigSetCredentialsOptions) -> int:
     name = _single_argument(options)
     config = Kubeconfig(options, holding=("users", name))
-    inner = config.inner("users", name)
+    user = config.inner("users", name)
     for field in ("token", "username", "password"):
         if field in options.given:
-            inner[field] = getattr(options, field)
+            user[field] = getattr(options, field)
     if any(name.startswith("exec-") for name in options.given):
-        inner["exec"] = _exec_config(options, inner.get("exec") or {})
+        user["exec"] = _exec_config(options, user.get("exec") or {})
     if options.auth_provider:
         arguments = dict(text.partition("=")[::2] for text in options.auth_provider_arg)
-        inner["auth-provider"] = {"name": options.auth_provider, "config": arguments or None}
-    _set_file(options, inner, "client-certificate")
-    _set_file(options, inner, "client-key")
+        user["auth-provider"] = {"name": options.auth_provider, "config": arguments or None}
+    _set_file(options, user, "client-certificate")
+    _set_file(options, user, "client-key")
     config.write()
     print(f'User "{name}" set.')
     return 0
 
 
-def _exec_config(options: ConfigSetCredentialsOptions, had: Document) -> Document:
+def _exec_config(options: ConfigSetCredentialsOptions, existing: Document) -> Document:
     """Return a user's ``exec`` credential plugin configuration, updated with the ``--exec-*`` flags that were set."""
     variables = [dict(zip(("name", "value"), text.partition("=")[::2], strict=True)) for text in options.exec_env]
     flags = {
@@ -300,7 +306,7 @@ def _exec_config(options: ConfigSetCredentialsOptions, had: Document) -> Documen
         "exec-interactive-mode": ("interactiveMode", options.exec_interactive_mode),
         "exec-provide-cluster-info": ("provideClusterInfo", options.exec_provide_cluster_info),
     }
-    return {**had, **{field: value for flag, (field, value) in flags.items() if flag in options.given}}
+    return {**existing, **{field: value for flag, (field, value) in flags.items() if flag in options.given}}
 
 
 def _set_file(options: EmbedFlags, inner: Document, field: str) -> None:
@@ -325,16 +331,17 @@ def _set_file(options: EmbedFlags, inner: Document, field: str) -> None:
 
 
 def _minified(config: Kubeconfig) -> Document:
-    chosen = config.find("contexts", config.current)
-    if chosen is None:
+    """Return the kubeconfig with only the current context, its cluster and its user."""
+    context = config.find("contexts", config.current)
+    if context is None:
         raise CliError(
             f'context "{config.current}" does not exist'
             if config.current
             else "current-context must exist in order to minify"
         )
-    kept = {section: config.find(section, chosen["context"].get(one, "")) for section, one in _SECTIONS.items()}
-    kept["contexts"] = chosen
-    return {**config.document, **{section: [entry] if entry else None for section, entry in kept.items()}}
+    entries = {section: config.find(section, context["context"].get(key, "")) for section, key in _SECTIONS.items()}
+    entries["contexts"] = context
+    return {**config.document, **{section: [entry] if entry else None for section, entry in entries.items()}}
 
 
 async def view(session: Session, options: ConfigViewOptions) -> int:
@@ -370,11 +377,13 @@ def _flatten(value: Any, folder: Path) -> Any:
         return [_flatten(v, folder) for v in value]
     if not isinstance(value, dict):
         return value
-    made = {k: _flatten(v, folder) for k, v in value.items()}
+    flattened = {k: _flatten(v, folder) for k, v in value.items()}
     for field in ("certificate-authority", "client-certificate", "client-key"):
-        if made.get(field):
-            made[f"{field}-data"] = base64.b64encode(reader.read_bytes(folder / str(made.pop(field)))).decode()
-    return made
+        if flattened.get(field):
+            flattened[f"{field}-data"] = base64.b64encode(
+                reader.read_bytes(folder / str(flattened.pop(field)))
+            ).decode()
+    return flattened
 
 
 def _redacted(value: Any) -> Any:

@@ -64,16 +64,16 @@ async def copy(session: Session, options: CpOptions) -> int:
         raise UsageError(f"container {options.container} is not valid for pod {remote.pod}")
     container = options.container or pods.default_container(pod)
     path = session.client.resource("v1", "pods").path(session.namespace, remote.pod, "exec")
-    tries = options.retries
+    retries_left = options.retries
     while source.pod:
         try:
             return await _download(
                 session, path, container, source.path, destination.path, keep=not options.no_preserve
             )
         except ConnectionBroken:
-            if not tries:
+            if not retries_left:
                 raise
-            tries -= 1
+            retries_left -= 1
     return await _upload(session, path, container, source.path, destination.path)
 
 
@@ -86,8 +86,8 @@ async def _upload(session: Session, path: str, container: str, local: str, remot
     if not os.path.lexists(local):
         raise CliError(f"{local} doesn't exist in local filesystem")
     # Like cp: copy into the destination if it is a directory, else copy to that name.
-    into = await _run(session, path, container, ["test", "-d", remote]) == 0
-    folder, name = (remote, Path(local).absolute().name) if into else os.path.split(remote.rstrip("/"))
+    is_directory = await _run(session, path, container, ["test", "-d", remote]) == 0
+    folder, name = (remote, Path(local).absolute().name) if is_directory else os.path.split(remote.rstrip("/"))
     command = ["tar", "-xmf", "-", *(["-C", folder] if folder else [])]
     async with streams.connect(session.client, path, _params(container, command, stdin=True), PROTOCOLS) as channels:
         sending = asyncio.create_task(_send_archive(channels, local, name))
@@ -118,7 +118,8 @@ async def _send_archive(channels: streams.Channels, local: str, name: str) -> No
 
     loop = asyncio.get_running_loop()
     reader = asyncio.StreamReader()
-    transport, _ = await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), open(read_end, "rb"))  # noqa: SIM115
+    source = open(read_end, "rb")  # noqa: SIM115 (the transport closes it)
+    transport, _ = await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), source)
     packing = loop.run_in_executor(None, pack)
     try:
         while data := await reader.read(_CHUNK):
@@ -135,6 +136,7 @@ async def _send_archive(channels: streams.Channels, local: str, name: str) -> No
 
 
 async def _run(session: Session, path: str, container: str, command: list[str]) -> int:
+    """Run a command in the container. Return 0 if it succeeded, else 1."""
     async with streams.connect(session.client, path, _params(container, command, stdin=False), PROTOCOLS) as channels:
         outcome = b"".join([piece async for channel, piece in channels.received() if channel == streams.OUTCOME])
     return 0 if b'"Success"' in outcome else 1
@@ -190,17 +192,17 @@ def unpack(archive: tarfile.TarFile, remote: str, target: Path, *, keep: bool) -
         if not name.is_relative_to(base) or ".." in name.relative_to(base).parts:
             print(f"warning: file {member.name!r} is outside target destination, skipping", file=sys.stderr)
             continue
-        where = target / name.relative_to(base)
+        destination = target / name.relative_to(base)
         if member.isdir():
-            where.mkdir(parents=True, exist_ok=True)
+            destination.mkdir(parents=True, exist_ok=True)
         elif member.isfile():
-            where.parent.mkdir(parents=True, exist_ok=True)
+            destination.parent.mkdir(parents=True, exist_ok=True)
             content = archive.extractfile(member)
             assert content is not None
-            with open(where, "wb") as file:
+            with open(destination, "wb") as file:
                 while chunk := content.read(_CHUNK):
                     file.write(chunk)
             if keep:
-                where.chmod(member.mode & 0o777)
+                destination.chmod(member.mode & 0o777)
         else:
-            print(f"warning: skipping symlink: {str(where)!r} -> {member.linkname!r}", file=sys.stderr)
+            print(f"warning: skipping symlink: {str(destination)!r} -> {member.linkname!r}", file=sys.stderr)

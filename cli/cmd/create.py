@@ -1,4 +1,7 @@
-"""``mk8s create -f``, and the decorator that turns a generator into a subcommand. Upstream: ``kubectl/pkg/cmd/create``."""
+"""``mk8s create -f``, and the decorator that turns a generator into a subcommand.
+
+Upstream: ``kubectl/pkg/cmd/create``.
+"""
 
 from __future__ import annotations
 
@@ -44,6 +47,7 @@ async def create_from_files(session: Session, options: CreateOptions) -> int:
 
 
 async def _edited(session: Session, options: CreateOptions, items: list[builder.Info]) -> list[builder.Info]:
+    """Open the manifests in the user's editor, and return the edited ones; none if nothing was changed."""
     from minik8s.cli.util.editor import launch_editor
     from minik8s.cli.util.environment import environment_with_context
 
@@ -65,8 +69,8 @@ async def send_raw(session: Session, options: RawFlags, method: str) -> int:
         raise CliError("--raw can only use a single local file or stdin")
     [path] = options.filename
     body = sys.stdin.buffer.read() if path == "-" else open(path, "rb").read()  # noqa: SIM115
-    answer = await session.client.request(method, options.raw, body=body)
-    sys.stdout.write(answer.content.decode())
+    response = await session.client.request(method, options.raw, body=body)
+    sys.stdout.write(response.content.decode())
     return 0
 
 
@@ -83,8 +87,9 @@ def creates(what: str) -> Callable[[Generator], Callable[[Session, GeneratorFlag
     def decorate(generate: Any) -> Callable[[Session, GeneratorFlags], Awaitable[int]]:
         @wraps(generate)
         async def command(session: Session, options: GeneratorFlags) -> int:
-            made = generate(options) if generate.__code__.co_argcount == 1 else await generate(session, options)
-            await create_generated(session, options, made, what)
+            needs_session = generate.__code__.co_argcount != 1
+            manifest = await generate(session, options) if needs_session else generate(options)
+            await create_generated(session, options, manifest, what)
             return 0
 
         return command
@@ -95,7 +100,7 @@ def creates(what: str) -> Callable[[Generator], Callable[[Session, GeneratorFlag
 async def create_generated(session: Session, options: GeneratorFlags, made: Object, what: str) -> None:
     """Create a generated object and print the result. ``what`` names the object if the server rejects it."""
     meta = made["metadata"]
-    done = getattr(options, "done", "created")
+    outcome = getattr(options, "done", "created")
     if session.options.namespace and made["kind"] not in _WITHOUT_NAMESPACE_FIELD:
         made["metadata"] = {"name": meta["name"], "namespace": session.namespace, **meta}
     if getattr(options, "append_hash", False):
@@ -110,7 +115,7 @@ async def create_generated(session: Session, options: GeneratorFlags, made: Obje
         if printing.output_format(options) == "json":
             print(pretty_json(made, sort=False))
         else:
-            writer.report(options, label, done, made)
+            writer.report(options, label, outcome, made)
         return
     item = await builder.from_manifest(session, made)
     try:
@@ -120,7 +125,7 @@ async def create_generated(session: Session, options: GeneratorFlags, made: Obje
             raise
         raise CliError(f"failed to create {what} {error.message}{server_error_hint(error)}") from None
     if not getattr(options, "silent", False):
-        writer.report(options, item.label, done, created)
+        writer.report(options, item.label, outcome, created)
 
 
 #: Kinds that are cluster-scoped, or whose namespace kubectl puts only in the request path.

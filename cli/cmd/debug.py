@@ -1,4 +1,7 @@
-"""``mk8s debug``: runs a debug container in a pod, in a copy of it, or on a node. Upstream: ``kubectl/pkg/cmd/debug``."""
+"""``mk8s debug``: runs a debug container in a pod, in a copy of it, or on a node.
+
+Upstream: ``kubectl/pkg/cmd/debug``.
+"""
 
 from __future__ import annotations
 
@@ -23,6 +26,7 @@ if TYPE_CHECKING:
 
 #: The alphabet of generated names: no vowels, and no digits that resemble them.
 _LETTERS = "bcdfghjklmnpqrstvwxz2456789"
+_NOT_CUSTOMIZABLE = {"name", "command", "image", "lifecycle", "volumeDevices"}
 
 
 #: The security context of the debug container, by ``--profile``.
@@ -39,7 +43,7 @@ _PROFILES: dict[str, Object] = {
 }  # fmt: skip
 
 
-def _suffix() -> str:
+def _random_suffix() -> str:
     return "".join(random.choices(_LETTERS, k=5))
 
 
@@ -72,7 +76,8 @@ def _container(options: DebugOptions, name: str, command: list[str]) -> Object:
     if command:
         container["args" if options.arguments_only else "command"] = command
     if options.env:
-        container["env"] = [dict(zip(("name", "value"), text.partition("=")[::2], strict=True)) for text in options.env]
+        assignments = (text.partition("=") for text in options.env)
+        container["env"] = [{"name": variable, "value": value} for variable, _, value in assignments]
     if options.image_pull_policy:
         container["imagePullPolicy"] = options.image_pull_policy
     container |= {"stdin": options.stdin, "tty": options.tty}
@@ -82,16 +87,17 @@ def _container(options: DebugOptions, name: str, command: list[str]) -> Object:
 
 
 def _custom(path: str) -> Object:
-    found = manifests.read([path])
-    refused = {"name", "command", "image", "lifecycle", "volumeDevices"} & found[0].keys() if found else set()
-    if len(found) != 1 or refused:
-        raise CliError(f"{path} must hold one container without {', '.join(sorted(refused)) or 'anything else'}")
-    return found[0]
+    """Read the partial container spec of ``--custom``."""
+    documents = manifests.read([path])
+    forbidden = _NOT_CUSTOMIZABLE & documents[0].keys() if documents else set()
+    if len(documents) != 1 or forbidden:
+        raise CliError(f"{path} must hold one container without {', '.join(sorted(forbidden)) or 'anything else'}")
+    return documents[0]
 
 
-def _name(options: DebugOptions) -> str:
+def _container_name(options: DebugOptions) -> str:
     if not options.container:
-        options.container = f"debugger-{_suffix()}"
+        options.container = f"debugger-{_random_suffix()}"
         if not options.quiet:
             print(f"Defaulting debug container name to {options.container}.", file=sys.stderr)
     return str(options.container)
@@ -104,11 +110,11 @@ async def _debug_by_ephemeral_container(
     meta = pod["metadata"]
     if options.target and not options.quiet:
         print(
-            f'Targeting container "{options.target}". If you don\'t see processes from this container it may be because the '
-            "container runtime doesn't support this feature.",
+            f'Targeting container "{options.target}". If you don\'t see processes from this container it may be '
+            "because the container runtime doesn't support this feature.",
             file=sys.stderr,
         )
-    container = _container(options, _name(options), command)
+    container = _container(options, _container_name(options), command)
     if options.target:
         container["targetContainerName"] = options.target
     change = {"spec": {"ephemeralContainers": [container]}}
@@ -132,27 +138,32 @@ async def _debug_by_copy(session: Session, options: DebugOptions, pod: Object, c
         for probe in ("liveness", "readiness", "startup"):
             if not getattr(options, f"keep_{probe}"):
                 container.pop(f"{probe}Probe", None)
-    named = next((c for c in spec["containers"] if c["name"] == options.container), None)
-    if named is not None:
-        named |= {k: v for k, v in _container(options, options.container, command).items() if v}
+    existing = next((c for c in spec["containers"] if c["name"] == options.container), None)
+    if existing is not None:
+        existing |= {k: v for k, v in _container(options, options.container, command).items() if v}
     elif options.image:
-        spec["containers"].append(_container(options, _name(options), command))
+        spec["containers"].append(_container(options, _container_name(options), command))
     if not options.keep_init_containers:
         spec.pop("initContainers", None)
-    kept = {
+    kept_metadata = {
         field: meta[field] for field in ("labels", "annotations") if getattr(options, f"keep_{field}") and field in meta
     }
-    made = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": options.copy_to, **kept}, "spec": spec}
+    debug_pod = {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {"name": options.copy_to, **kept_metadata},
+        "spec": spec,
+    }
     client = session.client.resource("v1", "pods")
     if options.replace:
         await client.delete(meta["name"], meta["namespace"])
-    return await client.create(made, meta["namespace"])
+    return await client.create(debug_pod, meta["namespace"])
 
 
 async def _debug_node(session: Session, options: DebugOptions, node: Object, command: list[str]) -> Object:
     """Create a debug pod that shares the node's namespaces and mounts its root filesystem at ``/host``."""
     name = node["metadata"]["name"]
-    pod_name = f"node-debugger-{name}-{_suffix()}"
+    pod_name = f"node-debugger-{name}-{_random_suffix()}"
     options.container = options.container or "debugger"
     if not options.quiet:
         print(f"Creating debugging pod {pod_name} with container {options.container} on node {name}.", file=sys.stderr)
@@ -169,8 +180,8 @@ async def _debug_node(session: Session, options: DebugOptions, node: Object, com
         "volumes": [{"name": "host-root", "hostPath": {"path": "/"}}],
     }
     meta = {"name": pod_name, "labels": {"app.kubernetes.io/managed-by": "kubectl-debug"}}
-    made = {"apiVersion": "v1", "kind": "Pod", "metadata": meta, "spec": spec}
-    return await session.client.resource("v1", "pods").create(made, session.namespace)
+    debug_pod = {"apiVersion": "v1", "kind": "Pod", "metadata": meta, "spec": spec}
+    return await session.client.resource("v1", "pods").create(debug_pod, session.namespace)
 
 
 async def _attach_when_started(session: Session, options: DebugOptions, pod: Object) -> int:

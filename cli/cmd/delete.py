@@ -20,47 +20,57 @@ _CASCADES = ("background", "foreground", "orphan")
 
 async def delete(session: Session, options: DeleteOptions) -> int:
     if options.raw:
-        answer = await session.client.request("DELETE", options.raw)
-        sys.stdout.write(answer.content.decode())
+        response = await session.client.request("DELETE", options.raw)
+        sys.stdout.write(response.content.decode())
         return 0
     grace = _grace_period(options)
     if options.cascade not in _CASCADES:
         raise CliError(f'invalid cascade value ({options.cascade}). Must be "background", "foreground", or "orphan"')
     if options.output not in ("", "name"):
         raise CliError(f"unexpected -o output mode: {options.output}. We only support '-o name'")
+
     failures = Failures()
-    chosen = await builder.select(session, options, options.words, fetch=False, failures=failures)
-    if not chosen and not failures.any:
+    items = await builder.select(session, options, options.words, fetch=False, failures=failures)
+    if not items and not failures.any:
         print("No resources found")
-    if options.interactive and chosen and not _confirmed(chosen):
+    if options.interactive and items and not _confirmed(items):
         print("deletion is cancelled")
         return 0
-    if options.force and grace == 0:
+    is_immediate = options.force and grace == 0
+    if is_immediate:
         print(
             "Warning: Immediate deletion does not wait for confirmation that the running resource has been terminated. "
             "The resource may continue to run on the cluster indefinitely.",
             file=sys.stderr,
         )
-    waiting: list[tuple[builder.Info, str]] = []
-    for item in chosen:
+
+    terminating = await _delete_all(session, options, items, grace, failures)
+    if options.wait and terminating and not is_immediate:
+        try:
+            await with_timeout(session, options.timeout, wait_for_deletions, terminating)
+        except TimeoutError:
+            raise CliError("timed out waiting for the condition") from None
+    return failures.report()
+
+
+async def _delete_all(
+    session: Session, options: DeleteOptions, items: list[builder.Info], grace: int | None, failures: Failures
+) -> list[tuple[builder.Info, str]]:
+    """Delete the objects, and return those to wait for with their UIDs. Errors go to ``failures``."""
+    terminating = []
+    for item in items:
         if not item.name and writer.dry_run(options) != "client":  # the request would delete the whole collection
             failures.add(CliError(f'error when deleting "{item.source}": resource name may not be empty'))
             continue
         try:
             uid = await _delete_one(session, options, item, grace)
         except ApiError as error:
-            if error.not_found and options.ignore_not_found:
-                continue
-            failures.add(error, f'deleting "{item.source}"' if item.source else "")
+            if not (error.not_found and options.ignore_not_found):
+                failures.add(error, f'deleting "{item.source}"' if item.source else "")
             continue
         if uid and options.dry_run == "none":
-            waiting.append((item, uid))
-    if options.wait and waiting and not (options.force and grace == 0):
-        try:
-            await with_timeout(session, options.timeout, wait_for_deletions, waiting)
-        except TimeoutError:
-            raise CliError("timed out waiting for the condition") from None
-    return failures.report()
+            terminating.append((item, uid))
+    return terminating
 
 
 def _confirmed(chosen: list[builder.Info]) -> bool:
@@ -72,6 +82,7 @@ def _confirmed(chosen: list[builder.Info]) -> bool:
 
 
 def _grace_period(options: DeleteOptions) -> int | None:
+    """Return the grace period in seconds that the flags ask for, or None for the object's own."""
     if options.now:
         if options.grace_period != -1:
             raise CliError("--now and --grace-period cannot be specified together")
@@ -99,11 +110,11 @@ async def _delete_one(session: Session, options: DeleteOptions, item: builder.In
         body["gracePeriodSeconds"] = grace
     params = {"dryRun": "All"} if options.dry_run == "server" else None
     path = item.resource.at(session.client).path(item.namespace, item.name)
-    answer = await session.client.json("DELETE", path, body=body, params=params)
+    response = await session.client.json("DELETE", path, body=body, params=params)
     _print_deleted(options, item, grace)
-    if answer.get("kind") == "Status":
-        return (answer.get("details") or {}).get("uid") or ""
-    return answer["metadata"]["uid"]
+    if response.get("kind") == "Status":
+        return (response.get("details") or {}).get("uid") or ""
+    return response["metadata"]["uid"]
 
 
 def _print_deleted(options: DeleteOptions, item: builder.Info, grace: int | None) -> None:

@@ -25,22 +25,22 @@ _WITHOUT_EVENTS = ("Event", "Secret", "Namespace", "Role", "ClusterRole")
 async def describe(session: Session, options: DescribeOptions) -> int:
     if not (options.words or options.filename or options.kustomize):
         raise CliError(
-            'You must specify the type of resource to describe. Use "mk8s api-resources" for a complete list of supported '
-            "resources."
+            'You must specify the type of resource to describe. Use "mk8s api-resources" for a complete list of '
+            "supported resources."
         )
     options.all = True  # "describe pods" means all of them
     failures = Failures()
-    chosen = await builder.select(session, options, options.words, failures=failures)
-    if not chosen and len(options.words) == 2:
+    items = await builder.select(session, options, options.words, failures=failures)
+    if not items and len(options.words) == 2:
         matching = await _match_prefix(session, *options.words)
         for item in matching:
             print(await describe_object(session, item, show_events=options.show_events))
         if matching:
             return 0
-    if not chosen and not failures.any and len(options.words) == 1:
-        where = "" if options.all_namespaces else f" in {session.namespace} namespace."
-        print(f"No resources found{where}", file=sys.stderr)
-    for number, item in enumerate(chosen):
+    if not items and not failures.any and len(options.words) == 1:
+        scope = "" if options.all_namespaces else f" in {session.namespace} namespace."
+        print(f"No resources found{scope}", file=sys.stderr)
+    for number, item in enumerate(items):
         if number:
             print("\n")
         print(await describe_object(session, item, show_events=options.show_events), end="")
@@ -51,17 +51,17 @@ async def _match_prefix(session: Session, kind: str, prefix: str) -> list[builde
     """Return the objects whose names start with ``prefix``. This is the fallback when no name matches exactly."""
     [resource, *_], _ = await builder.parse_names(session, [kind])
     listed = await resource.at(session.client).list(resource.in_namespace(session.namespace))
-    named = [(obj["metadata"]["name"], obj["metadata"].get("namespace"), obj) for obj in listed["items"]]
-    return [builder.Info(resource, name, where, obj) for name, where, obj in named if name.startswith(prefix)]
+    matching = [obj for obj in listed["items"] if obj["metadata"]["name"].startswith(prefix)]
+    return [builder.Info(resource, obj["metadata"]["name"], obj["metadata"].get("namespace"), obj) for obj in matching]
 
 
 async def describe_object(session: Session, item: builder.Info, *, show_events: bool = True) -> str:
     obj = {"apiVersion": item.resource.api_version, "kind": item.resource.kind, **item.found}
-    prose = PrefixWriter()
-    await describer_of(item.resource.group, item.resource.kind)(session, obj, prose)
+    out = PrefixWriter()
+    await describer_of(item.resource.group, item.resource.kind)(session, obj, out)
     if show_events and item.resource.kind not in _WITHOUT_EVENTS:
-        prose.events(await events_about(session, obj))
-    return prose.text()
+        out.events(await events_about(session, obj))
+    return out.text()
 
 
 async def events_about(session: Session, obj: dict[str, Any]) -> list[dict[str, Any]]:

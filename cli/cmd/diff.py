@@ -33,20 +33,17 @@ async def diff(session: Session, options: DiffOptions) -> int:
     try:
         pruning.check(options)
         items = builder.filter_by_labels(await builder.from_files(session, options), options.selector)
-        going = await pruning.prunable(session, options, [item.found for item in items]) if options.prune else []
+        pruned = await pruning.prunable(session, options, [item.found for item in items]) if options.prune else []
         with (
             tempfile.TemporaryDirectory(prefix="LIVE-") as live,
             tempfile.TemporaryDirectory(prefix="MERGED-") as merged,
         ):
-            for item in items + going:
-                now, then = (item.found, {}) if item in going else await _live_and_merged(session, options, item)
+            for item in items + pruned:
+                before, after = (item.found, {}) if item in pruned else await _live_and_merged(session, options, item)
                 if item.resource.kind == "Secret":
-                    now, then = _masked(now, then)
-                group = f"{item.resource.group}." if item.resource.group else ""
-                name = f"{group}{item.resource.version}.{item.resource.kind}.{item.namespace or ''}.{item.name}"
-                for folder, obj in ((live, now), (merged, then)):
-                    shown = obj if options.show_managed_fields or not obj else printing.without_managed_fields(obj)
-                    Path(folder, name).write_text(printing.dump_yaml(shown, fold=True) if obj else "")
+                    before, after = _masked_secrets(before, after)
+                Path(live, _file_name(item)).write_text(_as_yaml(before, options))
+                Path(merged, _file_name(item)).write_text(_as_yaml(after, options))
             program = shlex.split(os.environ.get("KUBECTL_EXTERNAL_DIFF") or "diff -u -N")
             sys.stdout.flush()
             with environment_with_context(options) as variables:
@@ -59,6 +56,17 @@ async def diff(session: Session, options: DiffOptions) -> int:
 
         print(format_error(error, session.options), file=sys.stderr)
         return 2
+
+
+def _file_name(item: Info) -> str:
+    group = f"{item.resource.group}." if item.resource.group else ""
+    return f"{group}{item.resource.version}.{item.resource.kind}.{item.namespace or ''}.{item.name}"
+
+
+def _as_yaml(obj: Object, options: DiffOptions) -> str:
+    if not obj:
+        return ""
+    return printing.dump_yaml(obj if options.show_managed_fields else printing.without_managed_fields(obj), fold=True)
 
 
 async def _live_and_merged(session: Session, options: DiffOptions, item: Info) -> tuple[Object, Object]:
@@ -90,15 +98,15 @@ async def _live_and_merged(session: Session, options: DiffOptions, item: Info) -
     return live, await session.client.json("PATCH", path, body=patch, content_type=content_type, params=params)
 
 
-def _masked(now: Object, then: Object) -> tuple[Object, Object]:
+def _masked_secrets(before: Object, after: Object) -> tuple[Object, Object]:
     """Replace the values in two versions of a Secret with asterisks, marking those that differ."""
-    one = dict(now.get("data") or {})
-    other = dict(then.get("data") or {})
-    masked: list[dict[str, str]] = [{}, {}]
-    for key in {**one, **other}:
-        same = one.get(key) == other.get(key)
-        for number, values in enumerate((one, other)):
-            if key in values:
-                both = key in one and key in other
-                masked[number][key] = "***" if same or not both else f"*** ({'before' if number == 0 else 'after'})"
-    return {**now, "data": masked[0]} if one else now, {**then, "data": masked[1]} if other else then
+    old = before.get("data") or {}
+    new = after.get("data") or {}
+    changed = {key for key in old.keys() & new.keys() if old[key] != new[key]}
+
+    def masked(secret: Object, mark: str) -> Object:
+        if not secret.get("data"):
+            return secret
+        return {**secret, "data": {key: f"*** ({mark})" if key in changed else "***" for key in secret["data"]}}
+
+    return masked(before, "before"), masked(after, "after")

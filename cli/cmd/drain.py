@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import sys
 import time
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, NamedTuple
 
-from minik8s.apimachinery.meta import Object, parse_time
+from minik8s.apimachinery.meta import Object, controller_of, parse_time
 from minik8s.cli.resource import builder, writer
 from minik8s.cli.resource.deletion import wait_for_deletion
 from minik8s.cli.util.errors import CliError, UsageError
@@ -17,16 +18,21 @@ if TYPE_CHECKING:
     from minik8s.cli.options.commands import CordonOptions, DrainOptions, UncordonOptions
     from minik8s.cli.options.shared import CordonFlags, DryRunFlags, SelectorFlags
 
+_DAEMON_SET_ERROR = "cannot delete DaemonSet-managed Pods (use --ignore-daemonsets to ignore)"
+_LOCAL_STORAGE_ERROR = "cannot delete Pods with local storage (use --delete-emptydir-data to override)"
+#: kubectl repeats the first two words, too.
+_UNMANAGED_ERROR = "cannot delete cannot delete Pods that declare no controller (use --force to override)"
+
 
 async def cordon(session: Session, options: CordonOptions) -> int:
-    return await _mark(session, options, True)
+    return await _cordon_all(session, options, True)
 
 
 async def uncordon(session: Session, options: UncordonOptions) -> int:
-    return await _mark(session, options, False)
+    return await _cordon_all(session, options, False)
 
 
-async def _mark(session: Session, options: CordonFlags, unschedulable: bool) -> int:
+async def _cordon_all(session: Session, options: CordonFlags, unschedulable: bool) -> int:
     for node in await _nodes(session, options):
         await _cordon(session, options, node, unschedulable)
     return 0
@@ -64,11 +70,10 @@ async def drain(session: Session, options: DrainOptions) -> int:
         await _cordon(session, options, node, True)
         pods = await _pods_to_evict(session, options, name)
         if options.dry_run != "none":
+            suffix = writer.SUFFIXES[options.dry_run]
             for pod in pods:
-                print(
-                    f"evicting pod {pod['metadata']['namespace']}/{pod['metadata']['name']}{writer.SUFFIXES[options.dry_run]}"
-                )
-            print(f"node/{name} drained{writer.SUFFIXES[options.dry_run]}")
+                print(f"evicting pod {pod['metadata']['namespace']}/{pod['metadata']['name']}{suffix}")
+            print(f"node/{name} drained{suffix}")
             continue
         try:
             await with_timeout(session, options.timeout, _evict_all, options, pods)
@@ -85,56 +90,73 @@ def _overdue(options: DrainOptions, meta: Object) -> bool:
     return time.time() - parse_time(meta["deletionTimestamp"]) > options.skip_wait_for_delete_timeout
 
 
+class _Verdict(NamedTuple):
+    """What a drain does with one pod. An ``error`` stops the whole drain."""
+
+    evict: bool
+    warnings: Sequence[str] = ()
+    error: str = ""
+
+
+def _filter_pod(options: DrainOptions, pod: Object) -> _Verdict:
+    """Apply kubectl's drain filters to a pod."""
+    meta = pod["metadata"]
+    is_mirror = (meta.get("annotations") or {}).get("kubernetes.io/config.mirror")
+    if is_mirror or _overdue(options, meta):
+        return _Verdict(evict=False)
+    if (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed"):
+        return _Verdict(evict=True)
+
+    owner = controller_of(pod)
+    if owner and owner["kind"] == "DaemonSet":
+        if not options.ignore_daemonsets:
+            return _Verdict(evict=False, error=_DAEMON_SET_ERROR)
+        return _Verdict(evict=False, warnings=["ignoring DaemonSet-managed Pods"])
+    warnings = []
+    if any("emptyDir" in volume for volume in pod["spec"].get("volumes") or []):
+        if not options.delete_emptydir_data:
+            return _Verdict(evict=False, error=_LOCAL_STORAGE_ERROR)
+        warnings.append("deleting Pods with local storage")
+    if owner is None:
+        if not options.force:
+            return _Verdict(evict=False, error=_UNMANAGED_ERROR)
+        warnings.append("deleting Pods that declare no controller")
+    return _Verdict(evict=True, warnings=warnings)
+
+
 async def _pods_to_evict(session: Session, options: DrainOptions, node: str) -> list[Object]:
     """Return the node's pods to evict. Raises CliError listing the pods that cannot be evicted without another flag."""
     kind = await session.mapper.resolve("pods")
     fields = f"spec.nodeName={node}"
     selector = options.pod_selector
     listed = await builder.list_all(session, options, kind, None, field_selector=fields, label_selector=selector)
-    chosen: list[Object] = []
-    refused: dict[str, list[str]] = {}
-    warned: dict[str, list[str]] = {}
+
+    pods: list[Object] = []
+    names_by_error: dict[str, list[str]] = {}
+    names_by_warning: dict[str, list[str]] = {}
     for pod in listed["items"]:
-        meta = pod["metadata"]
-        name = f"{meta['namespace']}/{meta['name']}"
-        if (meta.get("annotations") or {}).get("kubernetes.io/config.mirror") or _overdue(options, meta):
-            continue
-        finished = (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")
-        owner = next((o for o in meta.get("ownerReferences") or [] if o.get("controller")), None)
-        if owner and owner["kind"] == "DaemonSet" and not finished:
-            if not options.ignore_daemonsets:
-                refused.setdefault(
-                    "cannot delete DaemonSet-managed Pods (use --ignore-daemonsets to ignore)", []
-                ).append(name)
-            else:
-                warned.setdefault("ignoring DaemonSet-managed Pods", []).append(name)
-            continue
-        if not finished and any("emptyDir" in v for v in pod["spec"].get("volumes") or []):
-            if not options.delete_emptydir_data:
-                refused.setdefault(
-                    "cannot delete Pods with local storage (use --delete-emptydir-data to override)", []
-                ).append(name)
-                continue
-            warned.setdefault("deleting Pods with local storage", []).append(name)
-        if not finished and owner is None:
-            if not options.force:
-                refused.setdefault(
-                    "cannot delete cannot delete Pods that declare no controller (use --force to override)", []
-                ).append(name)
-                continue
-            warned.setdefault("deleting Pods that declare no controller", []).append(name)
-        chosen.append(pod)
-    if refused:
-        texts = [f"{why}: {', '.join(names)}" for why, names in refused.items()]
-        errors = texts[0] if len(texts) == 1 else f"[{', '.join(texts)}]"
+        name = f"{pod['metadata']['namespace']}/{pod['metadata']['name']}"
+        verdict = _filter_pod(options, pod)
+        if verdict.evict:
+            pods.append(pod)
+        if verdict.error:
+            names_by_error.setdefault(verdict.error, []).append(name)
+        for warning in verdict.warnings:
+            names_by_warning.setdefault(warning, []).append(name)
+
+    if errors := _messages(names_by_error):
+        summary = errors[0] if len(errors) == 1 else f"[{', '.join(errors)}]"
         raise CliError(
-            f'unable to drain node "{node}" due to error: {errors}, continuing command...\n'
-            f"There are pending nodes to be drained:\n {node}\n" + "\n".join(texts)
+            f'unable to drain node "{node}" due to error: {summary}, continuing command...\n'
+            f"There are pending nodes to be drained:\n {node}\n" + "\n".join(errors)
         )
-    if warned:
-        said = [f"{why}: {', '.join(names)}" for why, names in warned.items()]
-        print(f"Warning: {'; '.join(said)}", file=sys.stderr)
-    return chosen
+    if warnings := _messages(names_by_warning):
+        print(f"Warning: {'; '.join(warnings)}", file=sys.stderr)
+    return pods
+
+
+def _messages(names_by_reason: dict[str, list[str]]) -> list[str]:
+    return [f"{reason}: {', '.join(names)}" for reason, names in names_by_reason.items()]
 
 
 @concurrent

@@ -31,10 +31,10 @@ _HEADER = """# Please edit the object below. Lines beginning with a '#' will be 
 
 
 async def edit(session: Session, options: EditOptions) -> int:
-    chosen = await builder.select(session, options, options.words)
+    items = await builder.select(session, options, options.words)
     options.dry_run = "none"
     code = 0
-    for item in chosen:
+    for item in items:
         code = await _edit_one(session, options, item) or code
     return code
 
@@ -56,7 +56,7 @@ async def edit_text(options: EditorFlags, item: Info, text: str, send: Callable[
     ``send`` succeeds or the user cancels.
     """
     comment = ""
-    refused = ""
+    rejection = ""
     while True:
         with environment_with_context(options) as variables:
             written = launch_editor(
@@ -64,9 +64,9 @@ async def edit_text(options: EditorFlags, item: Info, text: str, send: Callable[
             )
         body = "\n".join(line for line in written.split("\n") if not line.startswith("#"))
         if body.strip() == text.strip():
-            if refused:
+            if rejection:
                 path = save_temporary(body)
-                print(f'error: {refused}\nA copy of your changes has been stored to "{path}"', file=sys.stderr)
+                print(f'error: {rejection}\nA copy of your changes has been stored to "{path}"', file=sys.stderr)
                 raise CliError("Edit cancelled, no valid changes were saved.")
             print("Edit cancelled, no changes made.", file=sys.stderr)
             return 0
@@ -77,12 +77,12 @@ async def edit_text(options: EditorFlags, item: Info, text: str, send: Callable[
         try:
             changed = await send(body)
         except (ApiError, CliError, ValueError) as error:
-            refused = (
+            rejection = (
                 f'{item.resource.plural} "{item.name}" was not valid: {error}'
                 if isinstance(error, ApiError)
                 else str(error)
             )
-            comment = "".join(f"# {line}\n" for line in refused.splitlines()) + "#\n"
+            comment = "".join(f"# {line}\n" for line in rejection.splitlines()) + "#\n"
             continue
         writer.report(options, item.label, "edited", changed)
         return 0
@@ -102,16 +102,16 @@ async def _send_edited(
     if options.save_config:
         modified = with_last_applied(modified)
     schema = schema_of_kind(item.resource.group, item.resource.version, item.resource.kind)
-    how: dict[str, Any] = {"subresource": options.subresource or None}
+    request_options: dict[str, Any] = {"subresource": options.subresource or None}
     if schema is None:
         patch = json_merge.diff(original, modified)
-        how["content_type"] = MERGE_PATCH
+        request_options["content_type"] = MERGE_PATCH
     else:
         try:
             patch = strategic_diff.two_way(original, modified, schema)
-            how["content_type"] = STRATEGIC_MERGE_PATCH
+            request_options["content_type"] = STRATEGIC_MERGE_PATCH
         except PatchError as error:
             raise CliError(str(error)) from None
     if options.output_patch:
         print("Patch:", json.dumps(patch, separators=(",", ":")))
-    return await writer.send(session, options, "PATCH", item, patch, **how)
+    return await writer.send(session, options, "PATCH", item, patch, **request_options)

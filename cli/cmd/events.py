@@ -20,37 +20,48 @@ if TYPE_CHECKING:
 async def events(session: Session, options: EventsOptions) -> int:
     client = session.client.resource("v1", "events")
     namespace = None if options.all_namespaces else session.namespace
-    fields = ""
-    if options.for_:
-        if "/" not in options.for_:
-            raise CliError("--for must be in resource/name form")
-        _, [item] = await parse_names(session, [options.for_])
-        fields = f"involvedObject.kind={item.resource.kind},involvedObject.name={item.name}"
-    for kind in options.types:
-        if kind.lower() not in ("normal", "warning"):
-            raise CliError("valid --types are Normal or Warning")
+    fields = await _field_selector(session, options.for_)
+    if any(kind.lower() not in ("normal", "warning") for kind in options.types):
+        raise CliError("valid --types are Normal or Warning")
     types = [kind.capitalize() for kind in options.types]
+
+    def is_selected(event: Object) -> bool:
+        return not types or event.get("type") in types
+
     resource = await session.mapper.resolve("events")
     listed = await list_all(session, options, resource, namespace, field_selector=fields)
-    chosen = sorted((e for e in listed["items"] if not types or e.get("type") in types), key=_last_seen)
-    if printing.output_format(options) and options.watch:
-        for event in chosen:
-            _print_watched(event, options)
-    elif printing.output_format(options):
-        _print_objects(chosen, options, as_list=True)
-    elif chosen or options.watch:
-        header = ["LAST SEEN", "TYPE", "REASON", "OBJECT", "MESSAGE"]
-        header = ["NAMESPACE", *header] if options.all_namespaces else header
-        printing.columns([_row(e, options) for e in chosen], header=None if options.no_headers else header)
-    else:
-        where = "" if options.all_namespaces else f" in {session.namespace} namespace"
-        print(f"No events found{where}.", file=sys.stderr)
+    _print_listed(session, options, sorted(filter(is_selected, listed["items"]), key=_last_seen))
     if options.watch:
         version = listed["metadata"]["resourceVersion"]
         async for change in client.watch(namespace, resource_version=version, field_selector=fields, bookmarks=False):
-            if change.type != "DELETED" and (not types or change.object.get("type") in types):
+            if change.type != "DELETED" and is_selected(change.object):
                 _print_watched(change.object, options)
     return 0
+
+
+async def _field_selector(session: Session, reference: str) -> str:
+    """Return the selector for the events of the object that ``--for`` names; an empty one without that flag."""
+    if not reference:
+        return ""
+    if "/" not in reference:
+        raise CliError("--for must be in resource/name form")
+    _, [item] = await parse_names(session, [reference])
+    return f"involvedObject.kind={item.resource.kind},involvedObject.name={item.name}"
+
+
+def _print_listed(session: Session, options: EventsOptions, selected: list[Object]) -> None:
+    if printing.output_format(options) and options.watch:
+        for event in selected:
+            _print_watched(event, options)
+    elif printing.output_format(options):
+        _print_objects(selected, options, as_list=True)
+    elif selected or options.watch:
+        header = ["LAST SEEN", "TYPE", "REASON", "OBJECT", "MESSAGE"]
+        header = ["NAMESPACE", *header] if options.all_namespaces else header
+        printing.columns([_row(e, options) for e in selected], header=None if options.no_headers else header)
+    else:
+        scope = "" if options.all_namespaces else f" in {session.namespace} namespace"
+        print(f"No events found{scope}.", file=sys.stderr)
 
 
 def _print_watched(event: Object, options: EventsOptions) -> None:
@@ -64,21 +75,25 @@ def _print_watched(event: Object, options: EventsOptions) -> None:
     sys.stdout.flush()
 
 
-def _print_objects(chosen: list[Object], options: EventsOptions, *, as_list: bool) -> None:
-    objects = [{"apiVersion": "v1", "kind": "Event", **event} for event in chosen]
-    names = [f"event/{event['metadata']['name']}" for event in chosen]
+def _print_objects(selected: list[Object], options: EventsOptions, *, as_list: bool) -> None:
+    objects = [{"apiVersion": "v1", "kind": "Event", **event} for event in selected]
+    names = [f"event/{event['metadata']['name']}" for event in selected]
     printing.print_with_flags(options, objects, names, as_list=as_list)
 
 
 def _last_seen(event: Object) -> datetime:
     series = event.get("series") or {}
-    return parse_time(
-        series.get("lastObservedTime") or event.get("lastTimestamp") or event.get("eventTime")
-    ) or datetime.min.replace(tzinfo=UTC)
+    timestamp = series.get("lastObservedTime") or event.get("lastTimestamp") or event.get("eventTime")
+    return parse_time(timestamp) or datetime.min.replace(tzinfo=UTC)
 
 
 def _row(event: Object, options: EventsOptions) -> list[str]:
-    about = event["involvedObject"]
-    row = [event_age(event), event.get("type", ""), event.get("reason", ""), f"{about['kind']}/{about.get('name', '')}"]
+    involved = event["involvedObject"]
+    row = [
+        event_age(event),
+        event.get("type", ""),
+        event.get("reason", ""),
+        f"{involved['kind']}/{involved.get('name', '')}",
+    ]
     row.append(event.get("message", "").strip())
     return [event["metadata"]["namespace"], *row] if options.all_namespaces else row

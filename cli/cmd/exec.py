@@ -39,8 +39,8 @@ async def execute(session: Session, options: ExecOptions) -> int:
     target = options.words[:split]
     command = options.words[split:]
     if options.filename:
-        [(_, named), *_] = manifests.named(options)
-        target = [f"{named['kind']}/{named['metadata']['name']}", *target]
+        [(_, manifest), *_] = manifests.named(options)
+        target = [f"{manifest['kind']}/{manifest['metadata']['name']}", *target]
     if not target:
         raise CliError("pod, type/name or --filename must be specified")
     if len(target) > 1:
@@ -107,11 +107,12 @@ async def connect(
         options.tty = options.tty and not options.stdin
     params: list[tuple[str, Any]] = [("command", word) for word in command or []]
     params += [("container", container), ("stdout", "true")]
-    params += [("stdin", "true")] if options.stdin else []
-    params += [("tty", "true")] if options.tty else [("stderr", "true")]
+    if options.stdin:
+        params.append(("stdin", "true"))
+    params.append(("tty" if options.tty else "stderr", "true"))
     meta = pod["metadata"]
-    what = "attach" if command is None else "exec"
-    path = session.client.resource("v1", "pods").path(meta["namespace"], meta["name"], what)
+    subresource = "attach" if command is None else "exec"
+    path = session.client.resource("v1", "pods").path(meta["namespace"], meta["name"], subresource)
     async with streams.connect(session.client, path, params, PROTOCOLS) as channels:
         with _raw_terminal(channels) if options.tty else contextlib.nullcontext():
             if options.stdin:
@@ -165,14 +166,17 @@ def _wait_for(loop: asyncio.AbstractEventLoop, begin: Callable[[], Coroutine[Any
     The coroutine is created inside the loop, so that none is left unawaited, with a warning, if the loop stops
     first.
     """
-    done = futures.Future[None]()
+    future = futures.Future[None]()
 
-    def ended(task: asyncio.Task[None]) -> None:
+    def on_done(task: asyncio.Task[None]) -> None:
         error = ConnectionAbortedError() if task.cancelled() else task.exception()
-        done.set_exception(error) if error else done.set_result(None)
+        if error:
+            future.set_exception(error)
+        else:
+            future.set_result(None)
 
-    loop.call_soon_threadsafe(lambda: loop.create_task(begin()).add_done_callback(ended))
-    done.result()
+    loop.call_soon_threadsafe(lambda: loop.create_task(begin()).add_done_callback(on_done))
+    future.result()
 
 
 @contextlib.contextmanager
@@ -184,7 +188,7 @@ def _raw_terminal(channels: streams.Channels) -> Iterator[None]:
     loop = asyncio.get_running_loop()
     tasks: set[asyncio.Task[None]] = set()
 
-    def tell_size() -> None:
+    def send_size() -> None:
         with contextlib.suppress(OSError):
             size = os.get_terminal_size(0)
             text = json.dumps({"Width": size.columns, "Height": size.lines}).encode()
@@ -196,10 +200,10 @@ def _raw_terminal(channels: streams.Channels) -> Iterator[None]:
         yield
         return
     before = termios.tcgetattr(0)
-    loop.add_signal_handler(signal.SIGWINCH, tell_size)
+    loop.add_signal_handler(signal.SIGWINCH, send_size)
     try:
         tty.setraw(0)
-        tell_size()
+        send_size()
         yield
     finally:
         termios.tcsetattr(0, termios.TCSADRAIN, before)

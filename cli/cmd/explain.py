@@ -16,14 +16,15 @@ if TYPE_CHECKING:
 Schema = dict[str, Any]
 #: How an empty enum value is printed.
 _NO_TEXT = '""'
+_ENUM_VALUES_SHOWN = 4
 _WHOLE_WORDS: Any = {"break_long_words": False, "break_on_hyphens": False}
 
 
 async def explain(session: Session, options: ExplainOptions) -> int:
     if not options.words:
         raise CliError(
-            'You must specify the type of resource to explain. Use "mk8s api-resources" for a complete list of supported '
-            "resources."
+            'You must specify the type of resource to explain. Use "mk8s api-resources" for a complete list of '
+            "supported resources."
         )
     if len(options.words) > 1:
         raise CliError("We accept only this format: explain RESOURCE")
@@ -31,14 +32,14 @@ async def explain(session: Session, options: ExplainOptions) -> int:
         raise CliError(f"unrecognized format: {options.output}")
     name, *path = options.words[0].split(".")
     resource = await _resource(session, options, name)
-    where = f"apis/{resource.api_version}" if resource.group else f"api/{resource.version}"
-    book = SchemaRenderer(await session.client.json("GET", f"/openapi/v3/{where}"))
-    wanted = {"group": resource.group, "kind": resource.kind, "version": resource.version}
-    schema = book.of_kind(wanted)
+    api_path = f"apis/{resource.api_version}" if resource.group else f"api/{resource.version}"
+    renderer = SchemaRenderer(await session.client.json("GET", f"/openapi/v3/{api_path}"))
+    gvk = {"group": resource.group, "kind": resource.kind, "version": resource.version}
+    schema = renderer.of_kind(gvk)
     if resource.group:
         print(f"GROUP:      {resource.group}")
     print(f"KIND:       {resource.kind}\nVERSION:    {resource.version}\n", flush=True)
-    text = book.explained(schema, path, options.recursive)
+    text = renderer.explained(schema, path, options.recursive)
     if not text:
         raise CliError(f'field "{path[-1]}" does not exist')
     print(text)
@@ -73,13 +74,13 @@ class SchemaRenderer:
     def _resolved(self, schema: Schema) -> Schema:
         return self._schemas.get(schema.get("$ref", "").rpartition("/")[2], schema)
 
-    def _inner(self, schema: Schema) -> list[Schema]:
+    def _nested_schemas(self, schema: Schema) -> list[Schema]:
         """Return the nested schemas that may define more fields: ``allOf``, ``items`` and ``additionalProperties``."""
-        found = list(schema.get("allOf") or [])
+        nested = list(schema.get("allOf") or [])
         for name in ("items", "additionalProperties"):
             if isinstance(schema.get(name), dict) and schema[name]:
-                found.append(schema[name])
-        return found
+                nested.append(schema[name])
+        return nested
 
     def explained(self, schema: Schema, path: list[str], recursive: bool, seen: frozenset[str] = frozenset()) -> str:
         """Return the ``explain`` text for the field at ``path`` in ``schema``, without the group, kind and version
@@ -103,12 +104,14 @@ class SchemaRenderer:
             inner = self.explained(field, rest, recursive)
             return head + inner if inner else ""
         seen = seen | {reference} if reference else seen
-        return next(filter(None, (self.explained(inner, path, recursive, seen) for inner in self._inner(resolved))), "")
+        return next(
+            filter(None, (self.explained(inner, path, recursive, seen) for inner in self._nested_schemas(resolved))), ""
+        )
 
     def _description(self, schema: Schema) -> str:
         resolved = self._resolved(schema)
         own = f"{resolved['description']}\n" if resolved.get("description") else ""
-        return own + "".join(self._description(inner) for inner in self._inner(resolved))
+        return own + "".join(self._description(inner) for inner in self._nested_schemas(resolved))
 
     def _fields(self, schema: Schema, level: int, recursive: bool, seen: frozenset[str]) -> list[str]:
         reference = schema.get("$ref", "")
@@ -120,13 +123,14 @@ class SchemaRenderer:
         for name, field in sorted((resolved.get("properties") or {}).items()):
             required = " -required-" if name in (resolved.get("required") or []) else ""
             lines.append(f"{'  ' * level}{name}\t<{self._type(field)}>{required}\n")
-            lines += [f"{'  ' * level}enum: {_enum_summary(field['enum'])}\n"] if field.get("enum") else []
+            if field.get("enum"):
+                lines.append(f"{'  ' * level}enum: {_enum_summary(field['enum'])}\n")
             if recursive:
                 lines += self._fields(field, level + 1, recursive, seen)
             else:
                 description = field.get("description") or "<no description>"
                 lines.append(wrapped(description, 78 - 2 * level, 2 * level + 2) + "\n\n")
-        for inner in self._inner(resolved):
+        for inner in self._nested_schemas(resolved):
             lines += self._fields(inner, level, recursive, seen)
         return lines
 
@@ -148,15 +152,16 @@ class SchemaRenderer:
 
 def _enum_lines(schema: Schema) -> str:
     """Format the schema's enum values, one per line. Return a blank line if it has none."""
-    return (
-        "".join(["ENUM:\n", *(f"    {value or _NO_TEXT}\n" for value in schema["enum"])])
-        if schema.get("enum")
-        else "\n"
-    )
+    if not schema.get("enum"):
+        return "\n"
+    return "ENUM:\n" + "".join(f"    {value or _NO_TEXT}\n" for value in schema["enum"])
 
 
 def _enum_summary(values: list[Any]) -> str:
-    return ", ".join([*(str(value or _NO_TEXT) for value in values[:4]), *(["...."] if len(values) > 4 else [])])
+    texts = [str(value or _NO_TEXT) for value in values[:_ENUM_VALUES_SHOWN]]
+    if len(values) > _ENUM_VALUES_SHOWN:
+        texts.append("....")
+    return ", ".join(texts)
 
 
 def wrapped(text: str, width: int, indent: int) -> str:

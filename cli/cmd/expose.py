@@ -16,8 +16,9 @@ if TYPE_CHECKING:
     from minik8s.cli.options.commands import ExposeOptions
 
 
-_EXPOSED = {
-    ("", "Pod"): (),
+#: The group and kind of what can be exposed -> the path to the labels of its pods.
+_LABEL_PATHS = {
+    ("", "Pod"): ("metadata", "labels"),
     ("", "Service"): ("spec", "selector"),
     ("", "ReplicationController"): ("spec", "selector"),
     ("apps", "Deployment"): ("spec", "selector", "matchLabels"),
@@ -28,15 +29,15 @@ _EXPOSED = {
 async def expose(session: Session, options: ExposeOptions) -> int:
     for item in await builder.select(session, options, options.words):
         kind = (item.resource.group, item.resource.kind)
-        if kind not in _EXPOSED:
+        if kind not in _LABEL_PATHS:
             group = f".{item.resource.group}" if item.resource.group else ""
             raise CliError(f"cannot expose a {item.resource.kind}{group}")
-        selector = _introspected(item, _EXPOSED[kind])
+        selector = _pod_labels(item, _LABEL_PATHS[kind])
         selector = labels_of(options.selector) if options.selector else selector
         if not selector:
-            lack = "the pod has no labels" if kind == ("", "Pod") else "the object has no selector"
+            reason = "the pod has no labels" if kind == ("", "Pod") else "the object has no selector"
             raise CliError(
-                f"couldn't retrieve selectors via --selector flag or introspection: {lack} and cannot be exposed"
+                f"couldn't retrieve selectors via --selector flag or introspection: {reason} and cannot be exposed"
             )
         service = apply_overrides(options, _service(options, item, selector))
         options.done = "exposed"
@@ -44,12 +45,12 @@ async def expose(session: Session, options: ExposeOptions) -> int:
     return 0
 
 
-def _introspected(item: builder.Info, path: tuple[str, ...]) -> dict[str, str]:
+def _pod_labels(item: builder.Info, path: tuple[str, ...]) -> dict[str, str]:
     """Return the labels that a Service needs to select the object's pods: its selector, or a pod's own labels."""
-    found = item.found if path else item.found["metadata"]
-    for step in path or ("labels",):
-        found = found.get(step) or {}
-    return found
+    value = item.found
+    for key in path:
+        value = value.get(key) or {}
+    return value
 
 
 def _service(options: ExposeOptions, item: builder.Info, selector: dict[str, str]) -> Object:
@@ -66,8 +67,8 @@ def _service(options: ExposeOptions, item: builder.Info, selector: dict[str, str
         spec["sessionAffinity"] = options.session_affinity
     if options.load_balancer_ip:
         spec["loadBalancerIP"] = options.load_balancer_ip
-    made = new_object("v1", "Service", options.name or item.name[:63], **({"labels": labels} if labels else {}))
-    return {**made, "spec": spec, "status": {"loadBalancer": {}}}
+    service = new_object("v1", "Service", options.name or item.name[:63], **({"labels": labels} if labels else {}))
+    return {**service, "spec": spec, "status": {"loadBalancer": {}}}
 
 
 def _ports(options: ExposeOptions, item: builder.Info) -> list[Object]:
@@ -75,18 +76,18 @@ def _ports(options: ExposeOptions, item: builder.Info) -> list[Object]:
     spec: Object = item.found["spec"]
     spec = (spec.get("template") or {}).get("spec") or spec
     if item.resource.kind == "Service":
-        found = [(port["port"], port.get("protocol", "TCP")) for port in spec.get("ports") or []]
+        ports = [(port["port"], port.get("protocol", "TCP")) for port in spec.get("ports") or []]
     else:
         declared = [port for c in spec.get("containers") or [] for port in c.get("ports") or []]
-        found = [(port["containerPort"], port.get("protocol", "TCP")) for port in declared]
-    protocols = dict(found)
+        ports = [(port["containerPort"], port.get("protocol", "TCP")) for port in declared]
+    protocols = dict(ports)
     if options.port:
-        found = [(int(port), protocols.get(int(port), "TCP")) for port in options.port.split(",")]
-    if not found:
+        ports = [(int(port), protocols.get(int(port), "TCP")) for port in options.port.split(",")]
+    if not ports:
         raise CliError("couldn't find port via --port flag or introspection")
-    made = []
-    for number, (port, protocol) in enumerate(found, 1):
-        name = {"name": f"port-{number}"} if len(found) > 1 else {}
-        to = int_or_string(options.target_port) if options.target_port else port
-        made.append({**name, "protocol": options.protocol or protocol, "port": port, "targetPort": to})
-    return made
+    service_ports = []
+    for number, (port, protocol) in enumerate(ports, 1):
+        name = {"name": f"port-{number}"} if len(ports) > 1 else {}
+        target = int_or_string(options.target_port) if options.target_port else port
+        service_ports.append({**name, "protocol": options.protocol or protocol, "port": port, "targetPort": target})
+    return service_ports

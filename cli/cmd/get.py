@@ -76,17 +76,17 @@ async def _list(session: Session, options: GetOptions, resource: ApiResource, ac
     params = {**_params(options), "limit": options.chunk_size or ""}
     if options.sort_by and "Table" in accept:
         params["includeObject"] = "Object"
-    whole: dict[str, Any] = {}
+    combined: dict[str, Any] = {}
     while True:
         page = await session.client.json("GET", path, params=params, headers={"accept": accept})
-        rows = "rows" if page["kind"] == "Table" else "items"
-        if not whole:
-            whole = page
+        key = "rows" if page["kind"] == "Table" else "items"
+        if not combined:
+            combined = page
         else:
-            whole[rows] = (whole.get(rows) or []) + (page.get(rows) or [])
+            combined[key] = (combined.get(key) or []) + (page.get(key) or [])
         token = page["metadata"].get("continue")
         if not token:
-            return whole
+            return combined
         params["continue"] = token
 
 
@@ -130,20 +130,30 @@ def _printer(options: GetOptions, resource: ApiResource, *, several: bool) -> pr
     )
 
 
-async def _print_tables(
+async def _fetch_tables(
     session: Session, options: GetOptions, types: list[ApiResource], named: list[builder.Info], failures: Failures
-) -> int:
+) -> list[tuple[ApiResource, dict[str, Any]]]:
+    """Fetch a Table for each type, and one for each run of named objects of the same type."""
     tables: list[tuple[ApiResource, dict[str, Any]]] = []
     for item in named:
         table = await _get_or_none(session, options, item, _TABLE, failures)
         if table is None:
             continue
-        if tables and tables[-1][0] == item.resource:
-            tables[-1][1]["rows"] += table["rows"]
-        else:
-            tables.append((item.resource, table))
+        if tables:
+            last_resource, last_table = tables[-1]
+            if last_resource == item.resource:
+                last_table["rows"] += table["rows"]
+                continue
+        tables.append((item.resource, table))
     for resource in types:
         tables.append((resource, await _list(session, options, resource, _TABLE)))
+    return tables
+
+
+async def _print_tables(
+    session: Session, options: GetOptions, types: list[ApiResource], named: list[builder.Info], failures: Failures
+) -> int:
+    tables = await _fetch_tables(session, options, types, named, failures)
     several = len({resource for resource, _ in tables}) > 1
     tables = [(resource, table) for resource, table in tables if table.get("rows")]
     for number, (resource, table) in enumerate(tables):
@@ -152,23 +162,25 @@ async def _print_tables(
         if options.sort_by:
             _sort(table["rows"], options.sort_by, lambda row: row["object"])
         _printer(options, resource, several=several).print(table)
+
     if not (named or tables or failures.any or options.ignore_not_found):
-        everywhere = options.all_namespaces or (bool(types) and not any(r.namespaced for r in types))
-        where = "" if everywhere else f" in {session.namespace} namespace"
-        print(f"No resources found{where}" + ("" if everywhere else "."), file=sys.stderr)
+        are_cluster_scoped = types and not any(resource.namespaced for resource in types)
+        scope = "" if options.all_namespaces or are_cluster_scoped else f" in {session.namespace} namespace."
+        print(f"No resources found{scope}", file=sys.stderr)
     return failures.report()
 
 
-def _sort(rows: list[Any], expression: str, pick: Any) -> None:
+def _sort(rows: list[Any], expression: str, object_of: Any) -> None:
+    """Sort rows in place by the value of a JSONPath expression in each row's object."""
     from minik8s.apimachinery.jsonpath import JSONPath, JSONPathError
     from minik8s.cli.printers.sorting import order
 
     try:
         path = JSONPath.relaxed(expression)
-        found = [path.values(pick(row), missing_ok=True) for row in rows]
-        if rows and not any(found):
+        matches = [path.values(object_of(row), missing_ok=True) for row in rows]
+        if rows and not any(matches):
             raise CliError(f'couldn\'t find any field with path "{path.template}" in the list of objects')
-        rows[:] = [rows[index] for index in order([values[0] if values else None for values in found])]
+        rows[:] = [rows[index] for index in order([values[0] if values else None for values in matches])]
     except (JSONPathError, TypeError) as error:
         raise CliError(f"--sort-by {expression}: {error}") from None
 
@@ -201,7 +213,7 @@ async def _print_objects(
 
 
 def _names_one_object(options: GetOptions) -> bool:
-    """Return whether ``-f`` or ``-k`` is a single file or kustomization, whose only object is printed without a List."""
+    """Return whether ``-f`` or ``-k`` is one file or kustomization, whose only object is printed without a List."""
     paths = options.filename
     return not paths or (len(paths) == 1 and paths != ["-"] and not os.path.isdir(paths[0]))
 
@@ -209,33 +221,37 @@ def _names_one_object(options: GetOptions) -> bool:
 async def _watch(session: Session, options: GetOptions, types: list[ApiResource], named: list[builder.Info]) -> int:
     if len(types) + len(named) != 1:
         raise CliError("you may only specify a single resource type or object with --watch")
-    resource = types[0] if types else named[0].resource
-    namespace = (
-        named[0].namespace if named else (None if options.all_namespaces else resource.in_namespace(session.namespace))
-    )
-    name = named[0].name if named else ""
+    if named:
+        [item] = named
+        resource = item.resource
+        namespace = item.namespace
+        name = item.name
+    else:
+        [resource] = types
+        namespace = None if options.all_namespaces else resource.in_namespace(session.namespace)
+        name = ""
     path = resource.at(session.client).path(namespace)
-    table = options.output in ("", "wide")
-    headers = {"accept": _TABLE if table else "application/json"}
-    if name:
-        await _get_one(
-            session, options, named[0], "application/json"
-        )  # fail on a missing name instead of watching forever
+    as_table = options.output in ("", "wide")
+    headers = {"accept": _TABLE if as_table else "application/json"}
+    if name:  # fail on a missing object instead of watching forever
+        await _get_one(session, options, named[0], "application/json")
+
     params = _params(options, name)
     listed = await session.client.json("GET", path, params=params, headers=headers)
     printer = _printer(options, resource, several=False)
-    shown = _EventPrinter(options, printer, resource, listed.get("columnDefinitions") or [])
+    event_printer = _EventPrinter(options, printer, resource, listed.get("columnDefinitions") or [])
     if not options.watch_only:
-        for piece in _pieces(listed, table):
-            shown.show("ADDED", piece)
+        for piece in _pieces(listed, as_table):
+            event_printer.show("ADDED", piece)
     params = {**params, "watch": "true", "resourceVersion": listed["metadata"]["resourceVersion"]}
     async for event in session.client.watch(path, params=params, headers=headers):
-        for piece in _pieces(event.object, table):
-            shown.show(event.type, piece)
+        for piece in _pieces(event.object, as_table):
+            event_printer.show(event.type, piece)
     return 0
 
 
 def _pieces(document: dict[str, Any], table: bool) -> list[dict[str, Any]]:
+    """Split a response into what is printed at once: a Table with all its rows, or each object by itself."""
     if table:
         return [{**document, "rows": document["rows"]}] if document.get("rows") else []
     return document.get("items", [document])

@@ -21,8 +21,10 @@ def overview() -> str:
 
 
 def _listed(commands: list[Command]) -> list[str]:
-    width = max([11, *(len(c.name.rpartition(" ")[2]) for c in commands)])
-    return [f"  {c.name.rpartition(' ')[2]:<{width}}   {c.summary}" for c in commands]
+    """Return a line for each command, with the last word of its name and its summary."""
+    names = [command.name.rpartition(" ")[2] for command in commands]
+    width = max([11, *map(len, names)])
+    return [f"  {name:<{width}}   {command.summary}" for name, command in zip(names, commands, strict=True)]
 
 
 def command_help(command: Command) -> str:
@@ -59,44 +61,66 @@ def options() -> str:
 
 
 def without_command(name: str, arguments: list[str]) -> int:
-    """Handle a command line without a runnable command: print help, run a kubectl plugin, or suggest a similar command."""
+    """Handle a command line that has nothing to run: print help, run a kubectl plugin, or suggest a command.
+
+    ``name`` is a command that only groups subcommands, or empty if the line names no command at all.
+    """
     words = [word for word in arguments if not word.startswith("-")]
     if name:
         with contextlib.suppress(FlagError):  # in `-n shop create secret x`, shop is not an argument
             words = parse([*flags_of(CONNECTION), Flag("help", "h", "false", "")], arguments).words
-    if not name and words[:1] == ["help"]:
-        name = " ".join(words[1:])
-        if name and name not in COMMANDS:
+        return _without_subcommand(name, words, arguments)
+
+    if words[:1] == ["help"]:
+        topic = " ".join(words[1:])
+        if topic in COMMANDS:
+            print(command_help(COMMANDS[topic]))
+            return 0
+        if topic:
             print(f"Unknown help topic [`{'` `'.join(words[1:])}`]", file=sys.stderr)
-            name = ""
         words = []
-    if not name and arguments and arguments[0][0] == "-" and arguments[0] not in ("-h", "--help"):
-        flag = arguments[0].split("=")[0]
-        shorthand = f"unknown shorthand flag: {flag[1:2]!r} in {flag}"
-        print(
-            f"error: {f'unknown flag: {flag}' if flag[:2] == '--' else shorthand}\nSee 'mk8s --help' for usage.",
-            file=sys.stderr,
-        )
-        return 1
-    if words == ["options"] and not name:
+    if arguments and arguments[0][0] == "-" and arguments[0] not in ("-h", "--help"):
+        return _unknown_flag(arguments[0])
+    if not words:
+        print(overview())
+        return 0
+    if words == ["options"]:
         print(options())
         return 0
-    if not words:
-        print(command_help(COMMANDS[name]) if name else overview())
-        return 0 if not name or {"-h", "--help"} & {*arguments} or "help" in arguments else 1
-    if name:
+    if arguments[0] == words[0]:
+        _exec_plugin(words[0], arguments[1:])
+    return _unknown_command(words[0])
+
+
+def _without_subcommand(name: str, words: list[str], arguments: list[str]) -> int:
+    if words:
         print(f"error: unknown command \"{words[0]}\"\nSee 'mk8s {name} -h' for help and examples", file=sys.stderr)
         return 1
-    plugin = shutil.which(f"kubectl-{words[0].replace('-', '_')}") if arguments[0] == words[0] else None
+    print(command_help(COMMANDS[name]))
+    return 0 if {"-h", "--help", "help"} & set(arguments) else 1
+
+
+def _unknown_flag(argument: str) -> int:
+    flag = argument.split("=")[0]
+    problem = f"unknown flag: {flag}" if flag.startswith("--") else f"unknown shorthand flag: {flag[1:2]!r} in {flag}"
+    print(f"error: {problem}\nSee 'mk8s --help' for usage.", file=sys.stderr)
+    return 1
+
+
+def _exec_plugin(name: str, arguments: list[str]) -> None:
+    """Replace this process by the kubectl plugin of this name. Return only if there is none."""
+    plugin = shutil.which(f"kubectl-{name.replace('-', '_')}")
     if plugin:
         from minik8s.cli.util.environment import environment
 
         sys.stdout.flush()
-        os.execve(plugin, [plugin, *arguments[1:]], environment(parse(flags_of(CONNECTION), [])))
-    print(f'error: unknown command "{words[0]}" for "mk8s"', file=sys.stderr)
-    meant = similar(words[0])
-    if meant:
-        print("\nDid you mean this?", *(f"\t{other}" for other in meant), sep="\n", file=sys.stderr)
+        os.execve(plugin, [plugin, *arguments], environment(parse(flags_of(CONNECTION), [])))
+
+
+def _unknown_command(word: str) -> int:
+    print(f'error: unknown command "{word}" for "mk8s"', file=sys.stderr)
+    if suggestions := similar(word):
+        print("\nDid you mean this?", *(f"\t{name}" for name in suggestions), sep="\n", file=sys.stderr)
     return 1
 
 
@@ -110,8 +134,9 @@ def distance(one: str, other: str) -> int:
     """Return the Levenshtein edit distance between two strings."""
     row = list(range(len(other) + 1))
     for i, letter in enumerate(one, 1):
-        before = row[0]
-        row[0] = i
-        for j, wanted in enumerate(other, 1):
-            before, row[j] = row[j], min(row[j] + 1, row[j - 1] + 1, before + (letter != wanted))
+        previous_row = row
+        row = [i]
+        for j, other_letter in enumerate(other, 1):
+            substitution = previous_row[j - 1] + (letter != other_letter)
+            row.append(min(previous_row[j] + 1, row[j - 1] + 1, substitution))
     return row[-1]

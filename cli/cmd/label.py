@@ -44,18 +44,21 @@ async def annotate(session: Session, options: AnnotateOptions) -> int:
 
 async def _change_metadata(session: Session, options: MetadataFlags, field: str) -> int:
     targets, values, removed = assignments(options.words)
-    one = field[:-1]
+    noun = field.removesuffix("s")
     if options.local and not options.filename:
         raise CliError("can only use local files by -f pod.yaml or --filename=pod.json when --local=true is set")
     if not targets and not options.filename and not options.kustomize:
         raise CliError("one or more resources must be specified as <resource> <name> or <resource>/<name>")
     if not (values or removed or options.list):
-        raise CliError(f"at least one {one} update is required")
+        raise CliError(f"at least one {noun} update is required")
     if set(values) & set(removed):
-        raise CliError(f"can not both modify and remove {'an' if one[0] == 'a' else 'a'} {one} in the same command")
-    for key, value in values.items() if field == "labels" else ():
-        if problems := label_value(value):
-            raise CliError(f'invalid label value: "{key}={value}": {";".join(problems)}')
+        article = "a" if field == "labels" else "an"
+        raise CliError(f"can not both modify and remove {article} {noun} in the same command")
+    if field == "labels":
+        for key, value in values.items():
+            if problems := label_value(value):
+                raise CliError(f'invalid label value: "{key}={value}": {";".join(problems)}')
+
     failures = Failures()
     for item in await builder.select(session, options, targets, failures=failures):
         try:
@@ -68,10 +71,11 @@ async def _change_metadata(session: Session, options: MetadataFlags, field: str)
 async def _change_object(
     session: Session, options: MetadataFlags, item: builder.Info, field: str, values: dict[str, str], removed: list[str]
 ) -> None:
+    """Set and remove labels or annotations of one object, as ``field`` says, and print the result."""
     from minik8s.apimachinery.patch import json_merge
 
-    had = item.found["metadata"].get(field)
-    before = had or {}
+    existing = item.found["metadata"].get(field)
+    before = existing or {}
     wanted = {k: v for k, v in {**before, **values}.items() if k not in removed}
     offline = options.list or writer.dry_run(options) == "client"
     for key in removed:
@@ -92,25 +96,27 @@ async def _change_object(
         if options.resource_version:
             body["metadata"]["resourceVersion"] = options.resource_version
         changed = await writer.send(session, options, "PATCH", item, body, content_type=MERGE_PATCH)
-    done = "annotated" if field == "annotations" else _labeled(had, wanted, options.overwrite)
-    writer.report(options, item.label, done, changed)
+    outcome = "annotated" if field == "annotations" else _labeled(existing, wanted, options.overwrite)
+    writer.report(options, item.label, outcome, changed)
 
 
-def _refuse_to_overwrite(options: MetadataFlags, one: str, values: dict[str, str], had: dict[str, str]) -> None:
-    clashes = [f"'{k}' already has a value ({had[k]})" for k, v in values.items() if k in had and had[k] != v]
+def _refuse_to_overwrite(options: MetadataFlags, noun: str, values: dict[str, str], existing: dict[str, str]) -> None:
+    clashes = [
+        f"'{k}' already has a value ({existing[k]})" for k, v in values.items() if k in existing and existing[k] != v
+    ]
     if clashes and not options.overwrite:
-        if one == "label":
+        if noun == "label":
             raise CliError(f"{clashes[0]}, and --overwrite is false")
         raise CliError(f"--overwrite is false but found the following declared annotation(s): {'; '.join(clashes)}")
 
 
-def _labeled(had: dict[str, str] | None, wanted: dict[str, str], overwrite: bool) -> str:
-    """Return the result word to print when an object's labels change from ``had`` to ``wanted``.
+def _labeled(existing: dict[str, str] | None, wanted: dict[str, str], overwrite: bool) -> str:
+    """Return the result word to print when an object's labels change from ``existing`` to ``wanted``.
 
     It is ``not labeled`` if they are equal. As in kubectl, it is ``unlabeled`` if their JSON got shorter and
     ``overwrite`` is false. Otherwise it is ``labeled``.
     """
-    if had == wanted:
+    if existing == wanted:
         return "not labeled"
-    shorter = had is not None and len(orjson.dumps(wanted)) < len(orjson.dumps(had))
+    shorter = existing is not None and len(orjson.dumps(wanted)) < len(orjson.dumps(existing))
     return "unlabeled" if shorter and not overwrite else "labeled"

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from minik8s.cli.options.shared import DryRunFlags
 
 
-def _text(item: Info) -> str:
+def _annotation(item: Info) -> str:
     return (item.found["metadata"].get("annotations") or {}).get(LAST_APPLIED) or ""
 
 
@@ -34,25 +34,27 @@ async def view(session: Session, options: ApplyViewLastAppliedOptions) -> int:
         raise CliError(f"Unexpected -o output mode: {options.output}, the flag 'output' must be one of yaml|json")
     options.all = True  # a type without a name selects all its objects
     for item in await builder.select(session, options, options.words):
-        if _text(item):
-            found = jsontext.loads(_text(item).encode())
+        if _annotation(item):
+            configuration = jsontext.loads(_annotation(item).encode())
             sys.stdout.write(
-                printing.dump_yaml(found, fold=True) if options.output == "yaml" else go_json(found, indent=2)
+                printing.dump_yaml(configuration, fold=True)
+                if options.output == "yaml"
+                else go_json(configuration, indent=2)
             )
     return 0
 
 
 async def set_(session: Session, options: ApplySetLastAppliedOptions) -> int:
-    found = []
+    checked = []
     for item in await builder.from_files(session, options):
         live = await item.resource.at(session.client).get(item.name, item.namespace)
         if LAST_APPLIED not in (live["metadata"].get("annotations") or {}) and not options.create_annotation:
             raise CliError(
-                f"no last-applied-configuration annotation found on resource: {item.name}, to create the annotation, run the "
-                "command with --create-annotation"
+                f"no last-applied-configuration annotation found on resource: {item.name}, to create the annotation, "
+                "run the command with --create-annotation"
             )
-        found.append((item, live))
-    for item, live in found:
+        checked.append((item, live))
+    for item, live in checked:
         writer.report(options, item.label, "configured", await _annotate(session, options, item, item.found, live))
     return 0
 
@@ -70,13 +72,13 @@ async def edit(session: Session, options: ApplyEditLastAppliedOptions) -> int:
     options.dry_run = "none"
     code = 0
     for item in await builder.select(session, options, options.words):
-        if not _text(item):
+        if not _annotation(item):
             raise CliError(f"no last-applied-configuration annotation found on resource: {item.name}")
 
         async def send(body: str, item: Info = item) -> Any:
             [configuration] = manifests.parse(body.encode(), "the edited file")
             return await _annotate(session, options, item, configuration, item.found)
 
-        before = printing.dump_yaml(jsontext.loads(_text(item).encode()))
+        before = printing.dump_yaml(jsontext.loads(_annotation(item).encode()))
         code = await edit_text(options, item, before, send) or code
     return code

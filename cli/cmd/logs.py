@@ -18,7 +18,10 @@ if TYPE_CHECKING:
     from minik8s.cli.options.commands import LogsOptions
 
 
-_EXPECTED = "expected 'logs [-f] [-p] (POD | TYPE/NAME) [-c CONTAINER]'.\nPOD or TYPE/NAME is a required argument for the logs command"
+_EXPECTED = (
+    "expected 'logs [-f] [-p] (POD | TYPE/NAME) [-c CONTAINER]'.\n"
+    "POD or TYPE/NAME is a required argument for the logs command"
+)
 
 
 def _check(options: LogsOptions) -> None:
@@ -53,6 +56,7 @@ async def logs(session: Session, options: LogsOptions) -> int:
 
 
 async def _pods(session: Session, options: LogsOptions) -> list[Object]:
+    """Return the pods whose logs to print. Of a workload's pods that is the most active one, unless ``--all-pods``."""
     if options.selector:
         if options.words:
             raise UsageError("only a selector (-l) or a POD name is allowed")
@@ -65,28 +69,28 @@ async def _pods(session: Session, options: LogsOptions) -> list[Object]:
     options.container = options.container or (options.words[1] if len(options.words) == 2 else "")
     [word, *_] = options.words
     try:
-        found = await pods.pods_of(session, word, refusal="cannot get the logs from")
+        candidates = await pods.pods_of(session, word, refusal="cannot get the logs from")
     except ApiError as error:
         if not error.not_found:
             raise
         raise CliError(f'error from server (NotFound): {error.message} in namespace "{session.namespace}"') from None
     if options.all_pods:
-        return found
-    if not found:
+        return candidates
+    if not candidates:
         return [await pods.pod_of(session, word, refusal="cannot get the logs from")]
-    chosen = min(found, key=pods.order)
-    if len(found) > 1:
-        print(f"Found {len(found)} pods, using pod/{chosen['metadata']['name']}", file=sys.stderr)
+    chosen = min(candidates, key=pods.order)
+    if len(candidates) > 1:
+        print(f"Found {len(candidates)} pods, using pod/{chosen['metadata']['name']}", file=sys.stderr)
     return [chosen]
 
 
 def _containers(pod: Object, options: LogsOptions) -> list[str]:
-    everything = pods.containers_of(pod)
+    suffixes = pods.containers_of(pod)
     if options.all_containers:
-        return sorted(everything, key=lambda name: everything[name] != " (init)")
+        return sorted(suffixes, key=lambda name: suffixes[name] != " (init)")
     if not options.container:
         return [pods.default_container(pod)]
-    if options.container not in everything:
+    if options.container not in suffixes:
         raise CliError(f"container {options.container} is not valid for pod {pod['metadata']['name']}")
     return [options.container]
 

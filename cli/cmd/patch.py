@@ -34,26 +34,23 @@ async def patch(session: Session, options: PatchOptions) -> int:
     if not items and not failures.any:
         raise CliError("no objects passed to patch")
     for item in items:
-        how = {"content_type": types[options.type], "subresource": options.subresource or None}
+        request_options = {"content_type": types[options.type], "subresource": options.subresource or None}
         try:
             if writer.dry_run(options) == "client":
                 changed = _patch_locally(item, body, options.type)
             else:
-                changed = await writer.send(session, options, "PATCH", item, body, **how)
+                changed = await writer.send(session, options, "PATCH", item, body, **request_options)
         except ApiError as error:
             gvk = f"{item.resource.group}/{item.resource.version}, Kind={item.resource.kind}"
             unsupported = CliError(f"{types[options.type]} is not supported by {gvk}: {error.message}")
             failures.add(unsupported if error.code == 415 else error)
             continue
-        same = {**changed, "metadata": {**changed["metadata"], "managedFields": 0}} == {
-            **item.found,
-            "metadata": {**item.found["metadata"], "managedFields": 0},
-        }
-        done = "patched (no change)" if same else "patched"
+        is_unchanged = printing.without_managed_fields(changed) == printing.without_managed_fields(item.found)
+        outcome = "patched (no change)" if is_unchanged else "patched"
         if printing.output_format(options):
-            writer.report(options, item.label, done, changed)
+            writer.report(options, item.label, outcome, changed)
         else:  # kubectl does not mark a dry run here
-            print(item.label, done, flush=True)
+            print(item.label, outcome, flush=True)
     return failures.report()
 
 

@@ -22,6 +22,8 @@ if TYPE_CHECKING:
     from minik8s.cli.options.commands import PortForwardOptions
 
 
+_MAX_PORT = 65535
+#: The channels of a port-forward stream.
 _DATA = 0
 _ERROR = 1
 _CHUNK = 1 << 16
@@ -31,10 +33,10 @@ _CHUNK = 1 << 16
 async def forward(session: Session, options: PortForwardOptions) -> int:
     if len(options.words) < 2:
         raise UsageError("TYPE/NAME and list of ports are required for port-forward")
-    target, *wanted = options.words
+    target, *port_specs = options.words
     service = await _service(session, target)
     pod = await pods.pod_of(session, target)
-    ports = [parse_ports(text, pod, service) for text in wanted]
+    ports = [parse_ports(text, pod, service) for text in port_specs]
     phase = (pod.get("status") or {}).get("phase")
     if phase != "Running":
         raise CliError(f"unable to forward port because pod is not running. Current status={phase}")
@@ -93,9 +95,9 @@ def parse_ports(text: str, pod: Object, service: Object | None) -> tuple[int, in
     remote = remote if colon else local
     port = _target_port(remote, service) if service else remote
     number = int(port) if str(port).isdigit() else _named_port(str(port), pod)
-    if colon and local and not (local.isdigit() and int(local) < 1 << 16):
+    if colon and local and not (local.isdigit() and int(local) <= _MAX_PORT):
         raise CliError(f"error parsing local port '{local}': it must be a number from 0 to 65535")
-    if not 0 < number < 1 << 16:
+    if not 0 < number <= _MAX_PORT:
         raise CliError(f"error parsing remote port '{remote}': it must be a number from 1 to 65535")
     if colon:
         return (int(local) if local else 0), number
@@ -123,11 +125,10 @@ def _named_port(name: str, pod: Object) -> int:
 async def _listen(
     session: Session, options: PortForwardOptions, pod: Object, local: int, remote: int, lost: asyncio.Event
 ) -> list[asyncio.Server]:
-    addresses = [
-        a
-        for name in options.address or ["localhost"]
-        for a in (("127.0.0.1", "::1") if name == "localhost" else (name,))
-    ]
+    """Listen on the port ``local`` of each ``--address``, and return the servers that could be started."""
+    addresses = []
+    for name in options.address or ["localhost"]:
+        addresses += ["127.0.0.1", "::1"] if name == "localhost" else [name]
 
     async def connected(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         print(f"Handling connection for {local}", flush=True)
@@ -165,17 +166,17 @@ async def relay(
     path = session.client.resource("v1", "pods").path(meta["namespace"], meta["name"], "portforward")
     async with streams.connect(session.client, path, {"ports": remote}, ["v4.channel.k8s.io"]) as channels:
 
-        async def upwards() -> None:
+        async def send_to_pod() -> None:
             while data := await reader.read(_CHUNK):
                 await channels.send(_DATA, data)
 
-        sending = asyncio.create_task(upwards())
-        begun: set[int] = set()
+        sending = asyncio.create_task(send_to_pod())
+        started_channels: set[int] = set()
         try:
             async for channel, piece in channels.received():
-                if channel not in begun:
+                if channel not in started_channels:
                     # The first two bytes on each channel are the port number.
-                    begun.add(channel)
+                    started_channels.add(channel)
                     piece = piece[2:]
                 if channel == _ERROR and piece:
                     print(f"an error occurred forwarding {remote}: {piece.decode(errors='replace')}", file=sys.stderr)

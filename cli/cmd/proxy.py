@@ -43,8 +43,8 @@ async def proxy(session: Session, options: ProxyOptions) -> int:
             server = await asyncio.start_server(connected, options.address, options.port, limit=_MAX_HEAD)
     except OSError as error:
         raise CliError(f"listen tcp {options.address}:{options.port}: {error.strerror}") from None
-    where = options.unix_socket or "{}:{}".format(*server.sockets[0].getsockname()[:2])
-    print(f"Starting to serve on {where}", flush=True)
+    address = options.unix_socket or "{}:{}".format(*server.sockets[0].getsockname()[:2])
+    print(f"Starting to serve on {address}", flush=True)
     await server.serve_forever()
     return 0
 
@@ -79,19 +79,19 @@ async def _serve(
     copied in both directions.
     """
     head = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1")
-    first, *lines = head.rstrip("\r\n").split("\r\n")
-    method, path, _ = first.split(" ", 2)
+    request_line, *lines = head.rstrip("\r\n").split("\r\n")
+    method, path, _ = request_line.split(" ", 2)
     headers = [(name.lower().strip(), value.strip()) for name, _, value in (line.partition(":") for line in lines)]
     host = dict(headers).get("host", "")
     if not allowed(options, host, path.partition("?")[0], method):
         writer.write(b"HTTP/1.1 403 Forbidden\r\nContent-Length: 9\r\nConnection: close\r\n\r\nForbidden")
         await writer.drain()
         return None
-    below = f"/{options.api_prefix.strip('/')}".rstrip("/")
-    if not f"{path}/".startswith(f"{below}/"):
+    api_prefix = f"/{options.api_prefix.strip('/')}".rstrip("/")
+    if not f"{path}/".startswith(f"{api_prefix}/"):
         writer.write(b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
         return await writer.drain()
-    path = path.removeprefix(below) or "/"
+    path = path.removeprefix(api_prefix) or "/"
     server = urlsplit(session.config.server)
     tls = session.client.tls
     upstream_reader, upstream = await asyncio.open_connection(
@@ -100,19 +100,19 @@ async def _serve(
         server_hostname=(session.config.tls_server_name or server.hostname) if tls else None,
     )
     upgrade = any(name == "upgrade" for name, _ in headers)
-    sent = [(name, value) for name, value in headers if name not in _REPLACED]
-    sent += [
+    upstream_headers = [(name, value) for name, value in headers if name not in _REPLACED]
+    upstream_headers += [
         ("host", server.netloc),
         ("connection", "upgrade" if upgrade else "close"),
         *session.client.identity().items(),
     ]
     prefix = server.path.rstrip("/") if options.append_server_path else ""
-    upstream.write(encode_head(method, prefix + path, sent))
-    upwards = asyncio.create_task(_pipe(reader, upstream))
+    upstream.write(encode_head(method, prefix + path, upstream_headers))
+    sending = asyncio.create_task(_pipe(reader, upstream))
     try:
         await _pipe(upstream_reader, writer)
     finally:
-        upwards.cancel()
+        sending.cancel()
         upstream.transport.abort()
 
 

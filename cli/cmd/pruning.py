@@ -19,9 +19,10 @@ if TYPE_CHECKING:
 
 #: The default allowlist, in the group/version/kind form of ``--prune-allowlist``.
 _DEFAULT_ALLOWLIST = (
-    "core/v1/ConfigMap", "core/v1/Endpoints", "core/v1/Namespace", "core/v1/PersistentVolumeClaim", "core/v1/PersistentVolume",
-    "core/v1/Pod", "core/v1/ReplicationController", "core/v1/Secret", "core/v1/Service", "batch/v1/Job", "batch/v1/CronJob",
-    "networking.k8s.io/v1/Ingress", "apps/v1/DaemonSet", "apps/v1/Deployment", "apps/v1/ReplicaSet", "apps/v1/StatefulSet",
+    "core/v1/ConfigMap", "core/v1/Endpoints", "core/v1/Namespace", "core/v1/PersistentVolumeClaim",
+    "core/v1/PersistentVolume", "core/v1/Pod", "core/v1/ReplicationController", "core/v1/Secret", "core/v1/Service",
+    "batch/v1/Job", "batch/v1/CronJob", "networking.k8s.io/v1/Ingress",
+    "apps/v1/DaemonSet", "apps/v1/Deployment", "apps/v1/ReplicaSet", "apps/v1/StatefulSet",
 )  # fmt: skip
 
 
@@ -29,16 +30,16 @@ def check(options: PruneFlags) -> None:
     everything = getattr(options, "all", True)  # diff has no --all flag
     if options.prune and not (everything or options.selector):
         raise CliError(
-            "all resources selected for prune without explicitly passing --all. To prune all resources, pass the --all flag. "
-            "If you did not mean to prune all resources, specify a label selector"
+            "all resources selected for prune without explicitly passing --all. To prune all resources, pass the "
+            "--all flag. If you did not mean to prune all resources, specify a label selector"
         )
     if options.prune and options.selector and getattr(options, "all", False):
         raise CliError("cannot set --all and --selector at the same time")
 
 
 async def kinds(session: Session, options: PruneFlags) -> list[ApiResource]:
-    """Return the resources to search for prunable objects. Raises CliError for an invalid or unknown allowlist entry."""
-    found = []
+    """Return the resources to search for prunable objects. Raises CliError for a bad allowlist entry."""
+    resources = []
     for text in options.prune_allowlist or _DEFAULT_ALLOWLIST:
         parts = text.split("/")
         if len(parts) != 3:
@@ -48,27 +49,27 @@ async def kinds(session: Session, options: PruneFlags) -> list[ApiResource]:
         resource = await session.mapper.by_kind(api_version, kind)
         if resource is None:
             raise CliError(f'no matches for kind "{kind}" in version "{api_version}"')
-        found.append(resource)
+        resources.append(resource)
     if options.namespace and not options.prune_allowlist:
         print_error(
             "Warning: cluster-scoped objects are pruned even with --namespace; use --prune-allowlist to choose the "
             "kinds to prune"
         )
-    return found
+    return resources
 
 
 async def prune(
     session: Session, options: ApplyOptions, looked_through: list[ApiResource], applied: list[Object]
 ) -> None:
-    gone: list[tuple[Info, str]] = []
+    deleted: list[tuple[Info, str]] = []
     for item in await _find_prunable(session, options, looked_through, applied):
         await _delete(session, options, item)
-        gone.append((item, item.found["metadata"]["uid"]))
+        deleted.append((item, item.found["metadata"]["uid"]))
         writer.report(options, item.label, "pruned", item.found)
     if options.wait and options.dry_run == "none":
         from minik8s.cli.resource.deletion import wait_for_deletions
 
-        await with_timeout(session, options.timeout, wait_for_deletions, gone)
+        await with_timeout(session, options.timeout, wait_for_deletions, deleted)
 
 
 async def prunable(session: Session, options: DiffOptions, applied: list[Object]) -> list[Info]:
@@ -77,27 +78,30 @@ async def prunable(session: Session, options: DiffOptions, applied: list[Object]
 
 
 async def _find_prunable(
-    session: Session, options: SelectorFlags, looked_through: list[ApiResource], applied: list[Object]
+    session: Session, options: SelectorFlags, resources: list[ApiResource], applied: list[Object]
 ) -> list[Info]:
     """Return the objects that have the last-applied annotation but are not in ``applied``.
 
     Only the namespaces of the ``applied`` objects are searched.
     """
-    kept = {(obj["kind"], obj["metadata"].get("namespace"), obj["metadata"]["name"]) for obj in applied}
+    applied_keys = {(obj["kind"], obj["metadata"].get("namespace"), obj["metadata"]["name"]) for obj in applied}
     namespaces = list(
         dict.fromkeys(obj["metadata"].get("namespace") for obj in applied if obj["metadata"].get("namespace"))
     )
-    places = [(resource, namespace) for namespace in namespaces for resource in looked_through if resource.namespaced]
-    places += [(resource, None) for resource in looked_through if not resource.namespaced]
-    found = []
+    places = [(resource, namespace) for namespace in namespaces for resource in resources if resource.namespaced]
+    places += [(resource, None) for resource in resources if not resource.namespaced]
+    items = []
     for resource, namespace in places:
         listed = await list_all(session, options, resource, namespace, label_selector=options.selector)
         for obj in listed["items"]:
             meta = obj["metadata"]
-            if LAST_APPLIED in (meta.get("annotations") or {}) and (resource.kind, namespace, meta["name"]) not in kept:
+            if (
+                LAST_APPLIED in (meta.get("annotations") or {})
+                and (resource.kind, namespace, meta["name"]) not in applied_keys
+            ):
                 obj = {"apiVersion": resource.api_version, "kind": resource.kind, **obj}
-                found.append(Info(resource, meta["name"], namespace, obj))
-    return found
+                items.append(Info(resource, meta["name"], namespace, obj))
+    return items
 
 
 async def _delete(session: Session, options: ApplyOptions, item: Info) -> None:

@@ -67,8 +67,8 @@ async def _delete_first(session: Session, options: ReplaceOptions, items: list[I
         client = item.resource.at(session.client)
         try:
             live = await client.get(item.name, item.namespace)
-            how = options.cascade.capitalize()
-            await client.delete(item.name, item.namespace, grace_period_seconds=grace, propagation_policy=how)
+            policy = options.cascade.capitalize()
+            await client.delete(item.name, item.namespace, grace_period_seconds=grace, propagation_policy=policy)
         except ApiError as error:
             if error.not_found:
                 continue

@@ -47,10 +47,10 @@ async def _select_workloads(
         raise CliError("required resource not specified")
     # As in kubectl, a type without a name selects all its objects.
     options.all = True
-    chosen = await builder.select(session, options, options.words)
-    if not chosen:
+    workloads = await builder.select(session, options, options.words)
+    if not workloads:
         print_error(f"No resources found in {session.namespace} namespace.")
-    for item in chosen:
+    for item in workloads:
         resource = item.resource
         if resource.group != "apps" or resource.kind not in kinds:
             plural = f"{resource.plural}.{resource.group}" if resource.group else resource.plural
@@ -59,7 +59,7 @@ async def _select_workloads(
             if for_workloads and resource.kind in _OTHER_WORKLOADS:
                 refusal = for_workloads
             raise CliError(refusal.format(plural=plural, name=item.name, **names))
-    return chosen
+    return workloads
 
 
 # --- status ---------------------------------------------------------------------------------------------------------
@@ -67,10 +67,14 @@ async def _select_workloads(
 
 def progress(obj: Object) -> tuple[str, bool]:
     """Return kubectl's rollout status message and whether the rollout is complete. Raises CliError if it failed."""
-    return {"Deployment": _deployment, "DaemonSet": _daemon_set, "StatefulSet": _stateful_set}[obj["kind"]](obj)
+    return {
+        "Deployment": _deployment_progress,
+        "DaemonSet": _daemon_set_progress,
+        "StatefulSet": _stateful_set_progress,
+    }[obj["kind"]](obj)
 
 
-def _deployment(deployment: Object) -> tuple[str, bool]:
+def _deployment_progress(deployment: Object) -> tuple[str, bool]:
     meta = deployment["metadata"]
     spec = deployment["spec"]
     status = deployment.get("status") or {}
@@ -80,13 +84,13 @@ def _deployment(deployment: Object) -> tuple[str, bool]:
     for condition in status.get("conditions") or []:
         if condition["type"] == "Progressing" and condition.get("reason") == "ProgressDeadlineExceeded":
             raise CliError(f'deployment "{name}" exceeded its progress deadline')
-    wanted = spec.get("replicas", 1)
+    desired = spec.get("replicas", 1)
     updated = status.get("updatedReplicas", 0)
     total = status.get("replicas", 0)
     available = status.get("availableReplicas", 0)
     waiting = f'Waiting for deployment "{name}" rollout to finish: '
-    if updated < wanted:
-        return f"{waiting}{updated} out of {wanted} new replicas have been updated...", False
+    if updated < desired:
+        return f"{waiting}{updated} out of {desired} new replicas have been updated...", False
     if total > updated:
         return f"{waiting}{total - updated} old replicas are pending termination...", False
     if available < updated:
@@ -94,25 +98,25 @@ def _deployment(deployment: Object) -> tuple[str, bool]:
     return f'deployment "{name}" successfully rolled out', True
 
 
-def _daemon_set(daemon_set: Object) -> tuple[str, bool]:
+def _daemon_set_progress(daemon_set: Object) -> tuple[str, bool]:
     meta = daemon_set["metadata"]
     status = daemon_set.get("status") or {}
     if (daemon_set["spec"].get("updateStrategy") or {}).get("type", "RollingUpdate") != "RollingUpdate":
         raise CliError("rollout status is only available for RollingUpdate strategy type")
     if meta.get("generation", 0) > status.get("observedGeneration", 0):
         return "Waiting for daemon set spec update to be observed...", False
-    wanted = status.get("desiredNumberScheduled", 0)
+    desired = status.get("desiredNumberScheduled", 0)
     updated = status.get("updatedNumberScheduled", 0)
     available = status.get("numberAvailable", 0)
     waiting = f'Waiting for daemon set "{meta["name"]}" rollout to finish: '
-    if updated < wanted:
-        return f"{waiting}{updated} out of {wanted} new pods have been updated...", False
-    if available < wanted:
-        return f"{waiting}{available} of {wanted} updated pods are available...", False
+    if updated < desired:
+        return f"{waiting}{updated} out of {desired} new pods have been updated...", False
+    if available < desired:
+        return f"{waiting}{available} of {desired} updated pods are available...", False
     return f'daemon set "{meta["name"]}" successfully rolled out', True
 
 
-def _stateful_set(stateful_set: Object) -> tuple[str, bool]:
+def _stateful_set_progress(stateful_set: Object) -> tuple[str, bool]:
     meta = stateful_set["metadata"]
     spec = stateful_set["spec"]
     status = stateful_set.get("status") or {}
@@ -121,22 +125,20 @@ def _stateful_set(stateful_set: Object) -> tuple[str, bool]:
         raise CliError("rollout status is only available for RollingUpdate strategy type")
     if not status.get("observedGeneration") or meta.get("generation", 0) > status["observedGeneration"]:
         return "Waiting for statefulset spec update to be observed...", False
-    wanted = spec.get("replicas", 1)
+    desired = spec.get("replicas", 1)
     ready = status.get("readyReplicas", 0)
     updated = status.get("updatedReplicas", 0)
-    if ready < wanted:
-        return f"Waiting for {wanted - ready} pods to be ready...", False
+    if ready < desired:
+        return f"Waiting for {desired - ready} pods to be ready...", False
     partition = (strategy.get("rollingUpdate") or {}).get("partition")
     if partition is not None:
-        if updated < wanted - partition:
+        if updated < desired - partition:
             waiting = "Waiting for partitioned roll out to finish: "
-            return f"{waiting}{updated} out of {wanted - partition} new pods have been updated...", False
+            return f"{waiting}{updated} out of {desired - partition} new pods have been updated...", False
         return f"partitioned roll out complete: {updated} new pods have been updated...", True
     if status.get("updateRevision") != status.get("currentRevision"):
-        return (
-            f"waiting for statefulset rolling update to complete {updated} pods at revision {status['updateRevision']}...",
-            False,
-        )
+        revision = status["updateRevision"]
+        return f"waiting for statefulset rolling update to complete {updated} pods at revision {revision}...", False
     total = status.get("currentReplicas", 0)
     return f"statefulset rolling update complete {total} pods at revision {status.get('currentRevision')}...", True
 
@@ -152,15 +154,15 @@ async def status(session: Session, options: RolloutStatusOptions) -> int:
 
 async def _follow(session: Session, item: Info, watch: bool) -> None:
     obj = item.found
-    said = ""
+    printed = ""
     client = item.resource.at(session.client)
     field = f"metadata.name={item.name}"
     while True:
-        text, over = progress(obj)
-        if text != said:
+        text, is_complete = progress(obj)
+        if text != printed:
             print(text, flush=True)
-            said = text
-        if over or not watch:
+            printed = text
+        if is_complete or not watch:
             return
         version = obj["metadata"]["resourceVersion"]
         async for event in client.watch(
@@ -175,9 +177,9 @@ async def _follow(session: Session, item: Info, watch: bool) -> None:
 # --- history --------------------------------------------------------------------------------------------------------
 
 
-def _template(kept: Object) -> Object:
+def _template(revision: Object) -> Object:
     """Return the pod template stored in a ReplicaSet or ControllerRevision."""
-    spec = kept["spec"] if "spec" in kept else kept["data"]["spec"]
+    spec = revision["spec"] if "spec" in revision else revision["data"]["spec"]
     return {k: v for k, v in spec["template"].items() if k != "$patch"}
 
 
@@ -185,29 +187,29 @@ def _described(template: Object) -> str:
     from minik8s.cli.describers.pods import pod_template
     from minik8s.cli.describers.writer import PrefixWriter
 
-    prose = PrefixWriter()
-    pod_template(prose, template)
-    return prose.unaligned()
+    out = PrefixWriter()
+    pod_template(out, template)
+    return out.unaligned()
 
 
 async def history(session: Session, options: RolloutHistoryOptions) -> int:
     refusal = 'error retrieving history for "{group_kind}", no visitor method exists for {{{group} {kind}}}'
     for_workloads = 'no history viewer has been implemented for "{group_kind}"'
     for item in await _select_workloads(session, options, refusal, for_workloads=for_workloads):
-        found = await revisions(session, item.found)
+        by_number = await revisions(session, item.found)
         if options.revision:
-            if options.revision not in found:
+            if options.revision not in by_number:
                 raise CliError("unable to find the specified revision")
             print(f"{item.label} with revision #{options.revision}")
-            print(_described(_template(found[options.revision])))
+            print(_described(_template(by_number[options.revision])))
             continue
         print(f"{item.label} ")
-        if not found:
+        if not by_number:
             print("No rollout history found.")
             continue
         print("REVISION  CHANGE-CAUSE")
-        for number, kept in found.items():
-            print(f"{number:<8}  {(kept['metadata'].get('annotations') or {}).get(CHANGE_CAUSE) or '<none>'}")
+        for number, revision in by_number.items():
+            print(f"{number:<8}  {(revision['metadata'].get('annotations') or {}).get(CHANGE_CAUSE) or '<none>'}")
         print()
     return 0
 
@@ -219,19 +221,21 @@ async def undo(session: Session, options: RolloutUndoOptions) -> int:
     for item in await _select_workloads(session, options, refusal, for_workloads=for_workloads):
         if item.found["spec"].get("paused"):
             raise CliError(
-                f"you cannot rollback a paused deployment; resume it first with 'mk8s rollout resume {item.label.split('/')[0]}"
-                f"/{item.name}' and try again"
+                f"you cannot rollback a paused deployment; resume it first with 'mk8s rollout resume {item.label}' "
+                "and try again"
             )
-        kept = _target(item, await revisions(session, item.found), options.to_revision)
-        template = _template(kept)
+        revision = _rollback_target(item, await revisions(session, item.found), options.to_revision)
+        template = _template(revision)
         if writer.dry_run(options) == "client":
-            will = "" if item.resource.kind == "Deployment" else "will roll back to "
-            print(f"{item.label} {will}{_described(template)} (dry run)")
+            lead = "" if item.resource.kind == "Deployment" else "will roll back to "
+            print(f"{item.label} {lead}{_described(template)} (dry run)")
             continue
-        if restored_template(kept) == item.found["spec"]["template"]:
-            print(f"{item.label} skipped rollback (current template already matches revision {revision_number(kept)})")
+        if restored_template(revision) == item.found["spec"]["template"]:
+            print(
+                f"{item.label} skipped rollback (current template already matches revision {revision_number(revision)})"
+            )
             continue
-        patch = undo_patch(item.found, kept)
+        patch = undo_patch(item.found, revision)
         options.field_manager = "kubectl-rollout"
         try:
             changed = await writer.send(session, options, "PATCH", item, patch, content_type=JSON_PATCH)
@@ -257,30 +261,31 @@ def undo_patch(workload: Object, kept: Object) -> list[Any]:
     return patch
 
 
-def _annotations(deployment: Object, kept: Object) -> dict[str, str]:
-    """Return the annotations that a Deployment gets when it is rolled back to the ReplicaSet ``kept``.
+def _annotations(deployment: Object, replica_set: Object) -> dict[str, str]:
+    """Return the annotations that a Deployment gets when it is rolled back to a ReplicaSet.
 
     The ReplicaSet's annotations, such as the change cause, override the Deployment's. Its
     ``deployment.kubernetes.io/*`` and last-applied-configuration annotations are not copied.
     """
     copied = {
         k: v
-        for k, v in (kept["metadata"].get("annotations") or {}).items()
+        for k, v in (replica_set["metadata"].get("annotations") or {}).items()
         if k != "kubectl.kubernetes.io/last-applied-configuration" and not k.startswith("deployment.kubernetes.io/")
     }
     return {**(deployment["metadata"].get("annotations") or {}), **copied}
 
 
-def _target(item: Info, found: dict[int, Object], wanted: int) -> Object:
-    if wanted:
-        if wanted not in found:
-            raise CliError(f"unable to find specified revision {wanted} in history")
-        return found[wanted]
-    if len(found) < 2:
+def _rollback_target(item: Info, by_number: dict[int, Object], number: int) -> Object:
+    """Return the revision to roll back to: that with this number, or the previous one for 0."""
+    if number:
+        if number not in by_number:
+            raise CliError(f"unable to find specified revision {number} in history")
+        return by_number[number]
+    if len(by_number) < 2:
         if item.resource.kind == "Deployment":
             raise CliError(f'no rollout history found for deployment "{item.name}"')
         raise CliError("no last revision to roll back to")
-    return list(found.values())[-2]
+    return list(by_number.values())[-2]
 
 
 # --- restart, pause, resume -----------------------------------------------------------------------------------------
@@ -289,29 +294,31 @@ def _target(item: Info, found: dict[int, Object], wanted: int) -> Object:
 async def restart(session: Session, options: RolloutRestartOptions) -> int:
     now = datetime.now(UTC).astimezone().isoformat(timespec="seconds").replace("+00:00", "Z")
     change = {"template": {"metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": now}}}}
-    chosen = await _select_workloads(session, options, '{plural} "{name}" restarting is not supported')
-    for item in chosen:
+    workloads = await _select_workloads(session, options, '{plural} "{name}" restarting is not supported')
+    for item in workloads:
         if item.found["spec"].get("paused"):
             raise CliError(
                 f'{item.resource.plural}.apps "{item.name}" can\'t restart paused deployment (run rollout resume first)'
             )
-    return await _patch(session, options, chosen, change, "restarted")
+    return await _patch(session, options, workloads, change, "restarted")
 
 
 async def pause(session: Session, options: RolloutPauseOptions) -> int:
-    chosen = await _select_workloads(session, options, '{plural} "{name}" pausing is not supported', ("Deployment",))
-    return await _patch(session, options, chosen, {"paused": True}, "paused")
+    workloads = await _select_workloads(session, options, '{plural} "{name}" pausing is not supported', ("Deployment",))
+    return await _patch(session, options, workloads, {"paused": True}, "paused")
 
 
 async def resume(session: Session, options: RolloutResumeOptions) -> int:
-    chosen = await _select_workloads(session, options, '{plural} "{name}" resuming is not supported', ("Deployment",))
-    return await _patch(session, options, chosen, {"paused": None}, "resumed")
+    workloads = await _select_workloads(
+        session, options, '{plural} "{name}" resuming is not supported', ("Deployment",)
+    )
+    return await _patch(session, options, workloads, {"paused": None}, "resumed")
 
 
-async def _patch(session: Session, options: WriteFlags, chosen: list[Info], spec: Object, done: str) -> int:
+async def _patch(session: Session, options: WriteFlags, workloads: list[Info], spec: Object, outcome: str) -> int:
     options.dry_run = "none"
     failures = Failures()
-    for item in chosen:
+    for item in workloads:
         paused = bool(item.found["spec"].get("paused"))
         if "paused" in spec and paused == bool(spec["paused"]):
             raise CliError(f'deployments.apps "{item.name}" is {"already" if paused else "not"} paused')
@@ -322,5 +329,5 @@ async def _patch(session: Session, options: WriteFlags, chosen: list[Info], spec
         except ApiError as error:
             failures.add(error)
             continue
-        writer.report(options, item.label, done, changed)
+        writer.report(options, item.label, outcome, changed)
     return failures.report()

@@ -48,11 +48,11 @@ def pod_of(options: RunOptions, name: str) -> Object:
     if options.tty:
         container["tty"] = True
     labels = labels_of(options.labels) if options.labels else {"run": name}
-    more = {"labels": labels}
+    metadata = {"labels": labels}
     if options.annotations:
-        more["annotations"] = dict(text.partition("=")[::2] for text in options.annotations)
+        metadata["annotations"] = dict(text.partition("=")[::2] for text in options.annotations)
     spec = {"containers": [container], "restartPolicy": options.restart, "dnsPolicy": "ClusterFirst"}
-    return {**new_object("v1", "Pod", name, **more), "spec": spec, "status": {}}
+    return {**new_object("v1", "Pod", name, **metadata), "spec": spec, "status": {}}
 
 
 def _variable(text: str) -> Object:
@@ -78,7 +78,7 @@ def _check(options: RunOptions) -> None:
         raise UsageError(f"invalid restart policy: {options.restart}")
     if options.rm and not (options.attach or options.stdin):
         raise UsageError("--rm should only be used for attached containers")
-    if (options.attach or options.stdin) and writer.dry_run(options) != "none" and options.attach:
+    if options.attach and writer.dry_run(options) != "none":
         raise UsageError(
             "--dry-run=[server|client] can't be used with attached containers options (--attach, --stdin, or --tty)"
         )
@@ -123,8 +123,8 @@ async def _attach(session: Session, options: RunOptions, name: str) -> int:
     finally:
         if options.rm:
             grace = options.grace_period if options.grace_period >= 0 else None
-            how = options.cascade.capitalize()
-            await client.delete(name, session.namespace, grace_period_seconds=grace, propagation_policy=how)
+            policy = options.cascade.capitalize()
+            await client.delete(name, session.namespace, grace_period_seconds=grace, propagation_policy=policy)
             if not options.quiet:
                 print(f'pod "{name}" deleted', flush=True)
             await wait_for_deletion(session, item, pod["metadata"]["uid"])
@@ -134,12 +134,12 @@ def _exit_code(pod: Object) -> int:
     if pod["status"]["phase"] == "Succeeded":
         return 0
     statuses = pod["status"].get("containerStatuses") or [{}]
-    ended = (statuses[0].get("state") or {}).get("terminated") or {}
+    terminated = (statuses[0].get("state") or {}).get("terminated") or {}
     meta = pod["metadata"]
-    print_error(f"pod {meta['namespace']}/{meta['name']} terminated ({ended.get('reason', 'Error')})")
-    if ended.get("message"):
-        print_error(ended["message"])
-    return ended.get("exitCode") or 1
+    print_error(f"pod {meta['namespace']}/{meta['name']} terminated ({terminated.get('reason', 'Error')})")
+    if terminated.get("message"):
+        print_error(terminated["message"])
+    return terminated.get("exitCode") or 1
 
 
 async def wait_for_phase(session: Session, name: str, phases: tuple[str, ...], seconds: float) -> Object:

@@ -33,9 +33,9 @@ async def scale(session: Session, options: ScaleOptions) -> int:
 
 async def _scale_one(session: Session, options: ScaleOptions, item: builder.Info) -> None:
     if options.current_replicas >= 0 or options.resource_version:
-        found = await item.resource.at(session.client).get(item.name, item.namespace, subresource="scale")
-        current = found["spec"].get("replicas", 0)
-        version = found["metadata"]["resourceVersion"]
+        current_scale = await item.resource.at(session.client).get(item.name, item.namespace, subresource="scale")
+        current = current_scale["spec"].get("replicas", 0)
+        version = current_scale["metadata"]["resourceVersion"]
         if options.resource_version not in ("", version):
             raise CliError(f"Expected resource version to be {options.resource_version}, was {version}")
         if options.current_replicas not in (-1, current):

@@ -48,13 +48,13 @@ async def _update(
     session: Session,
     options: WriteFlags,
     targets: list[str],
-    done: str,
+    outcome: str,
     change: Callable[[Info, Object], None],
     failures: Failures | None = None,
 ) -> int:
     """Call ``change`` on a copy of each object that ``targets`` selects, and send the difference as a patch.
 
-    ``done`` is the text printed after each patched object, such as ``image updated``. Unchanged objects are not
+    ``outcome`` is printed after each patched object, such as ``image updated``. Unchanged objects are not
     reported. ``change`` may add errors to ``failures`` that do not prevent the patch. Return the command's exit code.
     """
     from minik8s.apimachinery.patch import json_merge, strategic_diff
@@ -84,20 +84,20 @@ async def _update(
             if writer.dry_run(options) != "client":
                 changed = await writer.send(session, options, "PATCH", item, patch, content_type=media_type)
         except ApiError as error:
-            failures.add(CliError(f"failed to patch{_PATCHED.get(done, ':')} {error.message}"))
+            failures.add(CliError(f"failed to patch{_PATCHED.get(outcome, ':')} {error.message}"))
             continue
-        writer.report(options, item.label, done, changed)
+        writer.report(options, item.label, outcome, changed)
     return failures.report()
 
 
 def pod_spec(item: Info, obj: Object) -> Object:
     """Return the pod spec of a pod, workload or CronJob. Raises CliError if the object has none."""
     for path in (("spec", "template", "spec"), ("spec", "jobTemplate", "spec", "template", "spec"), ("spec",)):
-        found: Any = obj
-        for step in path:
-            found = found.get(step) if isinstance(found, dict) else None
-        if isinstance(found, dict) and "containers" in found:
-            return found
+        spec: Any = obj
+        for key in path:
+            spec = spec.get(key) if isinstance(spec, dict) else None
+        if isinstance(spec, dict) and "containers" in spec:
+            return spec
     version = item.resource.version
     kind = item.resource.kind
     raise CliError(
@@ -142,21 +142,12 @@ async def set_image(session: Session, options: SetImageOptions) -> int:
 
 
 async def set_env(session: Session, options: SetEnvOptions) -> int:
-    words = [*(line for text in options.env for line in _env_lines(text)), *options.words]
-    targets = assignments(options.words)[0]
-    removed = assignments(words)[2]
-    values: dict[str, str] = {}
-    for name, _, value in (word.partition("=") for word in words if "=" in word):
-        values.setdefault(name, value)  # as in kubectl, the first of two counts
-    entries: list[Object] = [{"name": options.prefix + name, "value": value} for name, value in values.items()]
-    entries += await _from_source(session, options)
+    targets, _, _ = assignments(options.words)
+    words = [line for text in options.env for line in _env_lines(text)] + options.words
+    _, _, removed = assignments(words)
+    entries = _literal_entries(words, options.prefix) + await _from_source(session, options)
     for entry in entries:
-        if not _VARIABLE.fullmatch(entry["name"]):
-            raise CliError(
-                f'"{entry["name"]}" is not a valid key name: a valid environment variable name must consist of alphabetic '
-                "characters, digits, '_', '-', or '.', and must not start with a digit (e.g. 'my.env-name',  or "
-                f"'MY_ENV.NAME',  or 'MyEnvName1', regex used for validation is '{_VARIABLE.pattern}')"
-            )
+        _check_variable_name(entry["name"])
     if options.list:
         for item in await builder.select(session, options, targets):
             with contextlib.suppress(CliError):  # as in kubectl, objects without a pod template are passed over
@@ -165,17 +156,43 @@ async def set_env(session: Session, options: SetEnvOptions) -> int:
 
     def change(item: Info, obj: Object) -> None:
         for container in _containers(item, pod_spec(item, obj), options.containers):
-            env = {v["name"]: v for v in container.get("env") or []}
-            taken = {entry["name"]: env[entry["name"]].get("value", "") for entry in entries if entry["name"] in env}
-            for name, value in taken.items() if not options.overwrite else ():
-                where = f"{item.resource.plural}/{item.name}"
-                raise CliError(f"{where} '{name}' already has a value ({value}), and --overwrite is false")
+            env = {variable["name"]: variable for variable in container.get("env") or []}
+            if not options.overwrite:
+                _refuse_to_overwrite(item, env, entries)
             env |= {entry["name"]: entry for entry in entries}
-            kept = [v for v in env.values() if v["name"] not in removed]
-            if kept or "env" in container:
-                container["env"] = kept
+            variables = [variable for name, variable in env.items() if name not in removed]
+            if variables or "env" in container:
+                container["env"] = variables
 
     return await _update(session, options, targets, "env updated", change)
+
+
+def _literal_entries(words: list[str], prefix: str) -> list[Object]:
+    """Return an ``env`` entry for each ``NAME=VALUE`` word. As in kubectl, the first of two with one name counts."""
+    values: dict[str, str] = {}
+    for word in words:
+        name, equals, value = word.partition("=")
+        if equals:
+            values.setdefault(name, value)
+    return [{"name": prefix + name, "value": value} for name, value in values.items()]
+
+
+def _check_variable_name(name: str) -> None:
+    if not _VARIABLE.fullmatch(name):
+        raise CliError(
+            f'"{name}" is not a valid key name: a valid environment variable name must consist of alphabetic '
+            "characters, digits, '_', '-', or '.', and must not start with a digit (e.g. 'my.env-name',  or "
+            f"'MY_ENV.NAME',  or 'MyEnvName1', regex used for validation is '{_VARIABLE.pattern}')"
+        )
+
+
+def _refuse_to_overwrite(item: Info, env: dict[str, Object], entries: list[Object]) -> None:
+    for entry in entries:
+        if existing := env.get(entry["name"]):
+            raise CliError(
+                f"{item.resource.plural}/{item.name} '{entry['name']}' already has a value "
+                f"({existing.get('value', '')}), and --overwrite is false"
+            )
 
 
 def _env_lines(text: str) -> list[str]:
@@ -193,55 +210,55 @@ async def _list_env(session: Session, options: SetEnvOptions, item: Info) -> Non
             if options.resolve and kind in _SOURCES.values():
                 print(f"{variable['name']}={await _resolved(session, kind, source)}")
             elif kind in _SOURCES.values():
-                what = "configmap" if kind == "configMapKeyRef" else "secret"
-                print(f"# {variable['name']} from {what} {source['name']}, key {source['key']}")
+                source_kind = "configmap" if kind == "configMapKeyRef" else "secret"
+                print(f"# {variable['name']} from {source_kind} {source['name']}, key {source['key']}")
             elif kind:
-                print(
-                    f"# {variable['name']} from {kind.removesuffix('Ref')} {source.get('fieldPath') or source.get('resource')}"
-                )
+                field = source.get("fieldPath") or source.get("resource")
+                print(f"# {variable['name']} from {kind.removesuffix('Ref')} {field}")
             else:
                 print(f"{variable['name']}={variable.get('value', '')}")
 
 
 async def _resolved(session: Session, kind: str, source: Object) -> str:
     plural = "configmaps" if kind == "configMapKeyRef" else "secrets"
-    found = await session.client.resource("v1", plural).get(source["name"], session.namespace)
-    value = (found.get("data") or {}).get(source["key"], "")
+    obj = await session.client.resource("v1", plural).get(source["name"], session.namespace)
+    value = (obj.get("data") or {}).get(source["key"], "")
     return value if plural == "configmaps" else base64.b64decode(value).decode(errors="replace")
 
 
 async def _from_source(session: Session, options: SetEnvOptions) -> list[Object]:
+    """Return ``env`` entries that refer to the keys of the ConfigMap or Secret in ``--from``."""
     if not options.from_:
         return []
     kind, _, name = options.from_.partition("/")
     resource = await session.mapper.resolve(kind)
     if resource.kind not in _SOURCES or not name:
         raise CliError(f"unsupported resource specified in --from: {options.from_}")
-    found = await resource.at(session.client).get(name, session.namespace)
-    made = []
-    for key in sorted(found.get("data") or {}):
+    source = await resource.at(session.client).get(name, session.namespace)
+    entries = []
+    for key in sorted(source.get("data") or {}):
         if options.keys and key not in options.keys:
             continue
         variable = re.sub(r"[^A-Za-z0-9_]", "_", key).upper()
         if variable != key:
             print(f"Warning: key {key} transferred to {variable}", file=sys.stderr)
-        made.append(
+        entries.append(
             {"name": options.prefix + variable, "valueFrom": {_SOURCES[resource.kind]: {"name": name, "key": key}}}
         )
-    return made
+    return entries
 
 
 def quantities(text: str) -> dict[str, str]:
     """Parse a resource list such as ``cpu=100m,memory=1Gi``."""
-    found = {}
+    amounts = {}
     for part in filter(None, text.split(",")):
         name, equals, value = part.partition("=")
         if not equals:
             raise CliError(f"Invalid argument syntax {part}, expected <resource>=<value>")
         if not _QUANTITY.fullmatch(value):
             raise CliError(f"quantities must match the regular expression '^{_QUANTITY.pattern}$'")
-        found[name] = value
-    return found
+        amounts[name] = value
+    return amounts
 
 
 def _canonical(text: str) -> dict[str, str]:
@@ -307,9 +324,10 @@ async def set_subject(session: Session, options: SetSubjectOptions) -> int:
     def change(item: Info, obj: Object) -> None:
         if item.resource.kind not in ("RoleBinding", "ClusterRoleBinding"):
             raise CliError(
-                f"{item.resource.plural}/{item.name} setting subjects is only supported for RoleBinding/ClusterRoleBinding"
+                f"{item.resource.plural}/{item.name} setting subjects is only supported for "
+                "RoleBinding/ClusterRoleBinding"
             )
-        had = obj.get("subjects") or []
-        obj["subjects"] = had + [subject for subject in wanted if subject not in had]
+        existing = obj.get("subjects") or []
+        obj["subjects"] = existing + [subject for subject in wanted if subject not in existing]
 
     return await _update(session, options, options.words, "subjects updated", change)

@@ -15,8 +15,9 @@ if TYPE_CHECKING:
 
 
 _NO_KEY = (
-    "name part must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character "
-    "(e.g. 'MyName',  or 'my.name',  or '123-abc', regex used for validation is '([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]')"
+    "name part must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an "
+    "alphanumeric character (e.g. 'MyName',  or 'my.name',  or '123-abc', regex used for validation is "
+    "'([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]')"
 )
 
 
@@ -32,8 +33,10 @@ def _taints(words: list[str]) -> tuple[list[Object], list[Object]]:
         rest, _, effect = text.partition(":")
         key, equals, value = rest.partition("=")
         if effect not in _EFFECTS and (effect or not word.endswith("-")):
-            why = f"taint effect: {effect}, unsupported taint effect" if effect else f"taint spec: {word}, {_NO_KEY}"
-            raise UsageError(f"invalid {why}")
+            problem = (
+                f"taint effect: {effect}, unsupported taint effect" if effect else f"taint spec: {word}, {_NO_KEY}"
+            )
+            raise UsageError(f"invalid {problem}")
         if word.endswith("-"):
             removed.append({"key": key, "effect": effect})
         else:
@@ -53,29 +56,39 @@ async def taint(session: Session, options: TaintOptions) -> int:
         raise CliError(f"invalid resource type {targets[0]}, only node types are supported")
     failures = Failures()
     for item in await builder.select(session, options, targets, failures=failures):
-        old = item.found["spec"].get("taints") or []
-        taken = {(t["key"], t["effect"]) for t in added}
-        if not options.overwrite and any((t["key"], t["effect"]) in taken for t in old):
-            raise CliError(f"node {item.name} already has a taint(s) with same effect(s) and --overwrite is false")
-        kept = [t for t in old if (t["key"], t["effect"]) not in taken]
-        for gone in removed:
-            rest = [t for t in kept if t["key"] != gone["key"] or gone["effect"] not in ("", t["effect"])]
-            if len(rest) == len(kept):
-                raise CliError(f'taint "{gone["key"]}{":" if gone["effect"] else ""}{gone["effect"]}" not found')
-            kept = rest
-        wanted = added + kept
-        done = (
-            "modified"
-            if (removed and added) or any((t["key"], t["effect"]) in taken for t in old)
-            else "untainted"
-            if removed
-            else "tainted"
-        )
+        taints, outcome = _updated_taints(item, added, removed, overwrite=options.overwrite)
+        change = {"spec": {"taints": taints or None}}
         try:
-            change = {"spec": {"taints": wanted or None}}
             changed = await writer.send(session, options, "PATCH", item, change, content_type=MERGE_PATCH)
         except ApiError as error:
             failures.add(error)
             continue
-        writer.report(options, item.label, done, changed)
+        writer.report(options, item.label, outcome, changed)
     return failures.report()
+
+
+def _updated_taints(
+    node: builder.Info, added: list[Object], removed: list[Object], *, overwrite: bool
+) -> tuple[list[Object], str]:
+    """Return a node's new taints, and the word that reports the change."""
+    existing = node.found["spec"].get("taints") or []
+    added_keys = {(taint["key"], taint["effect"]) for taint in added}
+    remaining = [taint for taint in existing if (taint["key"], taint["effect"]) not in added_keys]
+    overwrites = len(remaining) < len(existing)
+    if overwrites and not overwrite:
+        raise CliError(f"node {node.name} already has a taint(s) with same effect(s) and --overwrite is false")
+    for removal in removed:
+        remaining = _without(remaining, removal["key"], removal["effect"])
+
+    if overwrites or (added and removed):
+        return added + remaining, "modified"
+    return added + remaining, "untainted" if removed else "tainted"
+
+
+def _without(taints: list[Object], key: str, effect: str) -> list[Object]:
+    """Remove the taints with this key and effect (any, if it is empty). Raises CliError if there is none."""
+    remaining = [taint for taint in taints if taint["key"] != key or effect not in ("", taint["effect"])]
+    if len(remaining) == len(taints):
+        name = f"{key}:{effect}" if effect else key
+        raise CliError(f'taint "{name}" not found')
+    return remaining

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from minik8s.apimachinery import quantity
 from minik8s.apimachinery.meta import Object
@@ -19,24 +19,32 @@ if TYPE_CHECKING:
 
 
 Usage = dict[str, Quantity]
-_NAMES = ("cpu", "memory")
+_RESOURCES = ("cpu", "memory")
 _LINE = "________"
 
 
+class _ObjectUsage(NamedTuple):
+    """The metrics of a node or a pod, with their total."""
+
+    metrics: Object
+    usage: Usage
+
+    @property
+    def name(self) -> str:
+        return str(self.metrics["metadata"]["name"])
+
+
 async def nodes(session: Session, options: TopNodeOptions) -> int:
-    found = await _fetch_metrics(session, options, "nodes", None)
+    metrics = await _fetch_metrics(session, options, "nodes", None)
     listed = await session.client.resource("v1", "nodes").list(label_selector=options.selector)
-    whole = {
-        node["metadata"]["name"]: node["status"]["capacity" if options.show_capacity else "allocatable"]
-        for node in listed["items"]
-    }
+    field = "capacity" if options.show_capacity else "allocatable"
+    totals = {node["metadata"]["name"]: node["status"][field] for node in listed["items"]}
     rows = []
-    for node in _sorted([(item, _sum([item])) for item in found], options.sort_by):
-        item, used = node
-        cells = [item["metadata"]["name"]]
-        for name, text in zip(_NAMES, _shown(used), strict=True):
-            allocatable = quantity.parse(whole.get(cells[0], {}).get(name, "0"))
-            share = used[name].milli_value * 100 // allocatable.milli_value if allocatable.sign else 0
+    for node in _sorted([_ObjectUsage(item, _sum([item])) for item in metrics], options.sort_by):
+        cells = [node.name]
+        for resource, text in zip(_RESOURCES, _usage_cells(node.usage), strict=True):
+            total = quantity.parse(totals.get(node.name, {}).get(resource, "0"))
+            share = node.usage[resource].milli_value * 100 // total.milli_value if total.sign else 0
             cells += [text, f"{share}%"]
         rows.append([*cells, ""])
     header = ["NAME", "CPU(cores)", "CPU(%)", "MEMORY(bytes)", "MEMORY(%)", ""]
@@ -46,30 +54,34 @@ async def nodes(session: Session, options: TopNodeOptions) -> int:
 
 async def pods(session: Session, options: TopPodOptions) -> int:
     namespace = None if options.all_namespaces else session.namespace
-    found = await _fetch_metrics(session, options, "pods", namespace)
-    if not found:
-        where = "" if options.all_namespaces else f" in {session.namespace} namespace."
-        print(f"No resources found{where}", file=sys.stderr)
+    metrics = await _fetch_metrics(session, options, "pods", namespace)
+    if not metrics:
+        scope = "" if options.all_namespaces else f" in {session.namespace} namespace."
+        print(f"No resources found{scope}", file=sys.stderr)
         return 0
     rows = []
-    for pod, used in _sorted([(item, _sum(item["containers"])) for item in found], options.sort_by):
-        place = [pod["metadata"]["namespace"]] if options.all_namespaces else []
-        place.append(pod["metadata"]["name"])
-        parts = [([*place, c["name"]], _sum([c])) for c in pod["containers"]] if options.containers else [(place, used)]
-        rows += [[*names, *_shown(usage), ""] for names, usage in parts]
+    for pod, used in _sorted([_ObjectUsage(item, _sum(item["containers"])) for item in metrics], options.sort_by):
+        names = [pod["metadata"]["namespace"]] if options.all_namespaces else []
+        names.append(pod["metadata"]["name"])
+        if options.containers:
+            rows += [
+                [*names, container["name"], *_usage_cells(_sum([container])), ""] for container in pod["containers"]
+            ]
+        else:
+            rows.append([*names, *_usage_cells(used), ""])
     header = ["POD", "NAME"] if options.containers else ["NAME"]
     header = ["NAMESPACE", *header] if options.all_namespaces else header
     if options.sum:
         blank = [""] * len(header)
-        total = _sum([container for pod in found for container in pod["containers"]])
-        rows += [[*blank, _LINE, _LINE, ""], [*blank, *_shown(total), ""]]
+        total = _sum([container for pod in metrics for container in pod["containers"]])
+        rows += [[*blank, _LINE, _LINE, ""], [*blank, *_usage_cells(total), ""]]
     printing.columns(rows, header=None if options.no_headers else [*header, "CPU(cores)", "MEMORY(bytes)", ""])
     return 0
 
 
 async def _fetch_metrics(session: Session, options: TopFlags, plural: str, namespace: str | None) -> list[Object]:
     """Fetch the metrics of the named node or pod, or of all that match the selectors."""
-    if options.sort_by not in ("", *_NAMES):
+    if options.sort_by not in ("", *_RESOURCES):
         raise CliError("--sort-by accepts only cpu or memory")
     client = session.client.resource("metrics.k8s.io/v1beta1", plural)
     fields = getattr(options, "field_selector", "")
@@ -84,15 +96,15 @@ async def _fetch_metrics(session: Session, options: TopFlags, plural: str, names
 
 
 def _sum(parts: list[Object]) -> Usage:
-    return {name: sum((quantity.parse(part["usage"][name]) for part in parts), Quantity(0)) for name in _NAMES}
+    return {name: sum((quantity.parse(part["usage"][name]) for part in parts), Quantity(0)) for name in _RESOURCES}
 
 
-def _sorted(found: list[tuple[Object, Usage]], by: str) -> list[tuple[Object, Usage]]:
-    """Sort by usage of the resource ``by``, highest first, or by namespace and name if it is empty."""
-    if by:
-        return sorted(found, key=lambda one: one[1][by], reverse=True)
-    return sorted(found, key=lambda one: (one[0]["metadata"].get("namespace", ""), one[0]["metadata"]["name"]))
+def _sorted(usages: list[_ObjectUsage], resource: str) -> list[_ObjectUsage]:
+    """Sort by usage of a resource, highest first, or by namespace and name if ``resource`` is empty."""
+    if resource:
+        return sorted(usages, key=lambda entry: entry.usage[resource], reverse=True)
+    return sorted(usages, key=lambda entry: (entry.metrics["metadata"].get("namespace", ""), entry.name))
 
 
-def _shown(used: Usage) -> list[str]:
+def _usage_cells(used: Usage) -> list[str]:
     return [f"{used['cpu'].milli_value}m", f"{used['memory'].value >> 20}Mi"]

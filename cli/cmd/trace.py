@@ -1,4 +1,7 @@
-"""``mk8s trace``: traces one apply across the cluster, and switches, lists and shows tracing. kubectl has no counterpart."""
+"""``mk8s trace``: traces one apply across the cluster, and switches, lists and shows tracing.
+
+kubectl has no counterpart.
+"""
 
 from __future__ import annotations
 
@@ -135,12 +138,12 @@ class _TracedApply:
     async def _apply_one(self, item: builder.Info, options: ApplyOptions) -> None:
         try:
             await self._session.mapper.served(item.resource)
-            _, done = await apply_object(self._session, item, options)
+            _, outcome = await apply_object(self._session, item, options)
         except ApiError as error:
             self.failures.add(error, f'creating "{item.source}"')
         else:
             self.pending.append(item)
-            print(f"{item.label} {done}", file=sys.stderr)
+            print(f"{item.label} {outcome}", file=sys.stderr)
 
     async def wait(self, timeout: float) -> None:
         """Wait until each object has failed or has stayed ready while the trace stopped growing, or for ``timeout``
@@ -171,6 +174,10 @@ class _TracedApply:
                 return None
             raise
 
+    async def _is_running(self, pod: builder.Info) -> bool:
+        live = await self._get(pod) or {}
+        return (live.get("status") or {}).get("phase") == "Running"
+
     async def _refresh(self, items: list[builder.Info]) -> None:
         """Read the objects, and set ``pending`` to those that are neither ready nor have failed.
 
@@ -188,12 +195,14 @@ class _TracedApply:
             if live is None:
                 self._ready.pop(item, None)
             elif has_failed(live):
-                self.failed += [] if item in self.failed else [item]
+                if item not in self.failed:
+                    self.failed.append(item)
                 self.causes[item] = _cause_of_failure(live)
             elif not is_ready(live):
                 unready[item] = live
             else:
-                self._progressed = self._progressed if item in self._ready else time.time()
+                if item not in self._ready:
+                    self._progressed = time.time()
                 self._ready[item] = live
         self.pending = list(unready)
         loops = {}
@@ -219,29 +228,29 @@ class _TracedApply:
 
     async def _settle(self) -> None:
         """Wait, within a limit, until the trace stops growing and the pods that are meant to exit have done so."""
-        count = 0
-        errors = 0
+        span_count = 0
+        error_count = 0
         began = time.monotonic()
-        running = any(item.resource.kind == "Pod" or item.resource.group == "apps" for item in self._ready)
-        until = began + (_HOLD_SECONDS if running and not self.failed else _QUIET_SECONDS)
+        has_pods = any(item.resource.kind == "Pod" or item.resource.group == "apps" for item in self._ready)
+        until = began + (_HOLD_SECONDS if has_pods and not self.failed else _QUIET_SECONDS)
         unfinished = self.unfinished_pods
-        lasting = len(self._ready) > len(unfinished)
+        has_long_running = len(self._ready) > len(unfinished)
         while (time.monotonic() < until or unfinished) and time.monotonic() - began < _SETTLE_SECONDS:
             await self._session.client.sleep(0.25)
-            if unfinished and ((await self._get(unfinished[0]) or {}).get("status") or {}).get("phase") != "Running":
+            if unfinished and not await self._is_running(unfinished[0]):
                 del unfinished[0]
                 until = max(until, time.monotonic() + _QUIET_SECONDS)
             listed = (await _call(self._session, "GET", "/traces"))["items"]
-            own = next((each for each in listed if each["traceId"] == self.trace_id), None)
-            if own is None or own["spanCount"] == count:
+            summary = next((entry for entry in listed if entry["traceId"] == self.trace_id), None)
+            if summary is None or summary["spanCount"] == span_count:
                 continue
             now = time.monotonic()
             until = max(until, now + _QUIET_SECONDS)
-            if own["errorCount"] > errors and lasting:
+            if summary["errorCount"] > error_count and has_long_running:
                 # The first restart is immediate, so only the second run tells a crash loop from a single crash.
                 until = max(until, now + (now - began) + _QUIET_SECONDS)
-            count = own["spanCount"]
-            errors = own["errorCount"]
+            span_count = summary["spanCount"]
+            error_count = summary["errorCount"]
 
 
 def _cause_of_failure(obj: Object) -> str:
@@ -251,7 +260,7 @@ def _cause_of_failure(obj: Object) -> str:
         return f"failed: {(get_condition(obj, 'Failed') or {}).get('message', '')}"
     if status.get("reason"):
         return f"failed: {status['reason']}: {status.get('message', '')}"
-    sidecars = {each["name"] for each in obj["spec"].get("initContainers") or () if each.get("restartPolicy")}
+    sidecars = {entry["name"] for entry in obj["spec"].get("initContainers") or () if entry.get("restartPolicy")}
     for container in (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())):
         code = (container["state"].get("terminated") or {}).get("exitCode")
         if code and container["name"] not in sidecars:
@@ -279,14 +288,14 @@ async def trace(session: Session, options: TraceOptions) -> int:
             await run.wait(options.timeout)
         except KeyboardInterrupt:
             interrupted = True
-    found = await _fetch(session, run.trace_id)
-    _print(found, options)
+    trace_document = await _fetch(session, run.trace_id)
+    _print(trace_document, options)
     code = run.failures.report()
     if run.failed or run.pending:
         _report_unfinished(run, "interrupted" if interrupted else f"timed out after {options.timeout:g}s")
     if running := run.unfinished_pods:
         print(f"still running, so not known to succeed: {_labels(running)}", file=sys.stderr)
-    code |= _export(exporter, found) | bool(run.failed or run.pending)
+    code |= _export(exporter, trace_document) | bool(run.failed or run.pending)
     return 130 if interrupted else code
 
 
@@ -295,11 +304,11 @@ def _labels(items: list[builder.Info]) -> str:
     return ", ".join(item.label for item in items[:3]) + more
 
 
-def _report_unfinished(run: _TracedApply, why: str) -> None:
+def _report_unfinished(run: _TracedApply, reason: str) -> None:
     for item in run.failed:
         print_error(printable(f"error: {item.label} {run.causes[item]}"))
     if run.pending:
-        print_error(f"error: {why}, so the trace is incomplete; not ready: {_labels(run.pending)}")
+        print_error(f"error: {reason}, so the trace is incomplete; not ready: {_labels(run.pending)}")
     first = (run.failed or run.pending)[0]
     namespace = f" -n {first.namespace}" if first.namespace not in (None, "default") else ""
     print(f"for the cause, see 'mk8s why {first.label}{namespace}'", file=sys.stderr)
@@ -317,13 +326,13 @@ async def _fetch(session: Session, trace_id: str) -> Object:
     raise CliError(f"the API server no longer has trace {trace_id}: it has restarted, or newer traces have evicted it")
 
 
-def _print(found: Object, options: TraceOptions | TraceShowOptions) -> None:
+def _print(trace_document: Object, options: TraceOptions | TraceShowOptions) -> None:
     if options.output:
-        print(pretty_json(found, sort=False), flush=True)
+        print(pretty_json(trace_document, sort=False), flush=True)
         return
     width = min(shutil.get_terminal_size((100, 24)).columns, 120)
     colour = sys.stdout.isatty() and not os.environ.get("NO_COLOR") and os.environ.get("TERM") != "dumb"
-    print("\n".join(timeline.render(found, width=width, everything=options.all, colour=colour)), flush=True)
+    print("\n".join(timeline.render(trace_document, width=width, everything=options.all, colour=colour)), flush=True)
 
 
 async def _exporter(session: Session, options: TraceOptions | TraceShowOptions) -> otlp.Exporter | None:
@@ -340,17 +349,17 @@ async def _exporter(session: Session, options: TraceOptions | TraceShowOptions) 
         raise CliError(str(error)) from None
 
 
-def _export(exporter: otlp.Exporter | None, found: Object) -> int:
+def _export(exporter: otlp.Exporter | None, trace_document: Object) -> int:
     """Export the trace if there is an exporter, and return the exit code."""
     if exporter is None:
         return 0
     logging.basicConfig(level=logging.ERROR, format="%(message)s")  # the SDK logs why an export has failed
     with contextlib.closing(exporter):
-        if not exporter.export(found["spans"]):
-            retry = f"mk8s trace show {found['traceId'][:8]} --otlp-endpoint URL"
+        if not exporter.export(trace_document["spans"]):
+            retry = f"mk8s trace show {trace_document['traceId'][:8]} --otlp-endpoint URL"
             print_error(f"error: the OTLP collector did not accept the spans; to try again: {retry}")
             return 1
-    print(f"exported {len(found['spans'])} spans by OTLP", file=sys.stderr)
+    print(f"exported {len(trace_document['spans'])} spans by OTLP", file=sys.stderr)
     return 0
 
 
@@ -358,7 +367,10 @@ def _export(exporter: otlp.Exporter | None, found: Object) -> int:
 
 
 def _describe(status: Object) -> str:
-    state = "on" if status["enabled"] else "on for a running 'mk8s trace -f'" if status["sessions"] else "off"
+    if status["enabled"]:
+        state = "on"
+    else:
+        state = "on for a running 'mk8s trace -f'" if status["sessions"] else "off"
     if status["samplingRatePerMillion"]:
         state += f", sampling {status['samplingRatePerMillion']} requests per million"
     if status["exportError"]:
@@ -400,14 +412,14 @@ async def ls(session: Session, options: TraceListOptions) -> int:
     print(_describe(await _call(session, "GET")) + ("" if listed["items"] else "; no traces"), file=sys.stderr)
     rows = [
         [
-            each["traceId"][:8],
-            time.strftime("%H:%M:%S", time.localtime(each["startMicros"] / 1e6)),
-            timeline.format_duration(each["durationMicros"]),
-            str(each["spanCount"]),
-            str(each["errorCount"]),
-            printable(f"{each['name'].partition(' /')[0]} {each['summary']}"),
+            entry["traceId"][:8],
+            time.strftime("%H:%M:%S", time.localtime(entry["startMicros"] / 1e6)),
+            timeline.format_duration(entry["durationMicros"]),
+            str(entry["spanCount"]),
+            str(entry["errorCount"]),
+            printable(f"{entry['name'].partition(' /')[0]} {entry['summary']}"),
         ]
-        for each in listed["items"]
+        for entry in listed["items"]
     ]
     if rows:
         printing.columns(rows, header=["ID", "START", "TOOK", "SPANS", "ERRORS", "REQUEST"])
@@ -419,12 +431,12 @@ async def show(session: Session, options: TraceShowOptions) -> int:
     _check(options, words=1)
     prefix = "".join(options.words).lower()
     listed = (await _call(session, "GET", "/traces"))["items"]
-    matching = [each["traceId"] for each in listed if each["traceId"].startswith(prefix)]
+    matching = [entry["traceId"] for entry in listed if entry["traceId"].startswith(prefix)]
     if not listed:
         raise CliError("there are no traces: run 'mk8s trace -f FILE', or 'mk8s trace on' before a change")
     if not matching or (prefix and len(matching) > 1):
         raise CliError(f"{len(matching) or 'no'} traces begin with {prefix!r}: see 'mk8s trace ls'")
     exporter = await _exporter(session, options)
-    found = await _fetch(session, matching[0])
-    _print(found, options)
-    return _export(exporter, found)
+    trace_document = await _fetch(session, matching[0])
+    _print(trace_document, options)
+    return _export(exporter, trace_document)

@@ -26,13 +26,13 @@ async def version(session: Session, options: VersionOptions) -> int:
     if options.output not in ("", "json", "yaml"):
         raise CliError("--output must be 'yaml' or 'json'")
     server = None if options.client else await session.client.json("GET", "/version")
-    whole: dict[str, Any] = {"clientVersion": {"gitVersion": client_version()}}
+    versions: dict[str, Any] = {"clientVersion": {"gitVersion": client_version()}}
     if server is not None:
-        whole["serverVersion"] = server
+        versions["serverVersion"] = server
     if options.output == "json":
-        print(pretty_json(whole))
+        print(pretty_json(versions))
     elif options.output == "yaml":
-        sys.stdout.write(printing.dump_yaml(whole))
+        sys.stdout.write(printing.dump_yaml(versions))
     else:
         print(f"Client Version: {client_version()}")
         if server is not None:

@@ -46,10 +46,10 @@ class WaitCondition:
             conditions = (obj.get("status") or {}).get("conditions") or []
             generation = obj["metadata"].get("generation", 0)
             return any(
-                c["type"].lower() == self._name.lower()
-                and c["status"].lower() == self._value.lower()
-                and c.get("observedGeneration", generation) >= generation
-                for c in conditions
+                condition["type"].lower() == self._name.lower()
+                and condition["status"].lower() == self._value.lower()
+                and condition.get("observedGeneration", generation) >= generation
+                for condition in conditions
             )
         if self.kind == "jsonpath":
             try:
@@ -58,7 +58,7 @@ class WaitCondition:
                 return False
             except JSONPathError as error:
                 raise CliError(f"--for jsonpath={self._path.template}: {error}") from None
-            return bool(values) and (not self._value or [show(v) for v in values] == [self._value])
+            return bool(values) and (not self._value or [show(value) for value in values] == [self._value])
         return True
 
 
@@ -84,25 +84,25 @@ async def wait(session: Session, options: WaitOptions) -> int:
 async def _select(
     session: Session, options: WaitOptions, goal: WaitCondition, failures: Failures
 ) -> list[builder.Info]:
-    chosen = await builder.select(session, options, options.words, fetch=False, failures=failures)
+    items = await builder.select(session, options, options.words, fetch=False, failures=failures)
     deadline = time.monotonic() + options.timeout
-    while goal.kind == "create" and not (chosen or failures.any):  # a selector that matches nothing yet
+    while goal.kind == "create" and not (items or failures.any):  # a selector that matches nothing yet
         if options.timeout >= 0 and time.monotonic() >= deadline:
             raise CliError("timed out waiting for the condition")
         await session.client.sleep(0.2)
-        chosen = await builder.select(session, options, options.words, fetch=False)
-    if not (chosen or failures.any or goal.kind == "delete"):
+        items = await builder.select(session, options, options.words, fetch=False)
+    if not (items or failures.any or goal.kind == "delete"):
         raise CliError("no matching resources found")
     if goal.kind == "create":
-        return chosen
-    found = []
-    for item in chosen:
+        return items
+    fetched = []
+    for item in items:
         try:
-            found += await builder.fetched(session, [item], None)
+            fetched += await builder.fetched(session, [item], None)
         except ApiError as error:
             if not (goal.kind == "delete" and error.not_found):
                 failures.add(error)
-    return found
+    return fetched
 
 
 async def _wait_for_all(
@@ -117,22 +117,22 @@ async def _wait_for_all(
 async def _wait_for(
     session: Session, options: WaitOptions, item: builder.Info, goal: WaitCondition, *, once: bool
 ) -> None:
-    """Wait until one object satisfies the condition. With ``once``, only check, and raise TimeoutError if it does not."""
+    """Wait until one object satisfies the condition. With ``once``, raise TimeoutError instead of waiting."""
     client = item.resource.at(session.client)
     field = f"metadata.name={item.name}"
     if goal.kind == "delete":
         uid = item.found["metadata"]["uid"]
         if not once:
             await wait_for_deletion(session, item, uid)
-        elif any(
-            o["metadata"]["uid"] == uid for o in (await client.list(item.namespace, field_selector=field))["items"]
-        ):
-            raise TimeoutError
+        else:
+            listed = await client.list(item.namespace, field_selector=field)
+            if any(obj["metadata"]["uid"] == uid for obj in listed["items"]):
+                raise TimeoutError
         writer.report(options, item.label, "condition met", item.found)
         return
     while True:
         listed = await client.list(item.namespace, field_selector=field)
-        reached = [found for found in listed["items"] if goal.reached(found)]
+        reached = [obj for obj in listed["items"] if goal.reached(obj)]
         if reached:
             break
         if once:
@@ -142,8 +142,8 @@ async def _wait_for(
         reached = await _first(events, goal)
         if reached:
             break
-    whole = {"apiVersion": item.resource.api_version, "kind": item.resource.kind, **reached[0]}
-    writer.report(options, item.label, "condition met", whole)
+    typed = {"apiVersion": item.resource.api_version, "kind": item.resource.kind, **reached[0]}
+    writer.report(options, item.label, "condition met", typed)
 
 
 async def _first(events: Any, goal: WaitCondition) -> list[Object]:

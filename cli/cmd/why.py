@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from minik8s.cli.options.commands import WhyOptions
 
 #: With ``--exit-code``, for a finding. Lower codes mean that the question could not be answered.
-_FOUND = 3
+_EXIT_FINDING = 3
 _COMPONENT = "component/"
 
 
@@ -45,35 +45,35 @@ async def why(session: Session, options: WhyOptions) -> int:
     stopped = _stopped.stopped(states)
     result: Diagnosis | Survey
     if len(words) == 1 and (name := _component(words[0], states)):
-        result = await _process(session, name, states)
+        result = await _diagnose_component(session, name, states)
     elif not _stopped.has_api(states):
-        found = diagnose_components(stopped, *stopped).findings
-        result = Survey("", found, unchecked=("any object, since the API does not answer",))
+        findings = diagnose_components(stopped, *stopped).findings
+        result = Survey("", findings, unchecked=("any object, since the API does not answer",))
     elif is_request:
-        result = await _request(session, options, stopped)
+        result = await _diagnose_request(session, options, stopped)
     elif words or manifests.given(options):
-        return await _objects(session, options, stopped)
+        return await _diagnose_objects(session, options, stopped)
     else:
-        result = await _everything(session, "" if options.all_namespaces else session.namespace, stopped)
+        result = await _survey(session, "" if options.all_namespaces else session.namespace, stopped)
     print(pretty_json(result.to_json(), sort=False) if options.output else result.text())
     return _exit_code(options, [result])
 
 
 def _exit_code(options: WhyOptions, results: Sequence[Diagnosis | Survey]) -> int:
-    return _FOUND if options.exit_code and not all(each.healthy for each in results) else 0
+    return _EXIT_FINDING if options.exit_code and not all(diagnosis.healthy for diagnosis in results) else 0
 
 
 def _component(word: str, states: dict[str, str]) -> str:
     """Return the local component that a word names, or an empty string if it is about objects."""
     known = [name for name, state in states.items() if state != "partitioned"]
     name = word.removeprefix(_COMPONENT)
-    matches = [name] if name in known else [each for each in known if each.startswith(f"{name}-")]
+    matches = [name] if name in known else [component for component in known if component.startswith(f"{name}-")]
     if word.startswith(_COMPONENT) and len(matches) != 1:
         raise CliError(f"name one of the components: {', '.join(known) or 'none of this cluster run on this machine'}")
     return matches[0] if len(matches) == 1 and word not in ("ingress", "federation") else ""  # types too
 
 
-async def _process(session: Session, name: str, states: dict[str, str]) -> Diagnosis:
+async def _diagnose_component(session: Session, name: str, states: dict[str, str]) -> Diagnosis:
     """Diagnose a local component by its state and, if it runs, by its own readiness check."""
     state = states[name]
     problems: list[str] = []
@@ -83,7 +83,7 @@ async def _process(session: Session, name: str, states: dict[str, str]) -> Diagn
     return replace(result, notes=tuple(problems), checked=("that its process runs and is ready", "the cluster's disk"))
 
 
-async def _everything(session: Session, namespace: str, stopped: dict[str, str]) -> Survey:
+async def _survey(session: Session, namespace: str, stopped: dict[str, str]) -> Survey:
     """Survey a namespace or the cluster. One that is missing or unreachable is an error, not a healthy one."""
     try:
         await session.client.resource("v1", "namespaces").get(namespace or "default")
@@ -96,32 +96,37 @@ async def _everything(session: Session, namespace: str, stopped: dict[str, str])
     return result
 
 
-def _whole(item: builder.Info) -> Object:
+def _with_type(item: builder.Info) -> Object:
     return {**item.found, "apiVersion": item.resource.api_version, "kind": item.resource.kind}
 
 
-async def _objects(session: Session, options: WhyOptions, stopped: dict[str, str]) -> int:
+def _names_one_object(words: list[str]) -> bool:
+    """Return whether the arguments are ``TYPE/NAME`` or ``TYPE NAME``."""
+    return len(words) == (1 if "/" in words[0] else 2)
+
+
+async def _diagnose_objects(session: Session, options: WhyOptions, stopped: dict[str, str]) -> int:
     options.all = True  # "why pods" means all of them
     failures = Failures()
     chosen = await builder.select(session, options, options.words, failures=failures)
     is_type = len(options.words) == 1 and "/" not in options.words[0]
     results = []
     for number, item in enumerate(chosen):
-        results.append(await diagnose(session.client, _whole(item), stopped=stopped))
+        results.append(await diagnose(session.client, _with_type(item), stopped=stopped))
         if not options.output:
             print(("\n" if number else "") + results[-1].text(), flush=True)
     if options.output:
         # As with `get`, the shape depends on the question and not on how many objects there happen to be.
-        one = not is_type and not manifests.given(options) and len(options.words) == 1 + ("/" not in options.words[0])
-        if results or not one:
-            items = [each.to_json() for each in results]
-            print(pretty_json(items[0] if one else {"items": items}, sort=False))
+        is_single = not manifests.given(options) and _names_one_object(options.words)
+        if results or not is_single:
+            items = [diagnosis.to_json() for diagnosis in results]
+            print(pretty_json(items[0] if is_single else {"items": items}, sort=False))
     elif is_type and not chosen:
         print(f"No resources found in {session.namespace} namespace.", file=sys.stderr)
     return failures.report() or _exit_code(options, results)
 
 
-async def _request(session: Session, options: WhyOptions, stopped: dict[str, str]) -> Diagnosis:
+async def _diagnose_request(session: Session, options: WhyOptions, stopped: dict[str, str]) -> Diagnosis:
     target: Url | Object
     if "://" in options.words[0] and len(options.words) == 1:
         try:
@@ -135,38 +140,36 @@ async def _request(session: Session, options: WhyOptions, stopped: dict[str, str
         chosen = await builder.select(session, options, options.words) if is_named else []
         if len(chosen) != 1 or chosen[0].resource.kind not in ("Service", "Pod"):
             raise UsageError("a request has one target: a URL, service/NAME or pod/NAME")
-        target = _whole(chosen[0])
-    source = await _source(session, options.from_) if options.from_ else None
+        target = _with_type(chosen[0])
+    source = await _source_pod(session, options.from_) if options.from_ else None
     namespace = session.namespace
     return await trace_request(session.client, target, namespace, source=source, send=options.request, stopped=stopped)
 
 
-async def _source(session: Session, text: str) -> Object:
+async def _source_pod(session: Session, text: str) -> Object:
     """Return the pod that ``[NAMESPACE/][TYPE/]NAME`` names, or one of the workload that it names."""
     parts = text.split("/")
     if len(parts) > 3 or not all(parts):
         raise UsageError(f"--from takes pod/NAME, a workload's TYPE/NAME, or NAMESPACE/TYPE/NAME, not {text!r}")
-    namespace, kind, name = [*[session.namespace, "pod"][: 3 - len(parts)], *parts]
+    defaults = [session.namespace, "pod"]
+    namespace, kind, name = defaults[: 3 - len(parts)] + parts
     _, (item,) = await builder.parse_names(session, [f"{kind}/{name}"])
     resource = item.resource
     try:
-        found = await session.client.resource(resource.api_version, resource.plural).get(name, namespace)
+        obj = await session.client.resource(resource.api_version, resource.plural).get(name, namespace)
     except ApiError as error:
         if not error.not_found:
             raise
         hint = f"for one of another namespace, write --from NAMESPACE/{kind}/{name}"
         raise CliError(f"there is no {kind}/{name} in namespace {namespace}; {hint}") from None
     if resource.kind == "Pod":
-        return found
-    selector = (found.get("spec") or {}).get("selector") or {}
+        return obj
+    selector = (obj.get("spec") or {}).get("selector") or {}
     if not (selector.get("matchLabels") or selector.get("matchExpressions")):
-        raise UsageError(f"--from takes a pod or a workload, not {Ref.of(found)}")
+        raise UsageError(f"--from takes a pod or a workload, not {Ref.of(obj)}")
     labels = str(selectors.from_label_selector(selector))
     listed = (await session.client.resource("v1", "pods").list(namespace, label_selector=labels))["items"]
     if not listed:
-        raise CliError(f"{Ref.of(found)} has no pod to start from; ask: mk8s why {Ref.of(found).arguments}")
-    return {
-        **min(listed, key=lambda pod: (meta.is_deleting(pod), not pod["status"].get("podIP"))),
-        "apiVersion": "v1",
-        "kind": "Pod",
-    }
+        raise CliError(f"{Ref.of(obj)} has no pod to start from; ask: mk8s why {Ref.of(obj).arguments}")
+    best = min(listed, key=lambda pod: (meta.is_deleting(pod), not pod["status"].get("podIP")))
+    return {**best, "apiVersion": "v1", "kind": "Pod"}
