@@ -43,7 +43,7 @@ async def apply_server_side(session: Session, item: Info, options: ApplyOptions)
 
     force = "true" if options.force_conflicts else "false"
     try:
-        applied = await send(item.found, force=force)
+        applied = await send(item.obj, force=force)
     except ApiError as error:
         if error.conflict:
             raise CliError(error.message + _CONFLICT_ADVICE) from None
@@ -55,7 +55,7 @@ async def apply_server_side(session: Session, item: Info, options: ApplyOptions)
         failure = "server rejected managed fields migration to Server-Side Apply"
         if patch := _handover(applied, options.field_manager):
             await session.client.json("PATCH", path, body=patch, content_type=JSON_PATCH, params=params)
-            applied = await send(item.found, force=force)
+            applied = await send(item.obj, force=force)
     except ApiError as error:
         print_error(
             f"Warning: {failure}. This is non-fatal and will be retried next time you apply. Error: {error.message}"

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from minik8s.cli.printers import printing
 from minik8s.cli.resource.discovery import ApiResource
+from minik8s.cli.resource.restmapper import _preferred_versions
 from minik8s.cli.util.errors import CliError
 from minik8s.cli.util.session import Session
 
@@ -37,12 +38,6 @@ async def api_resources(session: Session, options: ApiResourcesOptions) -> int:
     rows = [_row(resource, is_wide) for resource in resources]
     printing.columns(rows, header=None if options.no_headers else header)
     return 0
-
-
-def _preferred_versions(resources: list[ApiResource]) -> list[ApiResource]:
-    """Keep only the preferred version of each resource, which the server lists first."""
-    by_name = {(resource.group, resource.plural): resource for resource in reversed(resources)}
-    return list(reversed(by_name.values()))
 
 
 def _is_selected(resource: ApiResource, options: ApiResourcesOptions) -> bool:

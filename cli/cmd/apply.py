@@ -83,7 +83,7 @@ def _check_flags(options: ApplyOptions) -> None:
 def _require_name(item: builder.Info, options: ApplyOptions) -> None:
     if item.name:
         return
-    if prefix := item.found["metadata"].get("generateName"):
+    if prefix := item.obj["metadata"].get("generateName"):
         raise CliError(f"from {prefix}: cannot use generate name with apply")
     step = "" if options.server_side else f"error when {_retrieving(item)}: "
     raise CliError(f"{step}resource name may not be empty")
@@ -131,7 +131,7 @@ def last_applied(live: Object) -> Object:
 
 async def apply_object(session: Session, item: builder.Info, options: ApplyOptions) -> tuple[Object, str]:
     """Create or patch one object. Return the resulting object and ``created``, ``configured`` or ``unchanged``."""
-    modified = with_last_applied(item.found)
+    modified = with_last_applied(item.obj)
     for attempt in range(_ATTEMPTS):
         try:
             with _doing(_retrieving(item)):

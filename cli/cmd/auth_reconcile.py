@@ -52,7 +52,7 @@ async def _reconcile(session: Session, options: AuthReconcileOptions, item: Info
     field = "subjects" if is_binding else "rules"
     remove = options.remove_extra_subjects if is_binding else options.remove_extra_permissions
 
-    wanted, operation, missing, extra = plan(item.found, live, field, remove=remove)
+    wanted, operation, missing, extra = plan(item.obj, live, field, remove=remove)
     protected = ((live or {}).get("metadata", {}).get("annotations") or {}).get(_AUTOUPDATE) == "false"
     if operation and options.dry_run == "none" and not protected:
         wanted = await _write(session, item, wanted, operation)

@@ -33,19 +33,19 @@ async def approve_or_deny(session: Session, options: CertificateOptions) -> int:
 
     failures = Failures()
     for item in await builder.select(session, options, words, failures=failures):
-        status = item.found.get("status") or {}
+        status = item.obj.get("status") or {}
         conditions = status.get("conditions") or []
         types = {condition["type"] for condition in conditions}
         if decision.opposite_type in types:
             raise CliError(f"certificate signing request {item.name} is already {decision.opposite_type.lower()}")
         if options.force or decision.condition_type not in types:
-            changed = {**item.found, "status": {**status, "conditions": [*conditions, _condition(decision)]}}
+            changed = {**item.obj, "status": {**status, "conditions": [*conditions, _condition(decision)]}}
             try:
                 item.object = await item.resource.at(session.client).update(changed, subresource="approval")
             except ApiError as error:
                 failures.add(error)
                 continue
-        writer.report(options, item.label, decision.condition_type.lower(), item.found)
+        writer.report(options, item.label, decision.condition_type.lower(), item.obj)
     return failures.report()
 
 

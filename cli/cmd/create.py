@@ -37,7 +37,7 @@ async def create_from_files(session: Session, options: CreateOptions) -> int:
         try:
             if writer.dry_run(options) == "none":
                 await session.mapper.served(item.resource)
-            created = await writer.send(session, options, "POST", item, saved(item.found, options.save_config))
+            created = await writer.send(session, options, "POST", item, saved(item.obj, options.save_config))
         except ApiError as error:
             failures.add(error, f'creating "{item.source}"')
             continue
@@ -51,7 +51,7 @@ async def _edited(session: Session, options: CreateOptions, items: list[builder.
     from minik8s.cli.util.editor import launch_editor
     from minik8s.cli.util.environment import environment_with_context
 
-    text = "---\n".join(printing.dump_yaml(item.found) for item in items)
+    text = "---\n".join(printing.dump_yaml(item.obj) for item in items)
     with environment_with_context(options) as variables:
         written = launch_editor(text, windows=options.windows_line_endings, environment=variables)
     if written == text:

@@ -56,7 +56,7 @@ async def _match_prefix(session: Session, kind: str, prefix: str) -> list[builde
 
 
 async def describe_object(session: Session, item: builder.Info, *, show_events: bool = True) -> str:
-    obj = {"apiVersion": item.resource.api_version, "kind": item.resource.kind, **item.found}
+    obj = {"apiVersion": item.resource.api_version, "kind": item.resource.kind, **item.obj}
     out = PrefixWriter()
     await describer_of(item.resource.group, item.resource.kind)(session, obj, out)
     if show_events and item.resource.kind not in _WITHOUT_EVENTS:

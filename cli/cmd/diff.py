@@ -33,13 +33,13 @@ async def diff(session: Session, options: DiffOptions) -> int:
     try:
         pruning.check(options)
         items = builder.filter_by_labels(await builder.from_files(session, options), options.selector)
-        pruned = await pruning.prunable(session, options, [item.found for item in items]) if options.prune else []
+        pruned = await pruning.prunable(session, options, [item.obj for item in items]) if options.prune else []
         with (
             tempfile.TemporaryDirectory(prefix="LIVE-") as live,
             tempfile.TemporaryDirectory(prefix="MERGED-") as merged,
         ):
             for item in items + pruned:
-                before, after = (item.found, {}) if item in pruned else await _live_and_merged(session, options, item)
+                before, after = (item.obj, {}) if item in pruned else await _live_and_merged(session, options, item)
                 if item.resource.kind == "Secret":
                     before, after = _masked_secrets(before, after)
                 Path(live, _file_name(item)).write_text(_as_yaml(before, options))
@@ -86,12 +86,12 @@ async def _live_and_merged(session: Session, options: DiffOptions, item: Info) -
         params["force"] = "true" if options.force_conflicts else "false"
         if "field-manager" not in options.given:
             params["fieldManager"] = "kubectl"
-        return live, await session.client.json("PATCH", path, body=item.found, content_type=APPLY_PATCH, params=params)
+        return live, await session.client.json("PATCH", path, body=item.obj, content_type=APPLY_PATCH, params=params)
     if not live:
-        body = without_resource_version(item.found)
+        body = without_resource_version(item.obj)
         return {}, await session.client.json("POST", client.path(item.namespace), body=body, params=params)
     # As in kubectl, the last-applied-configuration annotation does not count as a difference.
-    patch, content_type = merge(item, without_last_applied(item.found), live)
+    patch, content_type = merge(item, without_last_applied(item.obj), live)
     if not patch:
         return live, live
     patch.get("metadata", {}).pop("resourceVersion", None)  # that of an exported manifest may be out of date

@@ -40,7 +40,7 @@ async def edit(session: Session, options: EditOptions) -> int:
 
 
 async def _edit_one(session: Session, options: EditOptions, item: Info) -> int:
-    original = printing.without_managed_fields(item.found)
+    original = printing.without_managed_fields(item.obj)
 
     async def send(body: str) -> Object:
         [modified] = manifests.parse(body.encode(), "the edited file")

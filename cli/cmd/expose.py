@@ -47,14 +47,14 @@ async def expose(session: Session, options: ExposeOptions) -> int:
 
 def _pod_labels(item: builder.Info, path: tuple[str, ...]) -> dict[str, str]:
     """Return the labels that a Service needs to select the object's pods: its selector, or a pod's own labels."""
-    value = item.found
+    value = item.obj
     for key in path:
         value = value.get(key) or {}
     return value
 
 
 def _service(options: ExposeOptions, item: builder.Info, selector: dict[str, str]) -> Object:
-    labels = labels_of(options.labels) if options.labels else item.found["metadata"].get("labels")
+    labels = labels_of(options.labels) if options.labels else item.obj["metadata"].get("labels")
     spec: Object = {"ports": _ports(options, item), "selector": selector}
     cluster_ip = options.cluster_ip
     if cluster_ip:
@@ -73,7 +73,7 @@ def _service(options: ExposeOptions, item: builder.Info, selector: dict[str, str
 
 def _ports(options: ExposeOptions, item: builder.Info) -> list[Object]:
     """Build the Service's ports from ``--port``, or else from the ports that the object declares."""
-    spec: Object = item.found["spec"]
+    spec: Object = item.obj["spec"]
     spec = (spec.get("template") or {}).get("spec") or spec
     if item.resource.kind == "Service":
         ports = [(port["port"], port.get("protocol", "TCP")) for port in spec.get("ports") or []]

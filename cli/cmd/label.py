@@ -74,7 +74,7 @@ async def _change_object(
     """Set and remove labels or annotations of one object, as ``field`` says, and print the result."""
     from minik8s.apimachinery.patch import json_merge
 
-    existing = item.found["metadata"].get(field)
+    existing = item.obj["metadata"].get(field)
     before = existing or {}
     wanted = {k: v for k, v in {**before, **values}.items() if k not in removed}
     offline = options.list or writer.dry_run(options) == "client"
@@ -88,7 +88,7 @@ async def _change_object(
         return
     change: Object = {k: v for k, v in wanted.items() if before.get(k) != v}
     change.update({k: None for k in removed if k in before})
-    changed = item.found
+    changed = item.obj
     body: Object = {"metadata": {field: change}}
     if offline:
         changed = json_merge.apply(changed, body)

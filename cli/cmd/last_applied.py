@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 
 def _annotation(item: Info) -> str:
-    return (item.found["metadata"].get("annotations") or {}).get(LAST_APPLIED) or ""
+    return (item.obj["metadata"].get("annotations") or {}).get(LAST_APPLIED) or ""
 
 
 async def view(session: Session, options: ApplyViewLastAppliedOptions) -> int:
@@ -55,7 +55,7 @@ async def set_(session: Session, options: ApplySetLastAppliedOptions) -> int:
             )
         checked.append((item, live))
     for item, live in checked:
-        writer.report(options, item.label, "configured", await _annotate(session, options, item, item.found, live))
+        writer.report(options, item.label, "configured", await _annotate(session, options, item, item.obj, live))
     return 0
 
 
@@ -77,7 +77,7 @@ async def edit(session: Session, options: ApplyEditLastAppliedOptions) -> int:
 
         async def send(body: str, item: Info = item) -> Any:
             [configuration] = manifests.parse(body.encode(), "the edited file")
-            return await _annotate(session, options, item, configuration, item.found)
+            return await _annotate(session, options, item, configuration, item.obj)
 
         before = printing.dump_yaml(jsontext.loads(_annotation(item).encode()))
         code = await edit_text(options, item, before, send) or code

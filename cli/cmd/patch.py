@@ -45,7 +45,7 @@ async def patch(session: Session, options: PatchOptions) -> int:
             unsupported = CliError(f"{types[options.type]} is not supported by {gvk}: {error.message}")
             failures.add(unsupported if error.code == 415 else error)
             continue
-        is_unchanged = printing.without_managed_fields(changed) == printing.without_managed_fields(item.found)
+        is_unchanged = printing.without_managed_fields(changed) == printing.without_managed_fields(item.obj)
         outcome = "patched (no change)" if is_unchanged else "patched"
         if printing.output_format(options):
             writer.report(options, item.label, outcome, changed)
@@ -77,11 +77,11 @@ def _patch_locally(item: builder.Info, body: object, kind: str) -> Object:
         raise CliError(f"strategic merge patch is not supported for {gvk} locally, try --type merge")
     try:
         if kind == "json":
-            patched = json_patch.apply(item.found, body, missing_is_null=True)
+            patched = json_patch.apply(item.obj, body, missing_is_null=True)
         elif kind == "strategic" and schema is not None:
-            patched = strategic.apply(item.found, body, schema)
+            patched = strategic.apply(item.obj, body, schema)
         else:
-            patched = json_merge.apply(item.found, body)
+            patched = json_merge.apply(item.obj, body)
     except PatchError as error:
         raise CliError(str(error)) from None
     if not isinstance(patched, dict) or not isinstance(patched.get("metadata"), dict):

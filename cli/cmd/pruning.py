@@ -64,8 +64,8 @@ async def prune(
     deleted: list[tuple[Info, str]] = []
     for item in await _find_prunable(session, options, looked_through, applied):
         await _delete(session, options, item)
-        deleted.append((item, item.found["metadata"]["uid"]))
-        writer.report(options, item.label, "pruned", item.found)
+        deleted.append((item, item.obj["metadata"]["uid"]))
+        writer.report(options, item.label, "pruned", item.obj)
     if options.wait and options.dry_run == "none":
         from minik8s.cli.resource.deletion import wait_for_deletions
 

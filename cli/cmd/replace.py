@@ -31,7 +31,7 @@ async def replace(session: Session, options: ReplaceOptions) -> int:
             return failures.report()
         await _delete_first(session, options, items)
     for item in items:
-        body = saved(item.found, options.save_config)
+        body = saved(item.obj, options.save_config)
         try:
             if not item.name and not options.force:
                 raise CliError(f'error when replacing "{item.source}": resource name may not be empty')

@@ -153,7 +153,7 @@ async def status(session: Session, options: RolloutStatusOptions) -> int:
 
 
 async def _follow(session: Session, item: Info, watch: bool) -> None:
-    obj = item.found
+    obj = item.obj
     printed = ""
     client = item.resource.at(session.client)
     field = f"metadata.name={item.name}"
@@ -196,7 +196,7 @@ async def history(session: Session, options: RolloutHistoryOptions) -> int:
     refusal = 'error retrieving history for "{group_kind}", no visitor method exists for {{{group} {kind}}}'
     for_workloads = 'no history viewer has been implemented for "{group_kind}"'
     for item in await _select_workloads(session, options, refusal, for_workloads=for_workloads):
-        by_number = await revisions(session, item.found)
+        by_number = await revisions(session, item.obj)
         if options.revision:
             if options.revision not in by_number:
                 raise CliError("unable to find the specified revision")
@@ -219,23 +219,23 @@ async def undo(session: Session, options: RolloutUndoOptions) -> int:
     refusal = 'error retrieving rollbacker for "{group_kind}", no visitor method exists for {{{group} {kind}}}'
     for_workloads = 'no rollbacker has been implemented for "{group_kind}"'
     for item in await _select_workloads(session, options, refusal, for_workloads=for_workloads):
-        if item.found["spec"].get("paused"):
+        if item.obj["spec"].get("paused"):
             raise CliError(
                 f"you cannot rollback a paused deployment; resume it first with 'mk8s rollout resume {item.label}' "
                 "and try again"
             )
-        revision = _rollback_target(item, await revisions(session, item.found), options.to_revision)
+        revision = _rollback_target(item, await revisions(session, item.obj), options.to_revision)
         template = _template(revision)
         if writer.dry_run(options) == "client":
             lead = "" if item.resource.kind == "Deployment" else "will roll back to "
             print(f"{item.label} {lead}{_described(template)} (dry run)")
             continue
-        if restored_template(revision) == item.found["spec"]["template"]:
+        if restored_template(revision) == item.obj["spec"]["template"]:
             print(
                 f"{item.label} skipped rollback (current template already matches revision {revision_number(revision)})"
             )
             continue
-        patch = undo_patch(item.found, revision)
+        patch = undo_patch(item.obj, revision)
         options.field_manager = "kubectl-rollout"
         try:
             changed = await writer.send(session, options, "PATCH", item, patch, content_type=JSON_PATCH)
@@ -296,7 +296,7 @@ async def restart(session: Session, options: RolloutRestartOptions) -> int:
     change = {"template": {"metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": now}}}}
     workloads = await _select_workloads(session, options, '{plural} "{name}" restarting is not supported')
     for item in workloads:
-        if item.found["spec"].get("paused"):
+        if item.obj["spec"].get("paused"):
             raise CliError(
                 f'{item.resource.plural}.apps "{item.name}" can\'t restart paused deployment (run rollout resume first)'
             )
@@ -319,7 +319,7 @@ async def _patch(session: Session, options: WriteFlags, workloads: list[Info], s
     options.dry_run = "none"
     failures = Failures()
     for item in workloads:
-        paused = bool(item.found["spec"].get("paused"))
+        paused = bool(item.obj["spec"].get("paused"))
         if "paused" in spec and paused == bool(spec["paused"]):
             raise CliError(f'deployments.apps "{item.name}" is {"already" if paused else "not"} paused')
         try:

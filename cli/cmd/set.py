@@ -62,7 +62,7 @@ async def _update(
 
     failures = failures or Failures()
     for item in await builder.select(session, options, targets):
-        modified = copy.deepcopy(item.found)
+        modified = copy.deepcopy(item.obj)
         try:
             change(item, modified)
         except CliError as error:
@@ -70,10 +70,10 @@ async def _update(
             continue
         schema = schema_of_kind(item.resource.group, item.resource.version, item.resource.kind)
         if schema is None:
-            patch = json_merge.diff(item.found, modified)
+            patch = json_merge.diff(item.obj, modified)
             media_type = MERGE_PATCH
         else:
-            patch = strategic_diff.two_way(item.found, modified, schema)
+            patch = strategic_diff.two_way(item.obj, modified, schema)
             media_type = STRATEGIC_MERGE_PATCH
         if not patch:
             continue
@@ -203,7 +203,7 @@ def _env_lines(text: str) -> list[str]:
 
 
 async def _list_env(session: Session, options: SetEnvOptions, item: Info) -> None:
-    for container in _containers(item, pod_spec(item, item.found), options.containers):
+    for container in _containers(item, pod_spec(item, item.obj), options.containers):
         print(f"# {item.resource.kind} {item.name}, container {container['name']}")
         for variable in container.get("env") or []:
             [(kind, source)] = (variable.get("valueFrom") or {"": {}}).items()

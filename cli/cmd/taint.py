@@ -71,7 +71,7 @@ def _updated_taints(
     node: builder.Info, added: list[Object], removed: list[Object], *, overwrite: bool
 ) -> tuple[list[Object], str]:
     """Return a node's new taints, and the word that reports the change."""
-    existing = node.found["spec"].get("taints") or []
+    existing = node.obj["spec"].get("taints") or []
     added_keys = {(taint["key"], taint["effect"]) for taint in added}
     remaining = [taint for taint in existing if (taint["key"], taint["effect"]) not in added_keys]
     overwrites = len(remaining) < len(existing)

@@ -121,14 +121,14 @@ async def _wait_for(
     client = item.resource.at(session.client)
     field = f"metadata.name={item.name}"
     if goal.kind == "delete":
-        uid = item.found["metadata"]["uid"]
+        uid = item.obj["metadata"]["uid"]
         if not once:
             await wait_for_deletion(session, item, uid)
         else:
             listed = await client.list(item.namespace, field_selector=field)
             if any(obj["metadata"]["uid"] == uid for obj in listed["items"]):
                 raise TimeoutError
-        writer.report(options, item.label, "condition met", item.found)
+        writer.report(options, item.label, "condition met", item.obj)
         return
     while True:
         listed = await client.list(item.namespace, field_selector=field)

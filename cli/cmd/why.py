@@ -97,7 +97,7 @@ async def _survey(session: Session, namespace: str, stopped: dict[str, str]) -> 
 
 
 def _with_type(item: builder.Info) -> Object:
-    return {**item.found, "apiVersion": item.resource.api_version, "kind": item.resource.kind}
+    return {**item.obj, "apiVersion": item.resource.api_version, "kind": item.resource.kind}
 
 
 def _names_one_object(words: list[str]) -> bool:

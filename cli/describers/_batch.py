@@ -14,13 +14,12 @@ def _seconds(value: int | None) -> str | None:
     return None if value is None else f"{value}s"
 
 
-async def describe_job(session: Session, job: Object, prose: PrefixWriter) -> None:
+async def describe_job(session: Session, job: Object, writer: PrefixWriter) -> None:
     spec = job["spec"]
     status = job.get("status") or {}
-    prose.heading(job)
-    prose.line(0, "Selector:", selector_text(spec.get("selector")))
-    prose.mapping(0, "Labels:", job["metadata"].get("labels"))
-    prose.annotations(job["metadata"].get("annotations"))
+    writer.heading(job)
+    writer.line(0, "Selector:", selector_text(spec.get("selector")))
+    writer.labels_and_annotations(job["metadata"])
     start = parse_time(status.get("startTime"))
     end = parse_time(status.get("completionTime"))
     optional = {
@@ -38,33 +37,32 @@ async def describe_job(session: Session, job: Object, prose: PrefixWriter) -> No
     }
     for name, value in optional.items():
         if value not in (None, ""):
-            prose.line(0, name, value)
+            writer.line(0, name, value)
     ready = f" ({status['ready']} Ready)" if "ready" in status else ""
     ended = f"{status.get('succeeded', 0)} Succeeded / {status.get('failed', 0)} Failed"
-    prose.line(0, "Pods Statuses:", f"{status.get('active', 0)} Active{ready} / {ended}")
+    writer.line(0, "Pods Statuses:", f"{status.get('active', 0)} Active{ready} / {ended}")
     if spec.get("completionMode") == "Indexed":
-        prose.line(0, "Completed Indexes:", status.get("completedIndexes") or "<none>")
-    pod_template(prose, spec["template"])
+        writer.line(0, "Completed Indexes:", status.get("completedIndexes") or "<none>")
+    pod_template(writer, spec["template"])
 
 
-async def describe_cron_job(session: Session, cron_job: Object, prose: PrefixWriter) -> None:
+async def describe_cron_job(session: Session, cron_job: Object, writer: PrefixWriter) -> None:
     spec = cron_job["spec"]
     status = cron_job.get("status") or {}
     job = spec["jobTemplate"]["spec"]
-    prose.heading(cron_job)
-    prose.mapping(0, "Labels:", cron_job["metadata"].get("labels"))
-    prose.annotations(cron_job["metadata"].get("annotations"))
-    prose.line(0, "Schedule:", spec["schedule"])
-    prose.line(0, "Concurrency Policy:", spec.get("concurrencyPolicy"))
-    prose.line(0, "Suspend:", spec.get("suspend", _UNSET))
-    prose.line(0, "Successful Job History Limit:", spec.get("successfulJobsHistoryLimit", _UNSET))
-    prose.line(0, "Failed Job History Limit:", spec.get("failedJobsHistoryLimit", _UNSET))
-    prose.line(0, "Starting Deadline Seconds:", _seconds(spec.get("startingDeadlineSeconds")) or _UNSET)
-    prose.line(0, "Selector:", selector_text(job["selector"]) if "selector" in job else _UNSET)
-    prose.line(0, "Parallelism:", job.get("parallelism", _UNSET))
-    prose.line(0, "Completions:", job.get("completions", _UNSET))
+    writer.heading(cron_job)
+    writer.labels_and_annotations(cron_job["metadata"])
+    writer.line(0, "Schedule:", spec["schedule"])
+    writer.line(0, "Concurrency Policy:", spec.get("concurrencyPolicy"))
+    writer.line(0, "Suspend:", spec.get("suspend", _UNSET))
+    writer.line(0, "Successful Job History Limit:", spec.get("successfulJobsHistoryLimit", _UNSET))
+    writer.line(0, "Failed Job History Limit:", spec.get("failedJobsHistoryLimit", _UNSET))
+    writer.line(0, "Starting Deadline Seconds:", _seconds(spec.get("startingDeadlineSeconds")) or _UNSET)
+    writer.line(0, "Selector:", selector_text(job["selector"]) if "selector" in job else _UNSET)
+    writer.line(0, "Parallelism:", job.get("parallelism", _UNSET))
+    writer.line(0, "Completions:", job.get("completions", _UNSET))
     if deadline := _seconds(job.get("activeDeadlineSeconds")):
-        prose.line(0, "Active Deadline Seconds:", deadline)
-    pod_template(prose, job["template"])
-    prose.line(0, "Last Schedule Time:", long_time(status.get("lastScheduleTime")) or _UNSET)
-    prose.line(0, "Active Jobs:", ", ".join(active["name"] for active in status.get("active") or []) or "<none>")
+        writer.line(0, "Active Deadline Seconds:", deadline)
+    pod_template(writer, job["template"])
+    writer.line(0, "Last Schedule Time:", long_time(status.get("lastScheduleTime")) or _UNSET)
+    writer.line(0, "Active Jobs:", ", ".join(active["name"] for active in status.get("active") or []) or "<none>")

@@ -2,25 +2,24 @@
 
 from typing import Any
 
-from minik8s.apimachinery.meta import Object
+from minik8s.apimachinery.meta import Object, controller_of
+
+_EXPRESSION_FORMATS = {
+    "In": "{key} in ({values})",
+    "NotIn": "{key} notin ({values})",
+    "Exists": "{key}",
+    "DoesNotExist": "!{key}",
+}
 
 
 def selector_text(selector: Object | None) -> str:
     """Format a LabelSelector, such as ``app=web,tier in (a,b)``."""
     if not selector:
         return "<none>"
-    parts = [f"{k}={v}" for k, v in sorted((selector.get("matchLabels") or {}).items())]
+    parts = [f"{key}={value}" for key, value in sorted((selector.get("matchLabels") or {}).items())]
     for expression in selector.get("matchExpressions") or []:
-        key = expression["key"]
         values = ",".join(sorted(expression.get("values") or []))
-        parts.append(
-            {
-                "In": f"{key} in ({values})",
-                "NotIn": f"{key} notin ({values})",
-                "Exists": key,
-                "DoesNotExist": f"!{key}",
-            }[expression["operator"]]
-        )
+        parts.append(_EXPRESSION_FORMATS[expression["operator"]].format(key=expression["key"], values=values))
     return ",".join(parts) or "<none>"
 
 
@@ -29,11 +28,11 @@ def labels_text(labels: dict[str, str] | None) -> str:
 
 
 def controller(obj: Object) -> str:
-    for owner in obj["metadata"].get("ownerReferences") or []:
-        if owner.get("controller"):
-            return f"{owner['kind']}/{owner['name']}"
-    return ""
+    """Return ``Kind/name`` of the object's controller, or an empty string."""
+    owner = controller_of(obj)
+    return f"{owner['kind']}/{owner['name']}" if owner else ""
 
 
 def truth(value: Any) -> str:
+    """Format a value as a Go boolean."""
     return "true" if value else "false"

@@ -7,35 +7,40 @@ from minik8s.cli.util.session import Session
 from minik8s.kubeclient.rest import ApiError
 
 
-async def describe_ingress(session: Session, ingress: Object, prose: PrefixWriter) -> None:
+async def describe_ingress(session: Session, ingress: Object, writer: PrefixWriter) -> None:
     meta = ingress["metadata"]
     spec = ingress["spec"]
-    points = ((ingress.get("status") or {}).get("loadBalancer") or {}).get("ingress") or []
+    addresses = ((ingress.get("status") or {}).get("loadBalancer") or {}).get("ingress") or []
     default = spec.get("defaultBackend")
-    shown = await _backend(session, meta["namespace"], default) if default else "<default>"
-    prose.line(0, "Name:", meta["name"])
-    prose.mapping(0, "Labels:", meta.get("labels"))
-    prose.line(0, "Namespace:", meta["namespace"])
-    prose.line(0, "Address:", ",".join(p.get("ip") or p.get("hostname") or "" for p in points))
-    prose.line(0, "Ingress Class:", spec.get("ingressClassName") or "<none>")
-    prose.line(0, "Default backend:", shown)
+    default_backend = await _backend(session, meta["namespace"], default) if default else "<default>"
+    writer.line(0, "Name:", meta["name"])
+    writer.mapping(0, "Labels:", meta.get("labels"))
+    writer.line(0, "Namespace:", meta["namespace"])
+    writer.line(0, "Address:", ",".join(entry.get("ip") or entry.get("hostname") or "" for entry in addresses))
+    writer.line(0, "Ingress Class:", spec.get("ingressClassName") or "<none>")
+    writer.line(0, "Default backend:", default_backend)
     if spec.get("tls"):
-        prose.line(0, "TLS:")
-    for tls in spec.get("tls") or []:
-        hosts = ",".join(tls.get("hosts") or [])
-        prose.line(1, f"{tls['secretName']} terminates {hosts}" if tls.get("secretName") else f"SNI routes {hosts}")
-    prose.line(0, "Rules:")
-    prose.line(1, "Host", "Path", "Backends")
-    prose.line(1, "----", "----", "--------")
+        _tls(writer, spec["tls"])
+
+    writer.line(0, "Rules:")
+    writer.line(1, "Host", "Path", "Backends")
+    writer.line(1, "----", "----", "--------")
     rules = [rule for rule in spec.get("rules") or [] if rule.get("http")]
     for rule in rules:
-        prose.line(1, rule.get("host") or "*", "")
+        writer.line(1, rule.get("host") or "*", "")
         for path in rule["http"]["paths"]:
             backend = await _backend(session, meta["namespace"], path["backend"])
-            prose.line(2, "", f"{path.get('path') or ''} ", backend)
+            writer.line(2, "", f"{path.get('path') or ''} ", backend)
     if not rules:
-        prose.line(1, "*", "*", shown)
-    prose.annotations(meta.get("annotations"))
+        writer.line(1, "*", "*", default_backend)
+    writer.annotations(meta.get("annotations"))
+
+
+def _tls(writer: PrefixWriter, entries: list[Object]) -> None:
+    writer.line(0, "TLS:")
+    for tls in entries:
+        hosts = ",".join(tls.get("hosts") or [])
+        writer.line(1, f"{tls['secretName']} terminates {hosts}" if tls.get("secretName") else f"SNI routes {hosts}")
 
 
 async def _backend(session: Session, namespace: str, backend: Object) -> str:
@@ -50,5 +55,8 @@ async def _backend(session: Session, namespace: str, backend: Object) -> str:
         service = await session.client.resource("v1", "services").get(name, namespace)
     except ApiError as error:
         return f"{name}:{wanted} (<error: {error}>)"
-    named = [p.get("name") or "" for p in service["spec"].get("ports") or [] if wanted in (p.get("name"), p["port"])]
-    return f"{name}:{wanted} ({await ready_endpoints(session, service, named[0]) if named else ''})"
+    for service_port in service["spec"].get("ports") or []:
+        if wanted in (service_port.get("name"), service_port["port"]):
+            endpoints = await ready_endpoints(session, service, service_port.get("name") or "")
+            return f"{name}:{wanted} ({endpoints})"
+    return f"{name}:{wanted} ()"

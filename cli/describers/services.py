@@ -6,42 +6,41 @@ from minik8s.cli.describers.writer import PrefixWriter
 from minik8s.cli.util.session import Session
 
 
-async def describe_service(session: Session, service: Object, prose: PrefixWriter) -> None:
+async def describe_service(session: Session, service: Object, writer: PrefixWriter) -> None:
     meta = service["metadata"]
     spec = service["spec"]
-    prose.heading(service)
-    prose.mapping(0, "Labels:", meta.get("labels"))
-    prose.annotations(meta.get("annotations"))
-    prose.line(0, "Selector:", labels_text(spec.get("selector")))
-    prose.line(0, "Type:", spec.get("type"))
+    writer.heading(service)
+    writer.labels_and_annotations(meta)
+    writer.line(0, "Selector:", labels_text(spec.get("selector")))
+    writer.line(0, "Type:", spec.get("type"))
     if spec.get("ipFamilyPolicy"):
-        prose.line(0, "IP Family Policy:", spec["ipFamilyPolicy"])
-    prose.line(0, "IP Families:", ",".join(spec.get("ipFamilies") or []) or "<none>")
-    prose.line(0, "IP:", spec.get("clusterIP") or "")
-    prose.line(0, "IPs:", ",".join(spec.get("clusterIPs") or []) or "<none>")
+        writer.line(0, "IP Family Policy:", spec["ipFamilyPolicy"])
+    writer.line(0, "IP Families:", ",".join(spec.get("ipFamilies") or []) or "<none>")
+    writer.line(0, "IP:", spec.get("clusterIP") or "")
+    writer.line(0, "IPs:", ",".join(spec.get("clusterIPs") or []) or "<none>")
     if spec.get("externalIPs"):
-        prose.line(0, "External IPs:", ",".join(spec["externalIPs"]))
+        writer.line(0, "External IPs:", ",".join(spec["externalIPs"]))
     if spec.get("loadBalancerIP"):
-        prose.line(0, "Desired LoadBalancer IP:", spec["loadBalancerIP"])
+        writer.line(0, "Desired LoadBalancer IP:", spec["loadBalancerIP"])
     if spec.get("externalName"):
-        prose.line(0, "External Name:", spec["externalName"])
+        writer.line(0, "External Name:", spec["externalName"])
     ingress = ((service.get("status") or {}).get("loadBalancer") or {}).get("ingress") or []
     if ingress:
-        prose.line(0, "LoadBalancer Ingress:", ", ".join(map(_format_ingress, ingress)))
+        writer.line(0, "LoadBalancer Ingress:", ", ".join(map(_format_ingress, ingress)))
     slices = await _slices(session, service)
     for port in spec.get("ports") or []:
         name = port.get("name") or "<unset>"
         protocol = port.get("protocol", "TCP")
-        prose.line(0, "Port:", name, f"{port['port']}/{protocol}")
-        prose.line(0, "TargetPort:", f"{port.get('targetPort')}/{protocol}")
+        writer.line(0, "Port:", name, f"{port['port']}/{protocol}")
+        writer.line(0, "TargetPort:", f"{port.get('targetPort')}/{protocol}")
         if port.get("nodePort"):
-            prose.line(0, "NodePort:", name, f"{port['nodePort']}/{protocol}")
-        prose.line(0, "Endpoints:", _endpoints(slices, port.get("name") or ""))
-    prose.line(0, "Session Affinity:", spec.get("sessionAffinity"))
+            writer.line(0, "NodePort:", name, f"{port['nodePort']}/{protocol}")
+        writer.line(0, "Endpoints:", _endpoints(slices, port.get("name") or ""))
+    writer.line(0, "Session Affinity:", spec.get("sessionAffinity"))
     if spec.get("externalTrafficPolicy"):
-        prose.line(0, "External Traffic Policy:", spec["externalTrafficPolicy"])
+        writer.line(0, "External Traffic Policy:", spec["externalTrafficPolicy"])
     if spec.get("internalTrafficPolicy"):
-        prose.line(0, "Internal Traffic Policy:", spec["internalTrafficPolicy"])
+        writer.line(0, "Internal Traffic Policy:", spec["internalTrafficPolicy"])
 
 
 def _format_ingress(ingress: Object) -> str:
@@ -68,31 +67,32 @@ def _endpoints(slices: list[Object], port_name: str) -> str:
     As in kubectl, return ``<none>`` if there are no EndpointSlices, and an empty string if they have no ready
     endpoints.
     """
-    shown = []
-    for piece in slices:
-        ports = [p.get("port") for p in piece.get("ports") or [] if (p.get("name") or "") == port_name]
-        for endpoint in piece.get("endpoints") or []:
+    addresses = []
+    for endpoint_slice in slices:
+        ports = [
+            entry.get("port") for entry in endpoint_slice.get("ports") or [] if (entry.get("name") or "") == port_name
+        ]
+        for endpoint in endpoint_slice.get("endpoints") or []:
             if (endpoint.get("conditions") or {}).get("ready") is False:
                 continue
             hosts = [f"[{address}]" if ":" in address else address for address in endpoint["addresses"]]
-            shown += [f"{host}:{port}" for host in hosts for port in ports]
-    more = f" + {len(shown) - 3} more..." if len(shown) > 3 else ""
-    return ",".join(shown[:3]) + more if slices else "<none>"
+            addresses += [f"{host}:{port}" for host in hosts for port in ports]
+    more = f" + {len(addresses) - 3} more..." if len(addresses) > 3 else ""
+    return ",".join(addresses[:3]) + more if slices else "<none>"
 
 
-async def describe_endpoints(session: Session, endpoints: Object, prose: PrefixWriter) -> None:
+async def describe_endpoints(session: Session, endpoints: Object, writer: PrefixWriter) -> None:
     meta = endpoints["metadata"]
-    prose.heading(endpoints)
-    prose.mapping(0, "Labels:", meta.get("labels"))
-    prose.annotations(meta.get("annotations"))
-    prose.line(0, "Subsets:")
+    writer.heading(endpoints)
+    writer.labels_and_annotations(meta)
+    writer.line(0, "Subsets:")
     for subset in endpoints.get("subsets") or []:
         for field, title in (("addresses", "Addresses:"), ("notReadyAddresses", "NotReadyAddresses:")):
-            prose.line(1, title, ",".join(a["ip"] for a in subset.get(field) or []) or "<none>")
+            writer.line(1, title, ",".join(a["ip"] for a in subset.get(field) or []) or "<none>")
         if subset.get("ports"):
-            prose.line(1, "Ports:")
-            prose.line(2, "Name", "Port", "Protocol")
-            prose.line(2, "----", "----", "--------")
+            writer.line(1, "Ports:")
+            writer.line(2, "Name", "Port", "Protocol")
+            writer.line(2, "----", "----", "--------")
             for port in subset["ports"]:
-                prose.line(2, port.get("name") or "<unset>", port["port"], port.get("protocol", "TCP"))
-        prose.line(0, "")
+                writer.line(2, port.get("name") or "<unset>", port["port"], port.get("protocol", "TCP"))
+        writer.line(0, "")

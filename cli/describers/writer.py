@@ -9,6 +9,7 @@ from typing import Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.printers.terminal import escaped
+from minik8s.cli.resource.last_applied import LAST_APPLIED
 
 
 def parse_time(text: str | None) -> datetime | None:
@@ -39,19 +40,30 @@ class PrefixWriter:
     def line(self, level: int, *cells: Any) -> None:
         self._lines.append("  " * level + "\t".join("" if c is None else escaped(str(c)) for c in cells))
 
-    def mapping(self, level: int, name: str, values: dict[str, str] | None) -> None:
-        """Write a map such as labels with one ``k=v`` per line, or ``<none>`` if it is empty."""
-        shown = [f"{k}={v}" for k, v in sorted((values or {}).items())]
-        self.line(level, name, shown[0] if shown else "<none>")
-        for text in shown[1:]:
+    def section(self, level: int, title: str, items: object) -> None:
+        """Write the title of a list whose items follow, with ``<none>`` beside it if there are no items."""
+        if items:
+            self.line(level, title)
+        else:
+            self.line(level, title, "<none>")
+
+    def multiline(self, level: int, title: str, texts: list[str]) -> None:
+        """Write the texts below each other, the first beside the title; or ``<none>`` if there are none."""
+        self.line(level, title, texts[0] if texts else "<none>")
+        for text in texts[1:]:
             self.line(level, "", text)
 
+    def mapping(self, level: int, name: str, values: dict[str, str] | None) -> None:
+        """Write a map such as labels with one ``k=v`` per line, or ``<none>`` if it is empty."""
+        self.multiline(level, name, [f"{key}={value}" for key, value in sorted((values or {}).items())])
+
     def annotations(self, values: dict[str, str] | None) -> None:
-        skip = {"kubectl.kubernetes.io/last-applied-configuration"}
-        shown = [(k, v) for k, v in sorted((values or {}).items()) if k not in skip]
-        self.line(0, "Annotations:", _annotation(*shown[0]) if shown else "<none>")
-        for key, value in shown[1:]:
-            self.line(0, "", _annotation(key, value))
+        texts = [_annotation(key, value) for key, value in sorted((values or {}).items()) if key != LAST_APPLIED]
+        self.multiline(0, "Annotations:", texts)
+
+    def labels_and_annotations(self, metadata: Object) -> None:
+        self.mapping(0, "Labels:", metadata.get("labels"))
+        self.annotations(metadata.get("annotations"))
 
     def heading(self, obj: Object) -> None:
         meta = obj["metadata"]
@@ -67,11 +79,15 @@ class PrefixWriter:
         if not conditions:
             return
         self.line(0, "Conditions:")
-        self.line(1, "Type", "Status", *(["Reason"] if reasons else []))
         if reasons:
+            self.line(1, "Type", "Status", "Reason")
             self.line(1, "----", "------", "------")
-        for c in conditions:
-            self.line(1, f"{c['type']} ", *([c["status"], c.get("reason") or ""] if reasons else [f"{c['status']} "]))
+            for condition in conditions:
+                self.line(1, f"{condition['type']} ", condition["status"], condition.get("reason") or "")
+        else:
+            self.line(1, "Type", "Status")
+            for condition in conditions:
+                self.line(1, f"{condition['type']} ", f"{condition['status']} ")
 
     def events(self, events: list[Object]) -> None:
         if not events:
@@ -142,4 +158,4 @@ def align(lines: list[str], *, padding: int = 2) -> list[str]:
             for i in block:
                 widths[i][column] = width + padding
             block = []
-    return ["".join(c.ljust(w) for c, w in zip(r, ws, strict=True)) for r, ws in zip(rows, widths, strict=True)]
+    return ["".join(map(str.ljust, row, row_widths)) for row, row_widths in zip(rows, widths, strict=True)]

@@ -34,14 +34,14 @@ def main(argv: Sequence[str]) -> int:
         entries = [json.loads(line) for line in injected if line.endswith("\n")]
     faults = [apifaults.InjectedFault(*(entry[key] for key in apifaults.InjectedFault._fields)) for entry in entries]
     summary = apifaults._summarize(faults, len(faults), int(settings["seed"]))
-    again = f"To repeat: mk8s envtest --faults={settings['seed']} {repeat}".rstrip()
+    repeat_hint = f"To repeat: mk8s envtest --faults={settings['seed']} {repeat}".rstrip()
     try:
         with open(log, "a") as file:
-            file.write("\n".join([time.strftime("== %F %T"), summary, *map(str, faults), again, ""]))
-        where = f"Each fault is listed in {log}"
+            file.write("\n".join([time.strftime("== %F %T"), summary, *map(str, faults), repeat_hint, ""]))
+        log_note = f"Each fault is listed in {log}"
     except OSError as error:
-        where = f"The faults could not be listed: {error}"
-    _print_to_suite("\n".join([f"mk8s envtest: {summary}", *([where] if faults else []), again, ""]))
+        log_note = f"The faults could not be listed: {error}"
+    _print_to_suite("\n".join([f"mk8s envtest: {summary}", *([log_note] if faults else []), repeat_hint, ""]))
     return code
 
 

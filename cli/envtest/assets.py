@@ -26,7 +26,7 @@ _PYTHON = (sys.executable, "-P", "-m")
 _NEW_SEED = -1
 
 
-def main(argv: list[str]) -> int:
+def _parse_arguments(argv: list[str]) -> EnvtestOptions:
     parser = argparse.ArgumentParser(
         prog="mk8s envtest",
         description="Write the programs that controller-runtime's envtest starts, and print their directory.",
@@ -47,6 +47,11 @@ def main(argv: list[str]) -> int:
     _faultflags.add(parser, default_kinds="watch")
     options: EnvtestOptions = parser.parse_args(argv)
     _faultflags.check(parser, options)
+    return options
+
+
+def main(argv: list[str]) -> int:
+    options = _parse_arguments(argv)
     mode = "controllers" if options.controllers else "apiserver"
     if options.node:
         mode = "node"
@@ -95,9 +100,9 @@ def _without_seed(argv: list[str]) -> str:
 def write(directory: Path, mode: str, launcher: Sequence[str] = ()) -> None:
     """Write the ``etcd``, ``kube-apiserver`` and ``kubectl`` wrapper scripts into ``directory``.
 
-    ``mode`` says how much the ``kube-apiserver`` script starts: ``apiserver``, ``controllers`` or ``node``. It
-    does so through the command ``launcher``, if given. Raises ClusterError, and changes nothing, if that would overwrite
-    a program that ``mk8s envtest`` did not write.
+    ``mode`` says how much the ``kube-apiserver`` script starts: ``apiserver``, ``controllers`` or ``node``. It does
+    so through the command ``launcher``, if given. Raises ClusterError, and changes nothing, if that would overwrite a
+    program that ``mk8s envtest`` did not write.
     """
     apiserver = ["minik8s.apiserver"] if mode == "apiserver" else ["minik8s.cli.envtest.controlplane", mode]
     kubectl = shutil.which("kubectl")

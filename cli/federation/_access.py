@@ -41,8 +41,8 @@ async def token(member: Client, hub_id: str) -> bytes:
     began = time.monotonic()
     while time.monotonic() < began + _TOKEN_TIMEOUT:
         secret = await member.resource("v1", "secrets").get(name, NAMESPACE)
-        if found := (secret.get("data") or {}).get("token"):
-            return base64.b64decode(found)
+        if encoded := (secret.get("data") or {}).get("token"):
+            return base64.b64decode(encoded)
         if time.monotonic() > began + _SHORT_TIMEOUT and not await _has_controllers(member):
             break
         await member.sleep(0.1)

@@ -1,4 +1,4 @@
-"""``mk8s federation join --adopt``: passes what a former hub left in a member on to this one."""
+"""``mk8s federation join --adopt``: takes over the copies that a former hub has left in a member."""
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -20,15 +20,15 @@ async def other_hubs(member: Client, hub_id: str) -> list[str]:
 
 async def copies_of(member: Client, former: str) -> list[tuple[ResourceClient, Object]]:
     """Return the metadata of the copies of the hub whose ID starts with ``former``, each with its kind's client."""
-    found = []
+    copies = []
     for kind in await discovery.preferred(member):
         if kind.namespaced and kind.verbs >= _VERBS:
             api = member.resource(kind.api_version, kind.plural, metadata_only=True)
             for obj in (await api.list(label_selector=HUB_LABEL))["items"]:
                 is_copy = TEMPLATE_UID in meta.annotations(obj) and meta.controller_of(obj) is None
                 if is_copy and meta.labels(obj)[HUB_LABEL].startswith(former):
-                    found.append((api, obj))
-    return found
+                    copies.append((api, obj))
+    return copies
 
 
 async def adopt(member: Client, former: str, hub_id: str) -> int:

@@ -1,4 +1,4 @@
-"""Reads from ResourceBindings what a command would do to the workloads. Pure."""
+"""Reads from ResourceBindings where workloads are placed, and which cannot move. It does no I/O."""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
@@ -16,7 +16,9 @@ def pinned_members(binding: Object) -> set[str]:
 def placement(binding: Object) -> str:
     """Describe where a binding's template is placed: ``east:2,west:1``."""
     targets = binding["spec"].get("clusters", ())
-    return ",".join(f"{one['name']}:{one['replicas']}" if "replicas" in one else one["name"] for one in targets)
+    return ",".join(
+        f"{target['name']}:{target['replicas']}" if "replicas" in target else target["name"] for target in targets
+    )
 
 
 def destination(binding: Object) -> str:
@@ -39,7 +41,9 @@ def stranded(name: str, bindings: Iterable[Object], clusters: Mapping[str, Objec
     for binding in bindings:
         spec = binding["spec"]
         resource = binding["spec"]["resource"]
-        target = next((one for one in spec.get("clusters", ()) if one["name"] == name), None)
+        target = next(
+            (cluster_entry for cluster_entry in spec.get("clusters", ()) if cluster_entry["name"] == name), None
+        )
         if target is None or not may_run_pods(resource["apiVersion"].rpartition("/")[0], resource["kind"]):
             continue
         workload = f"{resource['kind'].lower()}/{resource['name']} -n {meta.namespace(binding)}"

@@ -4,23 +4,26 @@ from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient.federation import API_VERSION, GROUP, NAMESPACE
 
 
-def _typed(type_: str, description: str = "", **more: object) -> Object:
-    return {"type": type_, **({"description": description} if description else {}), **more}
+def _typed(type_: str, description: str = "", **keywords: object) -> Object:
+    return {"type": type_, **({"description": description} if description else {}), **keywords}
 
 
 def _object(description: str, required: str = "", /, **properties: Object) -> Object:
+    """Return the schema of an object. ``required`` lists property names, separated by spaces."""
     return _typed("object", description, properties=properties, **({"required": required.split()} if required else {}))
 
 
-def _array(description: str, items: Object, **more: object) -> Object:
-    return _typed("array", description, items=items, **more)
+def _array(description: str, items: Object, **keywords: object) -> Object:
+    return _typed("array", description, items=items, **keywords)
 
 
-def _enum(description: str, values: str, **more: object) -> Object:
-    return _typed("string", description, enum=values.split(), **more)
+def _enum(description: str, values: str, **keywords: object) -> Object:
+    """Return the schema of a string that is one of the space-separated ``values``."""
+    return _typed("string", description, enum=values.split(), **keywords)
 
 
 def _validated(schema: Object, *rules: tuple[str, str]) -> Object:
+    """Return a schema with CEL validation rules, each given as ``(rule, message)``."""
     return {**schema, _VALIDATIONS: [{"rule": rule, "message": message} for rule, message in rules]}
 
 

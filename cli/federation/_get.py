@@ -27,7 +27,7 @@ _TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"
 _CLUSTER_ANNOTATION = f"{GROUP}/cluster"
 
 
-class _Found(NamedTuple):
+class _Response(NamedTuple):
     """One Table, List or object from one member."""
 
     cluster: str
@@ -38,6 +38,35 @@ class _Found(NamedTuple):
 @concurrent
 async def get(session: Session, options: FederationGetOptions) -> int:
     """Print objects from every member. Return 1 if a member gave no answer, or a named object is in none."""
+    by_name = _check_arguments(options)
+    clusters = await _chosen_members(session, options)
+    as_table = printing.output_format(options) in ("", "wide")
+    queries = (_query_member(session, options, cluster, as_table) for cluster in clusters.values())
+    responses: list[_Response] = []
+    failures: dict[str, str] = {}
+    for name, outcome in zip(clusters, await asyncio.gather(*queries), strict=True):
+        if isinstance(outcome, str):
+            failures[name] = outcome
+        else:
+            responses += outcome
+
+    printed = _print_tables(options, responses) if as_table else _print_objects(options, responses)
+    for name, reason in failures.items():
+        print_error(f"error: member {name} {escaped(reason)}")
+    if len(failures) == len(clusters):
+        return 1
+
+    missing = _missing(options.words, responses) if by_name else []
+    for name in missing:
+        print_error(f'error: "{escaped(name)}" was not found in any member{" that answered" if failures else ""}')
+    if as_table and not printed and not by_name:
+        scope = "" if options.all_namespaces else f" in {session.namespace} namespace."
+        print(f"No resources found{scope}", file=sys.stderr)
+    return 1 if failures or missing else 0
+
+
+def _check_arguments(options: FederationGetOptions) -> bool:
+    """Validate the arguments, and return whether they select objects by name."""
     if not options.words:
         raise UsageError("give the type of resource to get, such as 'mk8s federation get pods'")
     by_name = len(options.words) > 1 or "/" in options.words[0]
@@ -45,49 +74,33 @@ async def get(session: Session, options: FederationGetOptions) -> int:
         raise CliError("name cannot be provided when a selector is specified")
     if by_name and options.all_namespaces:
         raise CliError("a resource cannot be retrieved by name across all namespaces")
-    chosen = await _chosen_members(session, options)
-    as_table = printing.output_format(options) in ("", "wide")
-    answers = await asyncio.gather(*(_query_member(session, options, cluster, as_table) for cluster in chosen.values()))
-    found = [one for answer in answers if isinstance(answer, list) for one in answer]
-    failures = {name: answer for name, answer in zip(chosen, answers, strict=True) if isinstance(answer, str)}
-    printed = _print_tables(options, found) if as_table else _print_objects(options, found)
-    for name, why in failures.items():
-        print_error(f"error: member {name} {escaped(why)}")
-    missing = _missing(options.words, found) if by_name else []
-    if len(failures) < len(chosen):
-        for name in missing:
-            print_error(f'error: "{escaped(name)}" was not found in any member{" that answered" if failures else ""}')
-        if as_table and not printed and not by_name:
-            print(
-                "No resources found" + ("" if options.all_namespaces else f" in {session.namespace} namespace."),
-                file=sys.stderr,
-            )
-    return 1 if failures or missing else 0
+    return by_name
 
 
-def _missing(words: list[str], found: list[_Found]) -> list[str]:
+def _missing(words: list[str], responses: list[_Response]) -> list[str]:
     """Return the names on the command line that no member has."""
-    asked = [word.partition("/")[2] for word in words] if "/" in words[0] else words[1:]
-    objects = [
-        obj for one in found for obj in ([row["object"] for row in one.document.get("rows") or ()] or [one.document])
-    ]
-    return [name for name in asked if name not in {obj["metadata"].get("name") for obj in objects}]
+    requested = [word.partition("/")[2] for word in words] if "/" in words[0] else words[1:]
+    existing = set()
+    for response in responses:
+        objects = [row["object"] for row in response.document.get("rows") or ()] or [response.document]
+        existing |= {obj["metadata"].get("name") for obj in objects}
+    return [name for name in requested if name not in existing]
 
 
 async def _chosen_members(session: Session, options: FederationGetOptions) -> dict[str, Object]:
-    known = await members(session.client)
-    if not known:
+    all_members = await members(session.client)
+    if not all_members:
         raise CliError(
             "this cluster has no members: add one with 'mk8s federation join', or select the hub with --cluster-name"
         )
-    if unknown := [name for name in options.clusters if name not in known]:
-        raise CliError(f"{unknown[0]!r} is not a member (members: {', '.join(known)})")
-    return {name: cluster for name, cluster in known.items() if name in (options.clusters or known)}
+    if unknown := [name for name in options.clusters if name not in all_members]:
+        raise CliError(f"{unknown[0]!r} is not a member (members: {', '.join(all_members)})")
+    return {name: cluster for name, cluster in all_members.items() if name in (options.clusters or all_members)}
 
 
 async def _query_member(
     hub: Session, options: FederationGetOptions, cluster: Object, as_table: bool
-) -> list[_Found] | str:
+) -> list[_Response] | str:
     """Return what one member has, or why it gave no answer. Each member resolves type names with its own discovery."""
     member = Session(hub.options, concurrent=True)
     member.namespace = hub.namespace
@@ -108,13 +121,15 @@ async def _query_member(
         await member.close()
 
 
-async def _fetch(member: Session, options: FederationGetOptions, cluster: str, headers: dict[str, str]) -> list[_Found]:
+async def _fetch(
+    member: Session, options: FederationGetOptions, cluster: str, headers: dict[str, str]
+) -> list[_Response]:
     types, named = await builder.parse_names(member, options.words)
-    found = []
+    responses = []
     for item in named:
         path = item.resource.at(member.client).path(item.namespace, item.name)
         try:
-            found.append(_Found(cluster, item.resource, await member.client.json("GET", path, headers=headers)))
+            responses.append(_Response(cluster, item.resource, await member.client.json("GET", path, headers=headers)))
         except ApiError as error:
             if not error.not_found:
                 raise
@@ -125,18 +140,18 @@ async def _fetch(member: Session, options: FederationGetOptions, cluster: str, h
         params = {"labelSelector": options.selector, "fieldSelector": options.field_selector, "limit": 500}
         while True:
             page = await member.client.json("GET", path, params=params, headers=headers)
-            found.append(_Found(cluster, resource, {"items": None, **page}))
+            responses.append(_Response(cluster, resource, {"items": None, **page}))
             if not page["metadata"].get("continue"):
                 break
             params["continue"] = page["metadata"]["continue"]
-    return found
+    return responses
 
 
-def _print_tables(options: FederationGetOptions, found: list[_Found]) -> bool:
+def _print_tables(options: FederationGetOptions, responses: list[_Response]) -> bool:
     """Print one table for each resource, and return whether there was any row."""
-    by_resource: dict[str, list[_Found]] = {}
-    for one in found:
-        by_resource.setdefault(one.resource.full_name, []).append(one)
+    by_resource: dict[str, list[_Response]] = {}
+    for response in responses:
+        by_resource.setdefault(response.resource.full_name, []).append(response)
     tables = {name: _merge(parts) for name, parts in by_resource.items()}
     filled = [name for name, table in tables.items() if table["rows"]]
     for name in filled:
@@ -153,7 +168,7 @@ def _print_tables(options: FederationGetOptions, found: list[_Found]) -> bool:
     return bool(filled)
 
 
-def _merge(parts: list[_Found]) -> Object:
+def _merge(parts: list[_Response]) -> Object:
     """Join the members' Tables, with CLUSTER as the second column. Columns are matched by name: versions differ."""
     columns: dict[str, Object] = {}
     for part in parts:
@@ -162,17 +177,19 @@ def _merge(parts: list[_Found]) -> Object:
     rows = []
     for part in parts:
         for row in part.document.get("rows") or ():
-            own = {c["name"]: cell for c, cell in zip(part.document["columnDefinitions"], row["cells"], strict=False)}
-            cells = [own.get(name) for name in columns]
+            cells_by_name = {
+                c["name"]: cell for c, cell in zip(part.document["columnDefinitions"], row["cells"], strict=False)
+            }
+            cells = [cells_by_name.get(name) for name in columns]
             rows.append({**row, "cells": [*cells[:1], part.cluster, *cells[1:]]})
     definitions = list(columns.values())
     return {"columnDefinitions": [*definitions[:1], {"name": "Cluster"}, *definitions[1:]], "rows": rows}
 
 
-def _print_objects(options: FederationGetOptions, found: list[_Found]) -> bool:
+def _print_objects(options: FederationGetOptions, responses: list[_Response]) -> bool:
     objects = []
     names = []
-    for cluster, resource, document in found:
+    for cluster, resource, document in responses:
         is_list = document["kind"] == f"{resource.kind}List"
         for obj in (document["items"] or ()) if is_list else [document]:
             obj["metadata"]["annotations"] = {**meta.annotations(obj), _CLUSTER_ANNOTATION: cluster}

@@ -34,7 +34,8 @@ _WORKLOADS = {"apps": ["deployments", "statefulsets", "daemonsets"], "batch": ["
 _SELECTED = """
 params.spec.resourceSelectors.exists(s,
   s.kind == request.kind.kind && s.apiVersion.startsWith(request.kind.group + '/') &&
-  (has(s.name) ? s.name == object.metadata.?name.orValue('') : !has(s.labelSelector) || [object.metadata.?labels.orValue({})].all(l,
+  (has(s.name) ? s.name == object.metadata.?name.orValue('') : \
+!has(s.labelSelector) || [object.metadata.?labels.orValue({})].all(l,
     s.labelSelector.?matchLabels.orValue({}).all(k, k in l && l[k] == s.labelSelector.matchLabels[k]) &&
     s.labelSelector.?matchExpressions.orValue([]).all(e,
       (e.operator in ['In', 'Exists']) ==

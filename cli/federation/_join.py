@@ -52,8 +52,8 @@ async def _join(session: Session, options: FederationJoinOptions) -> int:
     async with Client(config, user_agent="mk8s", timeout=15.0) as member:
         with _MemberErrors(name, config):
             member_id = await cluster_id(member)
-        known = await members(hub)
-        _check_identity(name, member_id, hub_id, known)
+        current_members = await members(hub)
+        _check_identity(name, member_id, hub_id, current_members)
         with _MemberErrors(name, config):
             others = await _adopt.other_hubs(member, hub_id)
             former = await _former_hub(member, options.adopt, hub_id, others)
@@ -67,9 +67,10 @@ async def _join(session: Session, options: FederationJoinOptions) -> int:
                     print(f"adopted {count} copies of the hub {former} in {name}, and removed its account", flush=True)
             await _register(hub, name, member_id, config, token)
         except BaseException:  # Ctrl-C too
-            if name not in known:
+            if name not in current_members:
                 await _roll_back(hub, member, name, hub_id)
             raise
+
     home = _install.local_home(session.config)
     if home and _install.start_addon(home):
         print(f"cluster {home.name} is now a hub: started its federation add-on", flush=True)
@@ -84,18 +85,18 @@ async def _join(session: Session, options: FederationJoinOptions) -> int:
         print(f"  {_addon_command(session)}")
         return 0
     await _await_ready(session, name, home, _deadline(options.timeout))
-    print(f"cluster/{name} {'is already a member' if name in known else 'joined'}")
+    print(f"cluster/{name} {'is already a member' if name in current_members else 'joined'}")
     return 0
 
 
-async def _former_hub(member: Client, given: str, hub_id: str, others: list[str]) -> str:
+async def _former_hub(member: Client, hub_argument: str, hub_id: str, others: list[str]) -> str:
     """Check the value of ``--adopt`` against the member, and return it as a short ID."""
-    if not given:
+    if not hub_argument:
         return ""
-    former = given[:8]
+    former = hub_argument[:8]
     known = f"other hubs with an account in the member: {escaped(', '.join(others)) or 'none'}"
-    if not re.fullmatch("[0-9a-f]{8}[-0-9a-f]*", given):
-        raise CliError(f"--adopt takes the ID of a hub, of which 8 digits are enough, not {given!r} ({known})")
+    if not re.fullmatch("[0-9a-f]{8}[-0-9a-f]*", hub_argument):
+        raise CliError(f"--adopt takes the ID of a hub, of which 8 digits are enough, not {hub_argument!r} ({known})")
     if hub_id.startswith(former):
         raise CliError(f"{former} is this hub ({known})")
     if former not in others and not await _adopt.copies_of(member, former):
@@ -206,26 +207,26 @@ def _addon_hint(session: Session, home: Home | None) -> str:
 
 async def _await_ready(session: Session, name: str, home: Home | None, deadline: float) -> None:
     began = time.monotonic()
-    told = False
+    is_announced = False
     while True:
         cluster = await session.client.resource(API_VERSION, "clusters").get(name)
         ready = meta.get_condition(cluster, "Ready") or {}
         if ready.get("observedGeneration") != cluster["metadata"]["generation"]:
-            why = f"the add-on has not probed it; {_addon_hint(session, home)}"
+            reason = f"the add-on has not probed it; {_addon_hint(session, home)}"
         elif ready["status"] == "True":
             return
         else:
-            why = escaped(ready["message"])
+            reason = escaped(ready["message"])
         if time.monotonic() > deadline:
-            raise CliError(f"cluster/{name} is registered, but not Ready: {why}")
-        if not told and time.monotonic() > began + 5:
-            told = True
-            print_error(f"waiting for cluster/{name}: {why}")
+            raise CliError(f"cluster/{name} is registered, but not Ready: {reason}")
+        if not is_announced and time.monotonic() > began + 5:
+            is_announced = True
+            print_error(f"waiting for cluster/{name}: {reason}")
         await session.client.sleep(0.1)
 
 
 async def unjoin(session: Session, options: FederationUnjoinOptions) -> int:
-    """Remove a member, and wait until the add-on has moved its workloads and deleted its copies and the hub's access."""
+    """Remove a member. Wait until the add-on has moved its workloads, and deleted its copies and the hub's access."""
     name = one_name(options)
     hub = session.client
     known = await members(hub)
@@ -233,21 +234,15 @@ async def unjoin(session: Session, options: FederationUnjoinOptions) -> int:
     if name not in known:
         raise CliError(f"{name!r} is not a member (members: {', '.join(known) or 'none'})")
     cluster = known[name]
-    force = f"'mk8s federation unjoin {name} --force'"
+    force = _force_command(name)
     reachable = meta.condition_is_true(cluster, "Ready")
     if not reachable and not options.force:
-        why = escaped((meta.get_condition(cluster, "Ready") or {}).get("message", "it was never probed"))
-        raise CliError(f"{name} is not Ready ({why}), so its copies cannot be deleted; bring it back, or run {force}")
-    bindings = (await hub.resource(API_VERSION, "resourcebindings").list())["items"]
-    stranded = "".join(f"\n  {escaped(line)}" for line in _bindings.stranded(name, bindings, known))
-    if stranded and not options.force:
+        reason = escaped((meta.get_condition(cluster, "Ready") or {}).get("message", "it was never probed"))
         raise CliError(
-            f"{name} runs workloads that cannot move by themselves:{stranded}\n"
-            f"Let their policies select other members and exclude {name}, and move those with volumes by "
-            f"'mk8s federation rebalance TYPE/NAME'. Or run {force}, which stops them and keeps their claims"
+            f"{name} is not Ready ({reason}), so its copies cannot be deleted; bring it back, or run {force}"
         )
-    if stranded:
-        print_error(f"Warning: these will not run until {name} is joined again, or they are moved:{stranded}")
+    await _check_stranded(hub, name, known, force=options.force)
+
     if options.force:
         await api.patch(name, {"metadata": {"uid": meta.uid(cluster), "annotations": {FORCE_UNJOIN: "true"}}})
     try:
@@ -258,8 +253,9 @@ async def unjoin(session: Session, options: FederationUnjoinOptions) -> int:
     timeout = min(options.timeout or 10, 10) if options.force else options.timeout
     if not (reachable and await _await_gone(hub, name, _deadline(timeout))):
         if not options.force:
-            raise CliError(f"{name} {await _delay(session, name)}; to give that up, run {force}")
+            raise CliError(f"{name} {await _reason_for_delay(session, name)}; to give that up, run {force}")
         await _abandon(hub, cluster)
+
     try:
         await hub.resource("v1", "secrets").delete(cluster["spec"]["secretRef"]["name"], NAMESPACE)
     except ApiError as error:
@@ -271,7 +267,26 @@ async def unjoin(session: Session, options: FederationUnjoinOptions) -> int:
     return 0
 
 
-async def _delay(session: Session, name: str) -> str:
+def _force_command(name: str) -> str:
+    return f"'mk8s federation unjoin {name} --force'"
+
+
+async def _check_stranded(hub: Client, name: str, known: dict[str, Object], *, force: bool) -> None:
+    """Raise CliError if a member runs workloads that cannot leave it. With ``force``, only warn."""
+    bindings = (await hub.resource(API_VERSION, "resourcebindings").list())["items"]
+    stranded = "".join(f"\n  {escaped(line)}" for line in _bindings.stranded(name, bindings, known))
+    if stranded and not force:
+        raise CliError(
+            f"{name} runs workloads that cannot move by themselves:{stranded}\n"
+            f"Let their policies select other members and exclude {name}, and move those with volumes by "
+            f"'mk8s federation rebalance TYPE/NAME'. Or run {_force_command(name)}, which stops them and keeps their "
+            "claims"
+        )
+    if stranded:
+        print_error(f"Warning: these will not run until {name} is joined again, or they are moved:{stranded}")
+
+
+async def _reason_for_delay(session: Session, name: str) -> str:
     """Say why a member that is being unjoined is still there."""
     if drained := meta.get_condition((await members(session.client)).get(name, {}), "Drained"):
         return f"is unjoined once its workloads are ready in other members, but {escaped(drained['message'])}"
@@ -288,9 +303,9 @@ async def _await_gone(hub: Client, name: str, deadline: float) -> bool:
 
 async def _abandon(hub: Client, cluster: Object) -> None:
     """Remove a Cluster without cleaning the member up, and print how to do that by hand."""
-    left = [one for one in meta.finalizers(cluster) if one != FINALIZER]
+    finalizers = [finalizer for finalizer in meta.finalizers(cluster) if finalizer != FINALIZER]
     try:
-        await hub.resource(API_VERSION, "clusters").patch(meta.name(cluster), {"metadata": {"finalizers": left}})
+        await hub.resource(API_VERSION, "clusters").patch(meta.name(cluster), {"metadata": {"finalizers": finalizers}})
     except ApiError as error:
         if not error.not_found:
             raise

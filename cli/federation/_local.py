@@ -1,4 +1,4 @@
-"""What the commands for local clusters do for a hub: keep its API current, and say what its purge leaves behind."""
+"""Supports ``up``, ``upgrade`` and ``down`` for a local hub: updates its API, and warns of what a purge leaves."""
 
 import asyncio
 import contextlib
@@ -48,21 +48,21 @@ def update_hub(home: Home) -> None:
 
 def purge_warning(home: Home) -> str:
     """Return what purging a hub leaves in its members and what to do about it; nothing if it has no members."""
-    who = "its members"
+    member_list = "its members"
     account = "federation-hub-ID"
     short_id = "ID"
     with contextlib.suppress(OSError, ValueError, KeyError, TypeError):  # earlier versions left the file empty
         record = json.loads((home.path / MARKER).read_text())
         if not record["members"]:
             return ""
-        who, account, short_id = (
-            f"its members ({', '.join(record['members'])})",
-            account_name(record["id"]),
-            record["id"][:8],
-        )
+        names = ", ".join(record["members"])
+        short_id = record["id"][:8]
+        account = account_name(record["id"])
+        member_list = f"its members ({names})"
     lines = [
-        f"Warning: {home.name} was a federation hub. The copies in {who} keep running, and each still has the hub's",
-        "cluster-admin account. For each member, either let a new hub adopt the copies, which also removes the account:",
+        f"Warning: {home.name} was a federation hub. The copies in {member_list} keep running, and each still has the hub's",
+        "cluster-admin account. For each member, either let a new hub adopt the copies, which also removes the "
+        "account:",
         f"  mk8s federation join MEMBER --adopt {short_id}",
         "or remove only the account, in the member:",
         f"  mk8s delete clusterrolebinding {account}",

@@ -22,10 +22,10 @@ def labels_of(text: str) -> dict[str, str]:
     """Parse ``a=b,c=d`` into a label map."""
     from minik8s.cli.util.errors import CliError
 
-    found = {}
+    labels = {}
     for part in text.split(","):
         key, equals, value = part.partition("=")
         if not equals:
             raise CliError(f"unexpected label spec: {part}")
-        found[key.strip()] = value.strip().removeprefix("=")
-    return found
+        labels[key.strip()] = value.strip().removeprefix("=")
+    return labels

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from minik8s.apimachinery.meta import Object
 from minik8s.cli.cmd.create import creates
@@ -46,13 +46,13 @@ async def token(session: Session, options: CreateTokenOptions) -> int:
     request = {"kind": "TokenRequest", "apiVersion": "authentication.k8s.io/v1", "metadata": {}, "spec": spec}
     accounts = session.client.resource("v1", "serviceaccounts")
     try:
-        made = await accounts.create(request, session.namespace, name=name, subresource="token")
+        issued = await accounts.create(request, session.namespace, name=name, subresource="token")
     except ApiError as error:
         raise CliError(f"failed to create token: {error.message}") from None
     if printing.output_format(options):
-        printing.print_with_flags(options, [made], [f"tokenrequest.authentication.k8s.io/{name}"], as_list=False)
+        printing.print_with_flags(options, [issued], [f"tokenrequest.authentication.k8s.io/{name}"], as_list=False)
     else:
-        print(made["status"]["token"])
+        print(issued["status"]["token"])
     return 0
 
 
@@ -91,36 +91,39 @@ async def role(session: Session, options: CreateRoleOptions) -> Object:
 
 @creates("")
 async def cluster_role(session: Session, options: CreateClusterRoleOptions) -> Object:
-    made = new_object(f"{_RBAC}/v1", "ClusterRole", one_name(options))
+    manifest = new_object(f"{_RBAC}/v1", "ClusterRole", one_name(options))
     if options.aggregation_rule:
         selectors = [{"matchLabels": labels_of(options.aggregation_rule)}]
-        return {**made, "rules": None, "aggregationRule": {"clusterRoleSelectors": selectors}}
+        return {**manifest, "rules": None, "aggregationRule": {"clusterRoleSelectors": selectors}}
     _check_verbs(options)
     if not (options.resource or options.non_resource_url):
         raise CliError("one of resource or nonResourceURL must be specified")
     rules = await _rules(session, options)
     if options.non_resource_url:
         rules.append({"verbs": options.verb, "nonResourceURLs": options.non_resource_url})
-    return {**made, "rules": rules}
+    return {**manifest, "rules": rules}
 
 
 def subjects(options: SubjectFlags) -> list[Object]:
     """Build RBAC subjects from ``--user``, ``--group`` and ``--serviceaccount``."""
-    found: list[Object] = []
+    entries: list[Object] = []
     for kind, names in (("User", options.user), ("Group", options.group)):
-        found += [{"kind": kind, "apiGroup": _RBAC, "name": name} for name in names]
+        entries += [{"kind": kind, "apiGroup": _RBAC, "name": name} for name in names]
     for text in options.serviceaccount:
         namespace, colon, name = text.partition(":")
         if not (namespace and colon and name):
             raise CliError("serviceaccount must be <namespace>:<name>")
-        found.append({"kind": "ServiceAccount", "name": name, "namespace": namespace})
-    return found
+        entries.append({"kind": "ServiceAccount", "name": name, "namespace": namespace})
+    return entries
 
 
 def _binding(options: SubjectFlags, kind: str, role_kind: str, role_name: str) -> Object:
-    reference: dict[str, Any] = {"apiGroup": _RBAC, "kind": role_kind, "name": role_name}
-    who = {"subjects": subjects(options)} if options.user or options.group or options.serviceaccount else {}
-    return {**new_object(f"{_RBAC}/v1", kind, one_name(options)), **who, "roleRef": reference}
+    bound = subjects(options)
+    binding = new_object(f"{_RBAC}/v1", kind, one_name(options))
+    if bound:
+        binding["subjects"] = bound
+    binding["roleRef"] = {"apiGroup": _RBAC, "kind": role_kind, "name": role_name}
+    return binding
 
 
 @creates("rolebinding:")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import os
 import re
+from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -36,28 +37,31 @@ def namespace(options: CreateNamespaceOptions) -> Object:
 
 def _data(options: FromFileFlags) -> dict[str, bytes]:
     """Collect the keys and values of ``--from-literal``, ``--from-file`` and ``--from-env-file``."""
-    found: dict[str, bytes] = {}
+    data: dict[str, bytes] = {}
+    for key, value, position in _entries(options):
+        if not re.fullmatch(r"[-._a-zA-Z0-9]+", key):
+            kind = "ConfigMap" if options.command == "create configmap" else "Secret"
+            raise CliError(
+                f'{position}"{key}" is not a valid key name for a {kind}: a valid config key must consist of '
+                "alphanumeric characters, '-', '_' or '.' (e.g. 'key.name',  or 'KEY_NAME',  or 'key-name', regex "
+                "used for validation is '[-._a-zA-Z0-9]+')"
+            )
+        if key in data and options.command == "create configmap":
+            field = "Data" if _is_text(data[key]) else "BinaryData"
+            place = f'in {field} for ConfigMap "{one_name(options)}"'
+            raise CliError(f'{position}cannot add key "{key}", another key by that name already exists {place}')
+        if key in data:
+            raise CliError(f"{position}cannot add key {key}, another key by that name already exists")
+        data[key] = value
+    return dict(sorted(data.items()))
+
+
+def _entries(options: FromFileFlags) -> Iterator[tuple[str, bytes, str]]:
+    """Yield each key and value that the flags give, with the prefix for its errors: an env file's name and line."""
     literals = getattr(options, "from_literal", ())
     env_files = getattr(options, "from_env_file", ())
     if env_files and (options.from_file or literals):
         raise CliError("from-env-file cannot be combined with from-file or from-literal")
-
-    def put(key: str, value: bytes, where: str = "") -> None:
-        if not re.fullmatch(r"[-._a-zA-Z0-9]+", key):
-            kind = "ConfigMap" if options.command == "create configmap" else "Secret"
-            raise CliError(
-                f'{where}"{key}" is not a valid key name for a {kind}: a valid config key must consist of alphanumeric '
-                "characters, '-', '_' or '.' (e.g. 'key.name',  or 'KEY_NAME',  or 'key-name', regex used for validation "
-                "is '[-._a-zA-Z0-9]+')"
-            )
-        if key in found and options.command == "create configmap":
-            field = "Data" if _is_text(found[key]) else "BinaryData"
-            place = f'in {field} for ConfigMap "{one_name(options)}"'
-            raise CliError(f'{where}cannot add key "{key}", another key by that name already exists {place}')
-        if key in found:
-            raise CliError(f"{where}cannot add key {key}, another key by that name already exists")
-        found[key] = value
-
     for source in options.from_file:
         key, equals, path = source.partition("=")
         if equals and not (key and path):
@@ -66,16 +70,15 @@ def _data(options: FromFileFlags) -> dict[str, bytes]:
         if equals and Path(path).is_dir():
             raise CliError("cannot give a key name for a directory path")
         for file in files:
-            put(key if equals else file.name, reader.read_bytes(file))
+            yield key if equals else file.name, reader.read_bytes(file), ""
     for literal in literals:
         key, equals, value = literal.partition("=")
         if not (key and equals):
             raise CliError(f"invalid literal source {literal}, expected key=value")
-        put(key, os.fsencode(value))
+        yield key, os.fsencode(value), ""
     for path in env_files:
         for line, key, value in reader.env_file(_read(path), path):
-            put(key, value.encode(errors="surrogateescape"), f"{path}: line {line}: ")
-    return dict(sorted(found.items()))
+            yield key, value.encode(errors="surrogateescape"), f"{path}: line {line}: "
 
 
 def _is_text(value: bytes) -> bool:
@@ -83,14 +86,14 @@ def _is_text(value: bytes) -> bool:
 
 
 def _files(path: str) -> list[Path]:
-    where = Path(path)
+    location = Path(path)
     try:
-        if where.is_dir():
-            return sorted(p for p in where.iterdir() if p.is_file() and not p.is_symlink())
-        where.stat()
+        if location.is_dir():
+            return sorted(entry for entry in location.iterdir() if entry.is_file() and not entry.is_symlink())
+        location.stat()
     except OSError as error:
         raise CliError(f"error reading {path}: {str(error.strerror).lower()}") from None
-    return [where]
+    return [location]
 
 
 def _read(path: str) -> bytes:
@@ -102,7 +105,7 @@ def _read(path: str) -> bytes:
 
 @creates("configmap:")
 def config_map(options: CreateConfigMapOptions) -> Object:
-    made = new_object("v1", "ConfigMap", one_name(options))
+    manifest = new_object("v1", "ConfigMap", one_name(options))
     text = {}
     binary = {}
     for key, value in _data(options).items():
@@ -110,14 +113,14 @@ def config_map(options: CreateConfigMapOptions) -> Object:
             text[key] = value.decode()
         else:
             binary[key] = base64.b64encode(value).decode()
-    return {**made, **({"data": text} if text else {}), **({"binaryData": binary} if binary else {})}
+    return {**manifest, **({"data": text} if text else {}), **({"binaryData": binary} if binary else {})}
 
 
 def _secret(options: GlobalOptions, type_: str, data: dict[str, bytes]) -> Object:
-    made = new_object("v1", "Secret", one_name(options))
+    manifest = new_object("v1", "Secret", one_name(options))
     if data:
-        made["data"] = {key: base64.b64encode(value).decode() for key, value in data.items()}
-    return {**made, "type": type_} if type_ else made
+        manifest["data"] = {key: base64.b64encode(value).decode() for key, value in data.items()}
+    return {**manifest, "type": type_} if type_ else manifest
 
 
 @creates("secret")
@@ -141,7 +144,8 @@ def docker_secret(options: CreateSecretDockerRegistryOptions) -> Object:
         return _secret(options, "kubernetes.io/dockerconfigjson", _data(options))
     if not (options.docker_username and options.docker_password and options.docker_server):
         raise CliError(
-            "either --from-file or the combination of --docker-username, --docker-password and --docker-server is required"
+            "either --from-file or the combination of --docker-username, --docker-password and --docker-server is "
+            "required"
         )
     login = f"{options.docker_username}:{options.docker_password}"
     entry = {"username": options.docker_username, "password": options.docker_password}
@@ -167,12 +171,12 @@ def quota(options: CreateQuotaOptions) -> Object:
 
 @creates("priorityclass:")
 def priority_class(options: CreatePriorityClassOptions) -> Object:
-    made = {**new_object("scheduling.k8s.io/v1", "PriorityClass", one_name(options)), "value": options.value}
+    manifest = {**new_object("scheduling.k8s.io/v1", "PriorityClass", one_name(options)), "value": options.value}
     if options.global_default:
-        made["globalDefault"] = True
+        manifest["globalDefault"] = True
     if options.description:
-        made["description"] = options.description
-    return {**made, "preemptionPolicy": options.preemption_policy}
+        manifest["description"] = options.description
+    return {**manifest, "preemptionPolicy": options.preemption_policy}
 
 
 @creates("poddisruptionbudgets:")
@@ -186,11 +190,8 @@ def disruption_budget(options: CreatePodDisruptionBudgetOptions) -> Object:
         raise CliError("one of min-available or max-unavailable must be specified")
     if options.min_available and options.max_unavailable:
         raise CliError("min-available and max-unavailable cannot be both specified")
-    field, text = (
-        ("minAvailable", options.min_available)
-        if options.min_available
-        else ("maxUnavailable", options.max_unavailable)
-    )
+    field = "minAvailable" if options.min_available else "maxUnavailable"
+    text = options.min_available or options.max_unavailable
     counts = dict.fromkeys(("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods"), 0)
     spec = {field: int_or_string(text), "selector": {"matchLabels": labels_of(options.selector)}}
     return {**new_object("policy/v1", "PodDisruptionBudget", name), "spec": spec, "status": counts}

@@ -29,11 +29,11 @@ _RULE = re.compile(
 
 def service_port(text: str) -> Object:
     """Parse ``80``, ``80:8080`` or ``80:http`` into a ServicePort."""
-    port, colon, to = text.partition(":")
+    port, colon, target = text.partition(":")
     if not port.isdigit():
         raise CliError(f'unable to parse port {port!r}: strconv.ParseInt: parsing "{port}": invalid syntax')
     name = text.replace(":", "-")
-    return {"name": name, "protocol": "TCP", "port": int(port), "targetPort": int_or_string(to if colon else port)}
+    return {"name": name, "protocol": "TCP", "port": int(port), "targetPort": int_or_string(target if colon else port)}
 
 
 def _service(options: ServicePortFlags, type_: str, **more: Any) -> Object:
@@ -45,7 +45,7 @@ def _service(options: ServicePortFlags, type_: str, **more: Any) -> Object:
         if node_port := getattr(options, "node_port", 0):
             port["nodePort"] = node_port
     address = {"clusterIP": more.pop("clusterIP")} if more.get("clusterIP") else {}
-    spec = {**({"ports": ports} if ports else {}), "selector": {"app": name}, **address, "type": type_, **more}
+    spec = {**_omit_empty(ports=ports), "selector": {"app": name}, **address, "type": type_, **more}
     return {**new_object("v1", "Service", name, labels={"app": name}), "spec": spec, "status": {"loadBalancer": {}}}
 
 
@@ -53,7 +53,7 @@ def _service(options: ServicePortFlags, type_: str, **more: Any) -> Object:
 def clusterip(options: CreateServiceClusterIPOptions) -> Object:
     if options.clusterip == "None" and options.tcp:
         raise CliError("can not map ports with clusterip=None")
-    return _service(options, "ClusterIP", **({"clusterIP": options.clusterip} if options.clusterip else {}))
+    return _service(options, "ClusterIP", **_omit_empty(clusterIP=options.clusterip))
 
 
 @creates("NodePort service:")
@@ -78,36 +78,46 @@ def _backend(name: str, port: str) -> Object:
 
 @creates("ingress:")
 def ingress(options: CreateIngressOptions) -> Object:
-    made = new_object("networking.k8s.io/v1", "Ingress", one_name(options))
+    manifest = new_object("networking.k8s.io/v1", "Ingress", one_name(options))
     if not (options.rule or options.default_backend):
         raise CliError(
             "not enough information provided: every ingress has to either specify a default-backend (which catches all "
             "traffic) or a list of rules (which catch specific paths)"
         )
     if options.annotation:
-        made["metadata"]["annotations"] = dict(text.partition("=")[::2] for text in options.annotation)
+        manifest["metadata"]["annotations"] = dict(text.partition("=")[::2] for text in options.annotation)
     spec: Object = {"ingressClassName": options.class_} if options.class_ else {}
     if options.default_backend:
         name, colon, port = options.default_backend.partition(":")
         if not (name and colon and port):
             raise CliError("default-backend should be in format servicename:serviceport")
         spec["defaultBackend"] = _backend(name, port)
-    paths: dict[str, list[Object]] = {}
-    secrets: dict[str, list[str]] = {}
-    for text in options.rule:
+    return {**manifest, "spec": spec | _tls_and_rules(options.rule), "status": {"loadBalancer": {}}}
+
+
+def _tls_and_rules(rules: list[str]) -> Object:
+    """Parse the ``--rule`` flags into the ``tls`` and ``rules`` fields of an Ingress's spec."""
+    paths_by_host: dict[str, list[Object]] = {}
+    hosts_by_secret: dict[str, list[str]] = {}
+    for text in rules:
         match = _RULE.fullmatch(text)
         if match is None:
             raise CliError(f"rule {text} is invalid and should be in format host/path=svcname:svcport[,tls[=secret]]")
         path = "/" + match["path"]
         kind = "Prefix" if path.endswith("*") else "Exact"
         backend = _backend(match["service"], match["port"])
-        paths.setdefault(match["host"], []).append({"path": path.rstrip("*"), "pathType": kind, "backend": backend})
-        if match["tls"] and match["host"] not in secrets.setdefault(match["secret"] or "", []):
-            secrets[match["secret"] or ""].append(match["host"])
-    if secrets:
-        spec["tls"] = [{"hosts": hosts, **({"secretName": name} if name else {})} for name, hosts in secrets.items()]
-    if paths:
-        spec["rules"] = [
-            {**({"host": host} if host else {}), "http": {"paths": found}} for host, found in paths.items()
-        ]
-    return {**made, "spec": spec, "status": {"loadBalancer": {}}}
+        paths_by_host.setdefault(match["host"], []).append(
+            {"path": path.rstrip("*"), "pathType": kind, "backend": backend}
+        )
+        if match["tls"]:
+            hosts = hosts_by_secret.setdefault(match["secret"] or "", [])
+            if match["host"] not in hosts:
+                hosts.append(match["host"])
+    return _omit_empty(
+        tls=[_omit_empty(hosts=hosts, secretName=name) for name, hosts in hosts_by_secret.items()],
+        rules=[_omit_empty(host=host, http={"paths": host_paths}) for host, host_paths in paths_by_host.items()],
+    )
+
+
+def _omit_empty(**fields: object) -> Object:
+    return {name: value for name, value in fields.items() if value}

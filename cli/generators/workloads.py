@@ -84,9 +84,9 @@ async def job(session: Session, options: CreateJobOptions) -> Object:
         "uid": cron_job["metadata"]["uid"],
         "controller": True,
     }
-    made = new_object("batch/v1", "Job", name)
-    made["metadata"] |= {"annotations": annotations, "labels": meta.get("labels") or {}, "ownerReferences": [owner]}
-    return {**made, "spec": template["spec"], "status": {}}
+    manifest = new_object("batch/v1", "Job", name)
+    manifest["metadata"] |= {"annotations": annotations, "labels": meta.get("labels") or {}, "ownerReferences": [owner]}
+    return {**manifest, "spec": template["spec"], "status": {}}
 
 
 @creates("cronjob:")

@@ -34,6 +34,8 @@ class PodHistory(NamedTuple):
 
 
 class _Sighting(NamedTuple):
+    """A span that shows a milestone of a pod, which is given by namespace and name."""
+
     pod: tuple[str, str]
     span: Object
     text: str
@@ -44,7 +46,7 @@ def pod_histories(spans: list[Object]) -> list[PodHistory]:
     """Return the history of each pod in a trace: those with failures first, then those that took longest."""
     origin = min((span["startMicros"] for span in spans), default=0)
     by_pod: dict[tuple[str, str], list[_Sighting]] = {}
-    for sighting in sorted(_sightings(spans), key=lambda each: _end(each.span)):
+    for sighting in sorted(_sightings(spans), key=lambda seen: _end(seen.span)):
         by_pod.setdefault(sighting.pod, []).append(sighting)
     histories = []
     for (namespace, name), sightings in by_pod.items():
@@ -55,7 +57,7 @@ def pod_histories(spans: list[Object]) -> list[PodHistory]:
             at = _end(sighting.span) - origin
             waited = at - milestones[-1].at if milestones else 0
             milestones.append(Milestone(at, waited, sighting.text, sighting.failed))
-        node = next((each.span["node"] for each in sightings if each.span["service"] == "kubelet"), "")
+        node = next((seen.span["node"] for seen in sightings if seen.span["service"] == "kubelet"), "")
         histories.append(PodHistory(namespace, name, node, milestones))
     return sorted(histories, key=lambda history: (not history.failed, -history.milestones[-1].at))
 

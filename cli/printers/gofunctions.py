@@ -39,7 +39,7 @@ def truth(value: Any) -> bool:
 
 
 def children(value: Any) -> list[tuple[Any, Any]] | None:
-    """Return the (key, value) pairs that ``range`` visits, with map keys sorted, or None if the value is not iterable."""
+    """Return the (key, value) pairs that ``range`` visits, with map keys sorted; None if it is not iterable."""
     if value is None or value is Missing:
         return []
     if isinstance(value, dict):
@@ -84,7 +84,9 @@ def _index(value: Any, *keys: Any) -> Any:
 def _slice(value: Any, *bounds: int) -> Any:
     if any(not 0 <= bound <= len(value) for bound in bounds):
         raise TemplateError(f"error calling slice: index out of range: {max(bounds)}")
-    return value[slice(*(bounds or (None,)))] if len(bounds) != 1 else value[bounds[0] :]
+    if len(bounds) == 1:
+        return value[bounds[0] :]
+    return value[slice(*bounds)] if bounds else value[:]
 
 
 def _exists(value: Any, *keys: Any) -> bool:
@@ -130,15 +132,15 @@ def _print(*values: Any) -> str:
 def _printf(form: str, *values: Any) -> str:
     import re
 
-    rest = iter(values)
+    remaining = iter(values)
 
-    def put(match: "re.Match[str]") -> str:
+    def format_verb(match: "re.Match[str]") -> str:
         flags = match[1]
         verb = match[2]
         if verb == "%":
             return "%"
         try:
-            value = next(rest)
+            value = next(remaining)
         except StopIteration:
             return f"%!{verb}(MISSING)"
         if verb in "vs":
@@ -155,7 +157,7 @@ def _printf(form: str, *values: Any) -> str:
             return shown(value)
         return f"%!{verb}({'float64' if isinstance(value, float) else type(value).__name__}={shown(value)})"
 
-    return re.sub(r"%([-+# 0]*\d*(?:\.\d+)?)([a-zA-Z%])", put, form)
+    return re.sub(r"%([-+# 0]*\d*(?:\.\d+)?)([a-zA-Z%])", format_verb, form)
 
 
 def call(name: str, values: list[Any]) -> Any:

@@ -6,8 +6,9 @@ It supports actions, pipelines, variables, ``if``/``else``, ``range``, ``with``,
 """
 
 import re
-from collections.abc import Iterator
-from typing import Any
+from collections import deque
+from collections.abc import Iterator, Sequence
+from typing import Any, NamedTuple
 
 from minik8s.cli.printers.gofunctions import FUNCTIONS, Missing, TemplateError, call, children, shown, truth
 
@@ -23,9 +24,34 @@ _TOKEN = re.compile(
 )
 _LOOPS = ("break", "continue")
 
-Token = tuple[str, str]
-#: A syntax tree node, such as ``("text", str)`` or ``("action", ...)``. The first item determines the rest.
-Node = tuple[Any, ...]
+
+class Token(NamedTuple):
+    """A word of an action. ``kind`` is the name of its group in ``_TOKEN``."""
+
+    kind: str
+    text: str
+
+
+class Node(NamedTuple):
+    """A node of the syntax tree.
+
+    ``kind`` is ``text``, ``action`` or a keyword: ``if``, ``with``, ``range``, ``template``, ``break``, ``continue``.
+    """
+
+    kind: str
+    line: int
+    #: The literal text, or the name of the template to call.
+    text: str = ""
+    pipeline: Sequence[Token] = ()
+    body: Sequence["Node"] = ()
+    otherwise: Sequence["Node"] = ()
+
+
+_PIPE = Token("mark", "|")
+_OPEN = Token("mark", "(")
+_CLOSE = Token("mark", ")")
+_DECLARE = Token("mark", ":=")
+_ASSIGN = Token("mark", "=")
 
 
 class _Jump(Exception):
@@ -58,7 +84,7 @@ class Template:
             kind, text, line = self._pieces[self._position]
             self._position += 1
             if kind == "text":
-                nodes.append(("text", text))
+                nodes.append(Node("text", line, text))
                 continue
             word, _, rest = text.partition(" ")
             if word in ("end", "else"):
@@ -69,11 +95,11 @@ class Template:
                 nodes += self._define(word, rest, line)
             elif word == "template":
                 name, *pipeline = _tokens(rest, line)
-                nodes.append(("template", _string(name), pipeline, line))
+                nodes.append(Node("template", line, _string(name), pipeline))
             elif text in _LOOPS:
-                nodes.append((text,))
+                nodes.append(Node(text, line))
             else:
-                nodes.append(("action", _tokens(text, line), line))
+                nodes.append(Node("action", line, pipeline=_tokens(text, line)))
         if not top:
             raise TemplateError("unexpected EOF")
         return nodes, ""
@@ -91,120 +117,124 @@ class Template:
             otherwise, end = self._parse()
             if end != "end":
                 raise TemplateError(f"expected end; found {{{{{end}}}}}", line)
-        return word, tokens, body, otherwise, line
+        return Node(word, line, pipeline=tokens, body=body, otherwise=otherwise)
 
     def _define(self, word: str, rest: str, line: int) -> list[Node]:
         name, *pipeline = _tokens(rest, line)
         self._named[_string(name)], _ = self._parse()
-        return [("template", _string(name), pipeline, line)] if word == "block" else []
+        return [Node("template", line, _string(name), pipeline)] if word == "block" else []
 
     # --- execution ---
 
-    def _run(self, nodes: list[Node], dot: Any, variables: dict[str, Any], output: list[str]) -> None:
+    def _run(self, nodes: Sequence[Node], dot: Any, variables: dict[str, Any], output: list[str]) -> None:
         for node in nodes:
             try:
                 self._run_one(node, dot, variables, output)
             except TemplateError as error:
-                error.line = error.line or node[-1]
+                error.line = error.line or node.line
                 raise
 
     def _run_one(self, node: Node, dot: Any, variables: dict[str, Any], output: list[str]) -> None:
-        kind = node[0]
-        if kind == "text":
-            output.append(node[1])
-        elif kind == "action":
-            value, silent = self._pipeline(node[1], dot, variables)
-            if not silent:
+        if node.kind == "text":
+            output.append(node.text)
+        elif node.kind == "action":
+            value, is_assignment = self._pipeline(node.pipeline, dot, variables)
+            if not is_assignment:
                 output.append(shown(value, top=True))
-        elif kind == "template":
-            if node[1] not in self._named:
-                raise TemplateError(f'template "{node[1]}" not defined', node[3])
-            value = self._pipeline(node[2], dot, variables)[0] if node[2] else None
-            self._run(self._named[node[1]], value, {"$": value}, output)
-        elif kind in _LOOPS:
-            raise _Jump(kind)
-        elif kind == "range":
+        elif node.kind == "template":
+            if node.text not in self._named:
+                raise TemplateError(f'template "{node.text}" not defined', node.line)
+            value = self._pipeline(node.pipeline, dot, variables)[0] if node.pipeline else None
+            self._run(self._named[node.text], value, {"$": value}, output)
+        elif node.kind in _LOOPS:
+            raise _Jump(node.kind)
+        elif node.kind == "range":
             self._range(node, dot, dict(variables), output)
         else:
-            scope = dict(variables)
-            value, _ = self._pipeline(node[1], dot, scope)
-            chosen, inner = (node[2], value if kind == "with" else dot) if truth(value) else (node[3], dot)
-            self._run(chosen, inner, scope, output)
-            variables.update({name: scope[name] for name in variables})
+            self._if_or_with(node, dot, variables, output)
+
+    def _if_or_with(self, node: Node, dot: Any, variables: dict[str, Any], output: list[str]) -> None:
+        scope = dict(variables)
+        value, _ = self._pipeline(node.pipeline, dot, scope)
+        if truth(value):
+            self._run(node.body, value if node.kind == "with" else dot, scope, output)
+        else:
+            self._run(node.otherwise, dot, scope, output)
+        # Assignments to outer variables last, and new variables do not.
+        variables.update({name: scope[name] for name in variables})
 
     def _range(self, node: Node, dot: Any, variables: dict[str, Any], output: list[str]) -> None:
-        tokens = node[1]
-        names = list[str]()
-        if any(token == ("mark", ":=") for token in tokens):
-            split = tokens.index(("mark", ":="))
-            names = [text for kind, text in tokens[:split] if kind == "variable"]
+        tokens = node.pipeline
+        names = []
+        if _DECLARE in tokens:
+            split = tokens.index(_DECLARE)
+            names = [token.text for token in tokens[:split] if token.kind == "variable"]
             tokens = tokens[split + 1 :]
         value, _ = self._pipeline(tokens, dot, variables)
         pairs = children(value)
         if pairs is None:
-            raise TemplateError(f"range can't iterate over {shown(value)}", node[4])
+            raise TemplateError(f"range can't iterate over {shown(value)}", node.line)
         if not pairs:
-            self._run(node[3], dot, variables, output)
+            self._run(node.otherwise, dot, variables, output)
         for key, item in pairs:
             variables.update(zip(names, [item] if len(names) == 1 else [key, item], strict=False))
             try:
-                self._run(node[2], item, variables, output)
+                self._run(node.body, item, variables, output)
             except _Jump as jump:
                 if jump.args[0] == "break":
                     break
 
-    def _pipeline(self, tokens: list[Token], dot: Any, variables: dict[str, Any]) -> tuple[Any, bool]:
+    def _pipeline(self, pipeline: Sequence[Token], dot: Any, variables: dict[str, Any]) -> tuple[Any, bool]:
         """Evaluate a pipeline. Return its value and whether it is a variable assignment, which prints nothing."""
+        tokens = deque(pipeline)
         name = ""
-        if len(tokens) > 1 and tokens[0][0] == "variable" and tokens[1][1] in (":=", "="):
-            name = tokens[0][1]
-            tokens = tokens[2:]
-        value, rest = self._commands(tokens, dot, variables)
-        if rest:
-            raise TemplateError(f"unexpected {rest[0][1]!r} in command")
+        if len(tokens) > 1 and tokens[0].kind == "variable" and tokens[1] in (_DECLARE, _ASSIGN):
+            name = tokens.popleft().text
+            tokens.popleft()
+        value = self._commands(tokens, dot, variables)
+        if tokens:
+            raise TemplateError(f"unexpected {tokens[0].text!r} in command")
         if name:
             variables[name] = value
         return value, bool(name)
 
-    def _commands(self, tokens: list[Token], dot: Any, variables: dict[str, Any]) -> tuple[Any, list[Token]]:
-        """Evaluate commands joined by ``|`` up to a closing parenthesis. Return the value and the remaining tokens.
+    def _commands(self, tokens: deque[Token], dot: Any, variables: dict[str, Any]) -> Any:
+        """Consume and evaluate commands joined by ``|``, up to a closing parenthesis.
 
         Each command takes the previous result as its last argument.
         """
-        before: list[Any] = []
-        while True:
-            arguments: list[Any] = []
-            function = ""
-            while (tokens and tokens[0][1] not in ("|", ")")) or (tokens and tokens[0][0] == "string"):
-                token, *tokens = tokens
-                if token[0] == "word" and token[1] in FUNCTIONS:
-                    if not arguments and not function:
-                        function = token[1]
-                        continue
-                    arguments.append(call(token[1], []))
-                elif token == ("mark", "("):
-                    value, tokens = self._commands(tokens, dot, variables)
-                    tokens = tokens[1:]
-                    if tokens and tokens[0][0] == "field":
-                        value = self._walk(value, tokens[0][1])
-                        tokens = tokens[1:]
-                    arguments.append(value)
-                else:
-                    arguments.append(self._operand(token, dot, variables))
-            if function:
-                value = call(function, [*arguments, *before])
-            elif len(arguments) != 1 or before:
-                raise TemplateError(
-                    "missing value for command"
-                    if not arguments
-                    else f"can't give argument to non-function {shown(arguments[0])}"
-                )
-            else:
-                [value] = arguments
-            if not tokens or tokens[0][1] != "|":
-                return value, tokens
-            before = [value]
-            tokens = tokens[1:]
+        value = self._command(tokens, [], dot, variables)
+        while tokens and tokens[0] == _PIPE:
+            tokens.popleft()
+            value = self._command(tokens, [value], dot, variables)
+        return value
+
+    def _command(self, tokens: deque[Token], piped: list[Any], dot: Any, variables: dict[str, Any]) -> Any:
+        """Consume and evaluate one command: a function with its arguments, or a single value."""
+        function = tokens.popleft().text if tokens and _is_function(tokens[0]) else ""
+        arguments = []
+        while tokens and tokens[0] not in (_PIPE, _CLOSE):
+            arguments.append(self._argument(tokens, dot, variables))
+        if function:
+            return call(function, [*arguments, *piped])
+        if not arguments:
+            raise TemplateError("missing value for command")
+        if len(arguments) > 1 or piped:
+            raise TemplateError(f"can't give argument to non-function {shown(arguments[0])}")
+        return arguments[0]
+
+    def _argument(self, tokens: deque[Token], dot: Any, variables: dict[str, Any]) -> Any:
+        token = tokens.popleft()
+        if _is_function(token):
+            return call(token.text, [])
+        if token != _OPEN:
+            return self._operand(token, dot, variables)
+        value = self._commands(tokens, dot, variables)
+        if tokens:
+            tokens.popleft()  # the closing parenthesis
+        if tokens and tokens[0].kind == "field":
+            return self._walk(value, tokens.popleft().text)
+        return value
 
     def _operand(self, token: Token, dot: Any, variables: dict[str, Any]) -> Any:
         kind, text = token
@@ -243,6 +273,10 @@ class Template:
         return value
 
 
+def _is_function(token: Token) -> bool:
+    return token.kind == "word" and token.text in FUNCTIONS
+
+
 def _pieces(text: str) -> Iterator[tuple[str, str, int]]:
     """Split a template into ``(kind, content, line)`` items, where ``kind`` is ``text`` or ``action`` (a ``{{...}}``).
 
@@ -259,7 +293,7 @@ def _pieces(text: str) -> Iterator[tuple[str, str, int]]:
                 yield "text", literal, 0
             return
         line = text.count("\n", 0, opening) + 1
-        match = _closed(text, opening, line)
+        match = _match_action(text, opening, line)
         if re.match(r"\{\{-\s", text[opening : opening + 4]):
             literal = literal.rstrip()
         if literal:
@@ -273,7 +307,7 @@ def _pieces(text: str) -> Iterator[tuple[str, str, int]]:
         position = match.end()
 
 
-def _closed(text: str, opening: int, line: int) -> re.Match[str]:
+def _match_action(text: str, opening: int, line: int) -> re.Match[str]:
     match = _ACTION.match(text, opening)
     if match is None:
         raise TemplateError("unclosed action", line)
@@ -281,7 +315,7 @@ def _closed(text: str, opening: int, line: int) -> re.Match[str]:
 
 
 def _tokens(text: str, line: int) -> list[Token]:
-    found: list[Token] = []
+    tokens: list[Token] = []
     position = 0
     text = text.rstrip()
     while position < len(text):
@@ -289,9 +323,9 @@ def _tokens(text: str, line: int) -> list[Token]:
         if match is None:
             raise TemplateError(f"unexpected {text[position:].strip()[:1]!r} in command", line)
         assert match.lastgroup is not None
-        found.append((match.lastgroup, match[match.lastgroup]))
+        tokens.append(Token(match.lastgroup, match[match.lastgroup]))
         position = match.end()
-    return found
+    return tokens
 
 
 def _string(token: Token) -> str:

@@ -17,6 +17,8 @@ if TYPE_CHECKING:
 
 
 _BREAK = re.compile(r"[\f\n\r]")
+_JSONPATH_FORMATS = ("jsonpath", "jsonpath-file", "jsonpath-as-json")
+_GO_TEMPLATE_FORMATS = ("go-template", "go-template-file", "template", "templatefile")
 FORMATS = (
     "custom-columns,custom-columns-file,go-template,go-template-file,json,jsonpath,jsonpath-as-json,jsonpath-file,name,"
     "template,templatefile,wide,yaml"
@@ -85,17 +87,17 @@ class TablePrinter:
         self.headers = headers
         self.kind_prefix = kind_prefix
 
-    def _header(self, definitions: list[Object], shown: list[int]) -> list[str]:
-        names = [definitions[i]["name"].upper() for i in shown]
+    def _header(self, definitions: list[Object], indexes: list[int]) -> list[str]:
+        names = [definitions[i]["name"].upper() for i in indexes]
         if self.namespace:
             names.insert(0, "NAMESPACE")
         names += [label.rsplit("/", 1)[-1].upper() for label in self.label_columns]
         return names + (["LABELS"] if self.show_labels else [])
 
-    def _row(self, row: Object, shown: list[int]) -> list[str]:
+    def _row(self, row: Object, indexes: list[int]) -> list[str]:
         meta = (row.get("object") or {}).get("metadata") or {}
         labels = meta.get("labels") or {}
-        cells = [_first_line(cell(row["cells"][i])) for i in shown]
+        cells = [_first_line(cell(row["cells"][i])) for i in indexes]
         if self.kind_prefix:
             cells[0] = f"{self.kind_prefix}/{cells[0]}"
         if self.namespace:
@@ -107,9 +109,9 @@ class TablePrinter:
 
     def print(self, table: Object) -> None:
         definitions = table["columnDefinitions"]
-        shown = [i for i, d in enumerate(definitions) if self.wide or not d.get("priority")]
-        rows = [self._row(row, shown) for row in table.get("rows") or []]
-        columns(rows, header=self._header(definitions, shown) if self.headers else None)
+        indexes = [i for i, definition in enumerate(definitions) if self.wide or not definition.get("priority")]
+        rows = [self._row(row, indexes) for row in table.get("rows") or []]
+        columns(rows, header=self._header(definitions, indexes) if self.headers else None)
         sys.stdout.flush()
 
 
@@ -154,33 +156,29 @@ def print_objects(
     """
     kind, _, argument = output.partition("=")
     if not managed and kind in ("json", "yaml"):
-        objects = [without_managed_fields(o) for o in objects]
+        objects = [without_managed_fields(obj) for obj in objects]
     if kind == "name":
         for name in names:
             print(name)
         return
     metadata = {"resourceVersion": ""} if list_metadata is None else list_metadata
-    whole: Any = {"apiVersion": "v1", "items": objects, "kind": "List", "metadata": metadata}
-    value = whole if as_list or len(objects) != 1 else objects[0]
+    as_one_list: Any = {"apiVersion": "v1", "items": objects, "kind": "List", "metadata": metadata}
+    value = as_one_list if as_list or len(objects) != 1 else objects[0]
     if kind == "json":
         print(pretty_json(value))
     elif kind == "yaml":
         sys.stdout.write(dump_yaml(value, fold=True))
-    elif kind in (
-        "jsonpath",
-        "jsonpath-file",
-        "jsonpath-as-json",
-        "go-template",
-        "go-template-file",
-        "template",
-        "templatefile",
-    ):
+    elif kind in _JSONPATH_FORMATS + _GO_TEMPLATE_FORMATS:
         if not argument:
             raise CliError("template format specified but no template given")
         template = _read(argument) if kind.endswith("file") else argument
-        (_json_path if kind.startswith("jsonpath") else _go_template)(kind, template, value, missing_ok)
+        if kind in _JSONPATH_FORMATS:
+            _json_path(kind, template, value, missing_ok)
+        else:
+            _go_template(template, value, missing_ok)
     elif kind in ("custom-columns", "custom-columns-file"):
-        _custom_columns((_column_file if kind.endswith("file") else _column_spec)(argument), objects, headers)
+        spec = _column_file(argument) if kind.endswith("file") else _column_spec(argument)
+        _custom_columns(spec, objects, headers)
     else:
         raise CliError(
             f'unable to match a printer suitable for the output format "{output}", allowed formats are: {FORMATS}'
@@ -200,7 +198,7 @@ def _json_path(kind: str, template: str, value: Any, missing_ok: bool) -> None:
         raise CliError(f"error parsing jsonpath {template}, {error}") from None
     try:
         if kind == "jsonpath-as-json":
-            sys.stdout.writelines(f"{pretty_json(found)}\n" for found in path.results(value, missing_ok=missing_ok))
+            sys.stdout.writelines(f"{pretty_json(matches)}\n" for matches in path.results(value, missing_ok=missing_ok))
         else:
             sys.stdout.write(path.render(value, missing_ok=missing_ok))
     except JSONPathError as error:
@@ -208,7 +206,7 @@ def _json_path(kind: str, template: str, value: Any, missing_ok: bool) -> None:
         raise CliError(f"error executing jsonpath {quoted}: Error executing template: {error}") from None
 
 
-def _go_template(kind: str, template: str, value: Any, missing_ok: bool) -> None:
+def _go_template(template: str, value: Any, missing_ok: bool) -> None:
     from minik8s.cli.printers.gofunctions import TemplateError
     from minik8s.cli.printers.gotemplate import Template
 
@@ -266,8 +264,8 @@ def _custom_columns(spec: list[tuple[str, str]], objects: list[Object], headers:
     for name, expression in spec:
         try:
             path = JSONPath.relaxed(expression)
-            found = [path.values(obj, missing_ok=True) for obj in objects]
+            matches = [path.values(obj, missing_ok=True) for obj in objects]
         except JSONPathError as error:
             raise CliError(f"column {name}: {error}") from None
-        cells.append([",".join(map(shown, values)) if values else "<none>" for values in found])
+        cells.append([",".join(map(shown, values)) if values else "<none>" for values in matches])
     columns([list(row) for row in zip(*cells, strict=True)], header=[name for name, _ in spec] if headers else None)

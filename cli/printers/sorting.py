@@ -3,6 +3,11 @@
 from functools import cmp_to_key
 from typing import Any
 
+#: The classes of values, in the order in which they sort.
+_MISSING = 0
+_NUMBER = 1
+_TEXT = 2
+
 
 def order(values: list[Any]) -> list[int]:
     """Return the indexes of the values in kubectl's sort order, None first. Raises TypeError for lists and mappings."""
@@ -11,26 +16,26 @@ def order(values: list[Any]) -> list[int]:
         raise TypeError("unsortable type: the path must lead to a string, a number or a quantity")
     keys = [sort_key([value]) for value in values]
 
-    def compare(one: int, other: int) -> int:
+    def compare(left: int, right: int) -> int:
         # Two strings compare by size only if both are quantities.
-        as_text = (
-            isinstance(values[one], str) and isinstance(values[other], str) and 2 in (keys[one][0], keys[other][0])
-        )
-        by: list[Any] = values if as_text else keys
-        return int(by[one] > by[other]) - int(by[one] < by[other])
+        are_strings = isinstance(values[left], str) and isinstance(values[right], str)
+        as_text = are_strings and _TEXT in (keys[left][0], keys[right][0])
+        operands: list[Any] = values if as_text else keys
+        return int(operands[left] > operands[right]) - int(operands[left] < operands[right])
 
     return sorted(range(len(values)), key=cmp_to_key(compare))
 
 
 def sort_key(values: list[Any]) -> tuple[int, float, str]:
+    """Return the class, the size and the text by which the first of the values sorts."""
     if not values or values[0] is None:
-        return (0, 0.0, "")
+        return (_MISSING, 0.0, "")
     value = values[0]
     if isinstance(value, bool | int | float):
-        return (1, float(value), "")
+        return (_NUMBER, float(value), "")
     from minik8s.apimachinery import quantity
 
     try:
-        return (1, quantity.parse(value).milli_value / 1000, "")
+        return (_NUMBER, quantity.parse(value).milli_value / 1000, "")
     except (ValueError, TypeError):
-        return (2, 0.0, str(value))
+        return (_TEXT, 0.0, str(value))

@@ -12,12 +12,12 @@ from minik8s.cli.printers.tracerows import Row, rows
 from minik8s.componentbase.formats.printable import printable
 
 #: The width of the start and duration columns, and of the process column.
-_TIMES = 15
-_PROCESS = 16
+_TIMES_WIDTH = 15
+_PROCESS_WIDTH = 16
 #: From this width on, each row names its process. In a narrower terminal, headings do.
 _WIDE = 100
 #: How many pods have their milestones in the short form.
-_PODS = 3
+_PODS_SHOWN = 3
 _BOLD = "1"
 _DIM = "2"
 _RED = "31"
@@ -45,18 +45,20 @@ def render(trace: Object, *, width: int, everything: bool = False, colour: bool 
     """
     spans = trace["spans"]
     layout = _Layout(min(span["startMicros"] for span in spans), max(width, 60), colour)
-    chosen = rows(spans, everything=everything)
-    lines = [layout.header(), *(line for row in chosen for line in layout.row(row, everything))]
+    shown_rows = rows(spans, everything=everything)
+    lines = [layout.header(), *(line for row in shown_rows for line in layout.row(row, everything))]
     histories = pod_histories(spans)
-    shown = histories if everything else histories[:_PODS]
+    shown = histories if everything else histories[:_PODS_SHOWN]
     lines += [line for history in shown for line in layout.history(history)]
     if hidden := histories[len(shown) :]:
         failed = sum(history.failed for history in hidden)
         lines += ["", f"{len(hidden)} more pods, {failed} of them with failures"]
     total = format_duration(max(span["startMicros"] + span["durationMicros"] for span in spans) - layout.origin)
     footer = [f"trace {trace['traceId']}: {len(spans)} spans in {total}"]
-    if len(chosen) < len(spans):
-        footer.append(f"{len(chosen)} are shown; for all, with details: mk8s trace show {trace['traceId'][:8]} --all")
+    if len(shown_rows) < len(spans):
+        footer.append(
+            f"{len(shown_rows)} are shown; for all, with details: mk8s trace show {trace['traceId'][:8]} --all"
+        )
     if trace["droppedSpans"]:
         footer.append(f"{trace['droppedSpans']} more spans were dropped, because a buffer was full")
     return [*lines, "", *(line for text in footer for line in textwrap.wrap(text, layout.width))]
@@ -70,7 +72,7 @@ class _Layout:
         self.width = width
         self._colour = colour
         self._wide = width >= _WIDE
-        self._margin = _TIMES + (_PROCESS if self._wide else 1)
+        self._margin = _TIMES_WIDTH + (_PROCESS_WIDTH if self._wide else 1)
         self._heading = ""
 
     def _paint(self, code: str, text: str) -> str:
@@ -85,24 +87,24 @@ class _Layout:
 
     def header(self) -> str:
         """Return the column headings."""
-        left = f"{'START':>6} {'TOOK':>6}  {'PROCESS'.ljust(_PROCESS) if self._wide else ''}STEP"
+        left = f"{'START':>6} {'TOOK':>6}  {'PROCESS'.ljust(_PROCESS_WIDTH) if self._wide else ''}STEP"
         return left.ljust(self.width - len("SOURCE")) + "SOURCE"
 
     def row(self, row: Row, with_attributes: bool) -> Iterator[str]:
         """Yield the lines of a row, after a heading if the terminal is narrow and its step is in another process."""
         span = row.span
         indent = " " * (self._margin + min(row.depth, 8) * (2 if self._wide else 1))
-        if not self._wide and (heading := self._process(row.step, self.width - _TIMES).rstrip()) != self._heading:
+        if not self._wide and (heading := self._process(row.step, self.width - _TIMES_WIDTH).rstrip()) != self._heading:
             self._heading = heading
-            yield " " * _TIMES + heading
+            yield " " * _TIMES_WIDTH + heading
         lines = self._wrapped(row.text, indent)
-        source = printable(span["source"])[_TIMES - self.width :]
+        source = printable(span["source"])[_TIMES_WIDTH - self.width :]
         if source and len(lines[-1]) + 1 + len(source) > self.width:
             lines.append("")
         if source:
             lines[-1] = lines[-1].ljust(self.width - len(source)) + self._paint(_DIM, source)
         left = f"{format_duration(span['startMicros'] - self.origin):>6} {format_duration(span['durationMicros']):>6}  "
-        left += self._process(span, _PROCESS - 1) + " " if self._wide else " "
+        left += self._process(span, _PROCESS_WIDTH - 1) + " " if self._wide else " "
         yield left + lines[0][self._margin :]
         yield from lines[1:]
         if row.problem:
@@ -114,13 +116,13 @@ class _Layout:
         """Yield a pod's milestones under a heading, each with the wait since the one before."""
         namespace = "" if history.namespace in ("", "default") else f" in {history.namespace}"
         node = f" on {history.node}" if history.node else ""
-        first, *others = self._wrapped(f"pod/{history.name}{namespace}{node}", " " * _TIMES)
-        yield from ("", f"{'AT':>6} {'WAITED':>6}  {first[_TIMES:]}", *others)
+        first, *others = self._wrapped(f"pod/{history.name}{namespace}{node}", " " * _TIMES_WIDTH)
+        yield from ("", f"{'AT':>6} {'WAITED':>6}  {first[_TIMES_WIDTH:]}", *others)
         for number, milestone in enumerate(history.milestones):
             text = f"! {milestone.text}" if milestone.failed else milestone.text
-            first, *others = self._wrapped(text, " " * _TIMES)
+            first, *others = self._wrapped(text, " " * _TIMES_WIDTH)
             waited = format_duration(milestone.waited) if number else ""
-            for line in (f"{format_duration(milestone.at):>6} {waited:>6}  {first[_TIMES:]}", *others):
+            for line in (f"{format_duration(milestone.at):>6} {waited:>6}  {first[_TIMES_WIDTH:]}", *others):
                 yield self._paint(_RED if milestone.failed else "", line)
 
     def _wrapped(self, text: str, indent: str) -> list[str]:

@@ -19,7 +19,7 @@ _UID = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 #: A pod template hash inside a name, in the alphabet that Kubernetes uses for generated names.
 _HASH = re.compile(r"-[bcdf4-9]{8,10}\b")
 #: How many milestones of a sort, and scheduling cycles, are shown in full: scores differ, and people look for them.
-_CYCLES = 3
+_SHOWN_IN_FULL = 3
 _MAX_DEPTH = 12
 
 
@@ -41,15 +41,15 @@ def rows(spans: list[Object], *, everything: bool) -> list[Row]:
     return list(tree.all_rows()) if everything else _with_innermost_problems(list(tree.short_rows()))
 
 
-def _with_innermost_problems(chosen: list[Row]) -> list[Row]:
+def _with_innermost_problems(shown_rows: list[Row]) -> list[Row]:
     """Keep an error message only on the row where it arose, not on those that it passed through."""
-    for at, row in enumerate(chosen):
-        for later in chosen[at + 1 :] if row.problem else ():
+    for index, row in enumerate(shown_rows):
+        for later in shown_rows[index + 1 :] if row.problem else ():
             if later.depth <= row.depth:
                 break
             if later.problem and later.problem in row.problem:
-                chosen[at] = row._replace(problem="")
-    return chosen
+                shown_rows[index] = row._replace(problem="")
+    return shown_rows
 
 
 def _method(span: Object) -> str:
@@ -131,9 +131,9 @@ class _Tree:
         for step in self._steps:
             calls = [call for call in self._calls[step["spanId"]] if not _is_plumbing(call)]
             if step["kind"] != "consumer":
-                yield from self._in_full(step, step, 0)
+                yield from self._full_rows(step, step, 0)
             elif "milestone" in step["attributes"]:
-                if self._is_first((step["name"], step["error"]), _CYCLES):
+                if self._is_first((step["name"], step["error"]), _SHOWN_IN_FULL):
                     yield _row(step, step, 0, _short_label(step))
             elif not self._has_effect(step, calls):
                 continue
@@ -143,11 +143,12 @@ class _Tree:
                 cause = self._by_id.get(step["parentSpanId"])
                 if cause is not None and cause["name"] == "Watch event" and self._is_first(cause["spanId"]):
                     yield Row(cause, step, 0, _short_label(cause), "")
-                first, *others = self._in_full(step, step, 0)
+                first, *others = self._full_rows(step, step, 0)
                 yield first._replace(text=self._step_label(step, calls))
                 yield from others
 
     def _is_first(self, key: object, times: int = 1) -> bool:
+        """Count an occurrence of ``key``, and return whether it is among the first ``times``."""
         self._seen[key] += 1
         return self._seen[key] <= times
 
@@ -159,26 +160,27 @@ class _Tree:
         return step["name"] == "Schedule" or bool(failed and not any(_status(call) == 409 for call in calls))
 
     def _is_repetition(self, step: Object, calls: list[Object]) -> bool:
-        sort = (
+        """Return whether enough steps with the same source, calls and failures have been shown in full."""
+        step_type = (
             step["source"],
             frozenset((call["name"], bool(_problem(call, step))) for call in calls),
             bool(step["error"]),
         )
-        return not self._is_first(sort, _CYCLES if step["name"] == "Schedule" else 1)
+        return not self._is_first(step_type, _SHOWN_IN_FULL if step["name"] == "Schedule" else 1)
 
     def _step_label(self, step: Object, calls: list[Object]) -> str:
         """Return a step's label, with the name of the object that it wrote in place of a UID."""
         target = next((call["summary"].split("/")[1] for call in calls if call["summary"].count("/") == 2), "")
         return _HASH.sub("-…", _UID.sub(lambda uid: target or uid[0][:8], _short_label(step)))
 
-    def _in_full(self, span: Object, step: Object, depth: int) -> Iterator[Row]:
+    def _full_rows(self, span: Object, step: Object, depth: int) -> Iterator[Row]:
         yield _row(span, step, depth, _short_label(span))
-        if depth < _MAX_DEPTH and (not _method(span) or self._opens(span, step)):
+        if depth < _MAX_DEPTH and (not _method(span) or self._shows_children(span, step)):
             for call in self._calls[span["spanId"]]:
                 if not _is_plumbing(call):
-                    yield from self._in_full(call, step, depth + 1)
+                    yield from self._full_rows(call, step, depth + 1)
 
-    def _opens(self, request: Object, step: Object) -> bool:
+    def _shows_children(self, request: Object, step: Object) -> bool:
         """Return whether to show a request's child spans. They are shown for the user's first write, the first pod's
         creation, and each resource's first request that calls a webhook or is rejected by admission.
         """

@@ -1,4 +1,4 @@
-"""Tells whether a pod or workload that is not ready is stuck in a crash loop, so that waiting for it is of no use."""
+"""Detects whether a pod or workload that is not ready is in a crash loop, so that waiting for it is useless."""
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -19,26 +19,28 @@ async def crash_loop(client: Client, obj: Object, since: float) -> str:
         return ""
     pods = [obj] if obj["kind"] == "Pod" else []
     if obj["kind"] in _WORKLOADS:
-        given = obj["spec"]["selector"]
-        selector = from_set(given) if obj["kind"] == "ReplicationController" else from_label_selector(given)
+        spec_selector = obj["spec"]["selector"]
+        selector = (
+            from_set(spec_selector) if obj["kind"] == "ReplicationController" else from_label_selector(spec_selector)
+        )
         listed = await client.resource("v1", "pods").list(meta.namespace(obj), label_selector=str(selector))
         pods = [pod for pod in listed["items"] if not meta.condition_is_true(pod, "Ready")]
         if obj["status"].get("observedGeneration", 0) < obj["metadata"].get("generation", 0):
             return ""
-    loops = [_of_pod(pod, since) for pod in pods]
+    loops = [_pod_crash_loop(pod, since) for pod in pods]
     return loops[0] if loops and all(loops) else ""
 
 
-def _of_pod(pod: Object, since: float) -> str:
+def _pod_crash_loop(pod: Object, since: float) -> str:
     status = pod.get("status") or {}
     for container in (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())):
         state = container.get("state") or {}
         if container["ready"] or "running" in state or container["restartCount"] < _RESTARTS:
             continue
-        ended = state.get("terminated") or (container.get("lastState") or {}).get("terminated") or {}
-        if ended.get("finishedAt") and meta.parse_time(ended["finishedAt"]) > since:
+        terminated = state.get("terminated") or (container.get("lastState") or {}).get("terminated") or {}
+        if terminated.get("finishedAt") and meta.parse_time(terminated["finishedAt"]) > since:
             return (
-                f"container {container['name']} of pod/{meta.name(pod)} exited with {ended['exitCode']}, "
+                f"container {container['name']} of pod/{meta.name(pod)} exited with {terminated['exitCode']}, "
                 f"after {container['restartCount']} restarts"
             )
     return ""

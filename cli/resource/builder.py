@@ -51,8 +51,8 @@ class Info:
         return f"{self.resource.full_name}/{self.name}"
 
     @property
-    def found(self) -> Object:
-        """The object itself. It must have been fetched or read from a file."""
+    def obj(self) -> Object:
+        """The object itself, for code that knows it to be fetched or read from a file."""
         assert self.object is not None, f"{self.label} was selected without being fetched"
         return self.object
 
@@ -71,7 +71,7 @@ async def parse_names(session: Session, words: list[str]) -> tuple[list[ApiResou
                 "resource/name form (e.g. 'mk8s get resource/<resource_name>' instead of 'mk8s get resource "
                 "resource/<resource_name>'"
             )
-        chosen = []
+        selected = []
         for word in words:
             kind, _, name = word.partition("/")
             if "/" in name:
@@ -79,8 +79,8 @@ async def parse_names(session: Session, words: list[str]) -> tuple[list[ApiResou
             if not name:
                 raise CliError("arguments in resource/name form must have a single resource and name")
             resource = await session.mapper.resolve(kind)
-            chosen.append(Info(resource, name, resource.in_namespace(session.namespace)))
-        return [], chosen
+            selected.append(Info(resource, name, resource.in_namespace(session.namespace)))
+        return [], selected
     types: list[ApiResource] = []
     for kind in words[0].split(","):
         types += await session.mapper.category(kind) or [await session.mapper.resolve(kind)]
@@ -101,11 +101,12 @@ async def select(
     if getattr(options, "local", False):
         if not manifests.given(options):
             raise CliError(_NO_FILES)
-        return [_local_info(manifest, where) for where, manifest in manifests.required(options)]
+        return [_local_info(manifest, source) for source, manifest in manifests.required(options)]
     if manifests.given(options):
         if words:
             raise CliError(
-                "when paths, URLs, or stdin is provided as resource input, you may not specify resource arguments as well"
+                "when paths, URLs, or stdin is provided as resource input, you may not specify resource arguments "
+                "as well"
             )
         named = await from_files(session, options, failures)
     else:
@@ -121,18 +122,18 @@ async def fetched(session: Session, named: list[Info], failures: Failures | None
     """Fetch each named object from the server. Errors are recorded in ``failures``, or raised if it is None."""
     from minik8s.kubeclient.rest import ApiError
 
-    found = []
+    items = []
     for item in named:
         try:
             if not item.name:
                 raise CliError("resource name may not be empty")
             item.object = await item.resource.at(session.client).get(item.name, item.namespace)
-            found.append(item)
+            items.append(item)
         except (ApiError, CliError) as error:
             if failures is None:
                 raise
             failures.add(error)
-    return found
+    return items
 
 
 async def _listed(session: Session, options: GlobalOptions, types: list[ApiResource]) -> list[Info]:
@@ -141,15 +142,15 @@ async def _listed(session: Session, options: GlobalOptions, types: list[ApiResou
     everywhere = getattr(options, "all_namespaces", False)
     if not (selector or fields or everywhere or getattr(options, "all", False)):
         raise CliError("resource(s) were provided, but no name was specified")
-    chosen = []
+    selected = []
     for resource in types:
         namespace = None if everywhere else resource.in_namespace(session.namespace)
         listed = await list_all(session, options, resource, namespace, label_selector=selector, field_selector=fields)
         for item in listed["items"]:
             item.setdefault("apiVersion", resource.api_version)
             item.setdefault("kind", resource.kind)
-            chosen.append(Info(resource, item["metadata"]["name"], item["metadata"].get("namespace"), item))
-    return chosen
+            selected.append(Info(resource, item["metadata"]["name"], item["metadata"].get("namespace"), item))
+    return selected
 
 
 async def list_all(
@@ -157,28 +158,28 @@ async def list_all(
 ) -> Object:
     """List a resource in pages of ``--chunk-size`` and return them as one List."""
     client = resource.at(session.client)
-    found = list[Object]()
+    items = list[Object]()
     token = ""
     while True:
         page = await client.list(namespace, limit=getattr(options, "chunk_size", 0), continue_=token, **selectors)
-        found += page["items"]
+        items += page["items"]
         token = page["metadata"].get("continue") or ""
         if not token:
-            return {**page, "items": found}
+            return {**page, "items": items}
 
 
 async def from_files(session: Session, options: GlobalOptions, failures: Failures | None = None) -> list[Info]:
     """Read the objects of ``-f`` or ``-k`` without fetching them. Kinds defined by a CRD in the same files are
     recognized. An object of an unknown kind or for another namespace raises CliError, or is recorded in ``failures``.
     """
-    found = list(manifests.required(options))
-    for _, manifest in found:
+    documents = list(manifests.required(options))
+    for _, manifest in documents:
         if manifest.get("kind") == "CustomResourceDefinition":
             session.mapper.define(manifest)
     items = []
-    for where, manifest in found:
+    for source, manifest in documents:
         try:
-            items.append(await from_manifest(session, manifest, where))
+            items.append(await from_manifest(session, manifest, source))
         except CliError as error:
             if failures is None:
                 raise
@@ -193,7 +194,7 @@ def filter_by_labels(items: list[Info], selector: str) -> list[Info]:
     from minik8s.apimachinery.selectors import parse_labels
 
     wanted = parse_labels(selector)
-    return [item for item in items if wanted.matches(item.found["metadata"].get("labels") or {})]
+    return [item for item in items if wanted.matches(item.obj["metadata"].get("labels") or {})]
 
 
 def _local_info(manifest: Object, source: str) -> Info:
@@ -208,8 +209,8 @@ def _local_info(manifest: Object, source: str) -> Info:
 
 
 def _check_kind(manifest: Object, source: str) -> None:
-    if why := manifests.missing_type(manifest):
-        raise CliError(f'error validating "{source}": error validating data: {why}{manifests.VALIDATION_HINT}')
+    if problem := manifests.missing_type(manifest):
+        raise CliError(f'error validating "{source}": error validating data: {problem}{manifests.VALIDATION_HINT}')
 
 
 async def from_manifest(session: Session, manifest: Object, source: str = "") -> Info:

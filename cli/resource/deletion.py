@@ -5,6 +5,7 @@ from minik8s.cli.util.session import Session
 
 
 async def wait_for_deletions(session: Session, waiting: list[tuple[builder.Info, str]]) -> None:
+    """Wait until all these objects, each given with its UID, are deleted."""
     for item, uid in waiting:
         await wait_for_deletion(session, item, uid)
 
@@ -15,7 +16,7 @@ async def wait_for_deletion(session: Session, item: builder.Info, uid: str) -> N
     field = f"metadata.name={item.name}"
     while True:
         listed = await client.list(item.namespace, field_selector=field)
-        if not any(found["metadata"]["uid"] == uid for found in listed["items"]):
+        if not any(obj["metadata"]["uid"] == uid for obj in listed["items"]):
             return
         version = listed["metadata"]["resourceVersion"]
         async for event in client.watch(

@@ -11,7 +11,7 @@ from minik8s.componentbase.formats import jsontext
 from minik8s.kubeclient.rest import Client, ResourceClient
 
 #: The cache's time to live, the same as kubectl's.
-_SECONDS = 6 * 3600
+_TTL_SECONDS = 6 * 3600
 
 
 class ApiResource(NamedTuple):
@@ -58,7 +58,7 @@ class DiscoveryCache:
     def load(self) -> list[ApiResource]:
         """Return the cached resources, or an empty list if the cache is missing, unreadable or expired."""
         try:
-            if time.time() - os.stat(self._path).st_mtime > _SECONDS:
+            if time.time() - os.stat(self._path).st_mtime > _TTL_SECONDS:
                 return []
             with open(self._path, "rb") as file:
                 rows = jsontext.loads(file.read())
@@ -67,18 +67,18 @@ class DiscoveryCache:
             return []
 
     def save(self, resources: list[ApiResource]) -> None:
-        new = f"{self._path}.{os.getpid()}"
+        temporary = f"{self._path}.{os.getpid()}"
         with contextlib.suppress(OSError):
             os.makedirs(os.path.dirname(self._path), mode=0o750, exist_ok=True)
-            with open(new, "wb") as file:
+            with open(temporary, "wb") as file:
                 file.write(jsontext.dumps([list(resource) for resource in resources]))
-            os.utime(new, (time.time(),) * 2)  # a network filesystem may have a different clock
-            os.replace(new, self._path)
+            os.utime(temporary, (time.time(),) * 2)  # a network filesystem may have a different clock
+            os.replace(temporary, self._path)
             self._remove_expired()
 
     def _remove_expired(self) -> None:
         """Delete expired cache files, most of which belong to clusters that no longer exist."""
         with os.scandir(os.path.dirname(self._path)) as entries:
-            old = [entry.path for entry in entries if time.time() - entry.stat().st_mtime > _SECONDS]
-        for path in old:
+            expired = [entry.path for entry in entries if time.time() - entry.stat().st_mtime > _TTL_SECONDS]
+        for path in expired:
             os.unlink(path)

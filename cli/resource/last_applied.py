@@ -24,14 +24,14 @@ def with_last_applied(manifest: Object) -> Object:
 
 def saved(manifest: Object, save_config: bool) -> Object:
     """Return the manifest to create or replace with: the annotation is set if asked for, and renewed if it is there."""
-    has_it = (manifest["metadata"].get("annotations") or {}).get(LAST_APPLIED)
-    return with_last_applied(manifest) if save_config or has_it else manifest
+    has_annotation = (manifest["metadata"].get("annotations") or {}).get(LAST_APPLIED)
+    return with_last_applied(manifest) if save_config or has_annotation else manifest
 
 
 def go_json(value: Any, indent: int | None = None) -> str:
     """Serialize to JSON as Go does, with sorted keys, HTML characters escaped and a final newline."""
     import json
 
-    blanks = (",", ":") if indent is None else (",", ": ")
-    text = json.dumps(value, sort_keys=True, ensure_ascii=False, separators=blanks, indent=indent)
-    return re.sub("[<>&\u2028\u2029]", lambda found: f"\\u{ord(found[0]):04x}", text) + "\n"
+    separators = (",", ":") if indent is None else (",", ": ")
+    text = json.dumps(value, sort_keys=True, ensure_ascii=False, separators=separators, indent=indent)
+    return re.sub("[<>&\u2028\u2029]", lambda match: f"\\u{ord(match[0]):04x}", text) + "\n"

@@ -43,7 +43,7 @@ def required(options: GlobalOptions) -> list[tuple[str, Object]]:
 
 
 def named(options: GlobalOptions) -> list[tuple[str, Object]]:
-    """Return ``(source, object)`` for each object of ``-f`` or ``-k``, in order, with Lists flattened. Raises CliError."""
+    """Return ``(source, object)`` for each object of ``-f`` or ``-k``, with Lists flattened. Raises CliError."""
     paths = getattr(options, "filename", [])
     if folder := getattr(options, "kustomize", ""):
         if paths:
@@ -51,26 +51,26 @@ def named(options: GlobalOptions) -> list[tuple[str, Object]]:
         from minik8s.cli.kustomize import build
 
         return [(folder, manifest) for manifest in build(folder)]
-    return [found for path in paths for found in _in_path(path, getattr(options, "recursive", False))]
+    return [entry for path in paths for entry in _in_path(path, getattr(options, "recursive", False))]
 
 
 def read(paths: list[str]) -> list[Object]:
     """Read the objects in files, directories and URLs. A directory that holds a kustomization is built."""
     from minik8s.cli.kustomize import build, is_kustomization
 
-    found: list[Object] = []
+    objects: list[Object] = []
     for path in paths:
-        found += build(path) if is_kustomization(path) else (manifest for _, manifest in _in_path(path, False))
-    return found
+        objects += build(path) if is_kustomization(path) else (manifest for _, manifest in _in_path(path, False))
+    return objects
 
 
 def _in_path(path: str, recursive: bool) -> Iterator[tuple[str, Object]]:
     from minik8s.componentbase.formats import reader
 
     try:
-        for where, text in _texts(path, recursive):
-            for manifest in parse(text, where):
-                yield where, manifest
+        for source, text in _texts(path, recursive):
+            for manifest in parse(text, source):
+                yield source, manifest
     except reader.ReadError as error:
         if isinstance(error.__cause__, FileNotFoundError):
             raise CliError(f'the path "{error.source}" does not exist') from None
@@ -117,16 +117,16 @@ def missing_type(manifest: Object) -> str:
     return f"[{', '.join(missing)}]" if len(missing) > 1 else "".join(missing)
 
 
-def _check(manifest: Object, document: Document, where: str, *path: str | int) -> None:
-    if wrong := mismatch(manifest, _HEAD, path):
-        raise CliError(f'unable to decode "{where}": line {document.line_of(*wrong.path)}: {wrong}')
+def _check(manifest: Object, document: Document, source: str, *path: str | int) -> None:
+    if problem := mismatch(manifest, _HEAD, path):
+        raise CliError(f'unable to decode "{source}": line {document.line_of(*problem.path)}: {problem}')
     if path and "items" in manifest:
-        raise CliError(f'unable to decode "{where}": line {document.line_of(*path)}: a list cannot hold another list')
+        raise CliError(f'unable to decode "{source}": line {document.line_of(*path)}: a list cannot hold another list')
 
 
-def _invalid(where: str, document: Document, with_line: bool, cause: str, *path: str | int) -> CliError:
+def _invalid(source: str, document: Document, with_line: bool, cause: str, *path: str | int) -> CliError:
     line = f"line {document.line_of(*path)}: " if with_line else ""
-    return CliError(f'error validating "{where}": {line}error validating data: {cause}{VALIDATION_HINT}')
+    return CliError(f'error validating "{source}": {line}error validating data: {cause}{VALIDATION_HINT}')
 
 
 def format_yaml_error(error: Any) -> str:
@@ -142,31 +142,36 @@ def format_yaml_error(error: Any) -> str:
     return f"yaml: line {mark.line + 1}: {problem}" if mark else f"yaml: {problem}"
 
 
+def _download(url: str) -> bytes:
+    import httpx
+
+    from minik8s.componentbase.formats.reader.source import check_size
+    from minik8s.componentbase.net import egress
+
+    try:
+        with egress.client(follow_redirects=True) as web, web.stream("GET", url) as response:
+            content = bytearray()
+            for chunk in response.iter_bytes():
+                content += chunk
+                check_size(len(content), url)
+    except (httpx.HTTPError, httpx.InvalidURL) as error:
+        raise CliError(f"unable to read URL {url!r}: {error}") from None
+    if not response.is_success:
+        raise CliError(f"unable to read URL {url!r}, server reported {response.status_code}")
+    return bytes(content)
+
+
 def _texts(path: str, recursive: bool) -> Iterator[tuple[str, bytes]]:
+    """Yield the name and content of each file that a ``-f`` value stands for."""
     from glob import glob
     from pathlib import Path
 
     from minik8s.componentbase.formats import reader
-    from minik8s.componentbase.formats.reader.source import check_size
 
     if path == "-":
         yield "STDIN", reader.read_stream(sys.stdin.buffer, "STDIN")
     elif path.startswith(("http://", "https://")):
-        import httpx
-
-        from minik8s.componentbase.net import egress
-
-        try:
-            with egress.client(follow_redirects=True) as web, web.stream("GET", path) as response:
-                content = bytearray()
-                for chunk in response.iter_bytes():
-                    content += chunk
-                    check_size(len(content), path)
-        except (httpx.HTTPError, httpx.InvalidURL) as error:
-            raise CliError(f"unable to read URL {path!r}: {error}") from None
-        if not response.is_success:
-            raise CliError(f"unable to read URL {path!r}, server reported {response.status_code}")
-        yield path, bytes(content)
+        yield path, _download(path)
     elif Path(path).is_dir():
         pattern = "**/*" if recursive else "*"
         files = sorted(p for p in Path(path).glob(pattern) if p.suffix in EXTENSIONS and p.is_file())
@@ -175,7 +180,7 @@ def _texts(path: str, recursive: bool) -> Iterator[tuple[str, bytes]]:
         for file in files:
             yield str(file), reader.read_bytes(file)
     elif not Path(path).exists() and (matching := sorted(glob(path))):
-        for found in matching:
-            yield from _texts(found, recursive)
+        for match in matching:
+            yield from _texts(match, recursive)
     else:
         yield path, reader.read_bytes(path)

@@ -29,16 +29,18 @@ def _has_rolled_out(kind: str, spec: Object, status: Object) -> bool:
     if spec.get("paused"):
         return True
     strategy = spec.get("updateStrategy") or {}
-    manual = strategy.get("type") == "OnDelete" or (strategy.get("rollingUpdate") or {}).get("partition")
+    is_updated_manually = strategy.get("type") == "OnDelete" or (strategy.get("rollingUpdate") or {}).get("partition")
     if kind == "DaemonSet":
-        wanted = status.get("desiredNumberScheduled", 0)
-        counts = ["numberAvailable"]
-        counts += [] if manual else ["updatedNumberScheduled"]
+        desired = status.get("desiredNumberScheduled", 0)
+        count_fields = ["numberAvailable"]
+        if not is_updated_manually:
+            count_fields.append("updatedNumberScheduled")
     else:
-        wanted = spec.get("replicas", 1)
-        counts = ["replicas", "availableReplicas"]
-        counts += ["updatedReplicas"] if kind in ("Deployment", "StatefulSet") and not manual else []
-    return all(status.get(count, 0) == wanted for count in counts)
+        desired = spec.get("replicas", 1)
+        count_fields = ["replicas", "availableReplicas"]
+        if kind in ("Deployment", "StatefulSet") and not is_updated_manually:
+            count_fields.append("updatedReplicas")
+    return all(status.get(field, 0) == desired for field in count_fields)
 
 
 def has_failed(obj: Object) -> bool:

@@ -44,14 +44,14 @@ class RESTMapper:
         return self._resources
 
     async def _discover(self) -> list[ApiResource]:
-        found: list[ApiResource] = []
+        resources: list[ApiResource] = []
         for path in ("/api", "/apis"):
             document = await self._client.json("GET", path, headers={"accept": _AGGREGATED})
             if document["kind"] == "APIGroupDiscoveryList":
-                found += _aggregated(document)
+                resources += _aggregated(document)
             else:
-                found += await self._legacy(path, document)
-        return found
+                resources += await self._legacy(path, document)
+        return resources
 
     async def _legacy(self, path: str, document: dict[str, Any]) -> list[ApiResource]:
         """Discover resources on a server without aggregated discovery, with one request per group version."""
@@ -59,32 +59,12 @@ class RESTMapper:
             versions = [("", version) for version in document["versions"]]
         else:
             versions = [(group["name"], v["version"]) for group in document["groups"] for v in group["versions"]]
-        found = []
+        resources = []
         for group, version in versions:
-            where = f"/apis/{group}/{version}" if group else f"/api/{version}"
-            listed = (await self._client.json("GET", where))["resources"]
-            subresources: dict[str, list[str]] = {}
-            for row in listed:
-                plural, _, subresource = row["name"].partition("/")
-                if subresource:
-                    subresources.setdefault(plural, []).append(subresource)
-            found += [
-                ApiResource(
-                    group,
-                    version,
-                    row["name"],
-                    row.get("singularName") or row["kind"].lower(),
-                    row["kind"],
-                    row["namespaced"],
-                    tuple(row.get("shortNames") or ()),
-                    tuple(row.get("categories") or ()),
-                    tuple(row["verbs"]),
-                    tuple(subresources.get(row["name"], ())),
-                )
-                for row in listed
-                if "/" not in row["name"]
-            ]
-        return found
+            version_path = f"/apis/{group}/{version}" if group else f"/api/{version}"
+            rows = (await self._client.json("GET", version_path))["resources"]
+            resources += _from_resource_list(group, version, rows)
+        return resources
 
     async def resolve(self, name: str) -> ApiResource:
         """Return the resource named by ``pods``, ``po``, ``Pod`` or ``deployments.v1.apps``. Raises CliError if there
@@ -109,8 +89,8 @@ class RESTMapper:
         word = name.lower().partition(".")[0]
         if any(word in (r.plural, r.singular, *r.short_names) for r in await self.resources() if _is_built_in(r)):
             return []
-        found = [r for r in await self.resources(fresh=True) if name in r.categories and "list" in r.verbs]
-        return list({(r.group, r.plural): r for r in reversed(found)}.values())[::-1]
+        members = [r for r in await self.resources(fresh=True) if name in r.categories and "list" in r.verbs]
+        return _preferred_versions(members)
 
     def define(self, definition: Object) -> None:
         """Register the kinds of a CustomResourceDefinition that has not been created on the server yet."""
@@ -121,24 +101,24 @@ class RESTMapper:
         if mismatch(spec, shape):
             return  # the server will reject the definition and report why
         names = spec.get("names") or {}
+        group = spec.get("group", "")
+        plural = names.get("plural") or ""
+        kind = names.get("kind") or ""
+        singular = names.get("singular") or kind.lower()
+        namespaced = spec.get("scope") == "Namespaced"
         for version in spec.get("versions") or ():
-            plural = names.get("plural") or ""
-            kind = names.get("kind") or ""
-            self._defined.append(
-                ApiResource(
-                    spec.get("group", ""), version.get("name", ""), plural, names.get("singular") or kind.lower(), kind,
-                    spec.get("scope") == "Namespaced",
-                )
-            )  # fmt: skip
+            self._defined.append(ApiResource(group, version.get("name", ""), plural, singular, kind, namespaced))
 
     async def served(self, resource: ApiResource) -> None:
         """Wait until discovery lists a kind that was registered with :meth:`define`. Gives up silently after ten
         seconds.
         """
-        for _ in range(_ATTEMPTS if resource in self._defined else 0):
+        if resource not in self._defined:
+            return
+        for _ in range(_ATTEMPTS):
             self._fresh = False
-            found = await self.resources(fresh=True)
-            if any((r.api_version, r.kind) == (resource.api_version, resource.kind) for r in found):
+            discovered = await self.resources(fresh=True)
+            if any((r.api_version, r.kind) == (resource.api_version, resource.kind) for r in discovered):
                 return
             await self._client.sleep(_PAUSE)
 
@@ -150,6 +130,12 @@ class RESTMapper:
         return None
 
 
+def _preferred_versions(resources: list[ApiResource]) -> list[ApiResource]:
+    """Keep only the preferred version of each resource, which the server lists first."""
+    by_name = {(resource.group, resource.plural): resource for resource in reversed(resources)}
+    return list(reversed(by_name.values()))
+
+
 def _is_built_in(resource: ApiResource) -> bool:
     return "." not in resource.group or resource.group in _BUILT_IN  # a CRD's group has a dot
 
@@ -158,24 +144,52 @@ def _suffix_fits(resource: ApiResource, suffix: str) -> bool:
     return not suffix or suffix in (resource.group, f"{resource.version}.{resource.group}".rstrip("."))
 
 
+def _from_resource_list(group: str, version: str, rows: list[Object]) -> list[ApiResource]:
+    """Parse the rows of an APIResourceList, in which each subresource has a row of its own."""
+    subresources: dict[str, list[str]] = {}
+    for row in rows:
+        plural, _, subresource = row["name"].partition("/")
+        if subresource:
+            subresources.setdefault(plural, []).append(subresource)
+    return [
+        ApiResource(
+            group,
+            version,
+            plural=row["name"],
+            singular=row.get("singularName") or row["kind"].lower(),
+            kind=row["kind"],
+            namespaced=row["namespaced"],
+            short_names=tuple(row.get("shortNames") or ()),
+            categories=tuple(row.get("categories") or ()),
+            verbs=tuple(row["verbs"]),
+            subresources=tuple(subresources.get(row["name"], ())),
+        )
+        for row in rows
+        if "/" not in row["name"]
+    ]
+
+
 def _aggregated(document: dict[str, Any]) -> list[ApiResource]:
-    found = []
+    """Parse an APIGroupDiscoveryList."""
+    resources = []
     for group in document["items"]:
+        name = group["metadata"].get("name") or ""
         for version in group["versions"]:
-            for row in version.get("resources") or []:
-                kind = (row.get("responseKind") or {}).get("kind", "")
-                found.append(
-                    ApiResource(
-                        group["metadata"].get("name") or "",
-                        version["version"],
-                        row["resource"],
-                        row.get("singularResource") or kind.lower(),
-                        kind,
-                        row["scope"] == "Namespaced",
-                        tuple(row.get("shortNames") or ()),
-                        tuple(row.get("categories") or ()),
-                        tuple(row.get("verbs") or ()),
-                        tuple(sub["subresource"] for sub in row.get("subresources") or ()),
-                    )
-                )
-    return found
+            resources += [_from_aggregated_row(name, version["version"], row) for row in version.get("resources") or []]
+    return resources
+
+
+def _from_aggregated_row(group: str, version: str, row: Object) -> ApiResource:
+    kind = (row.get("responseKind") or {}).get("kind", "")
+    return ApiResource(
+        group,
+        version,
+        plural=row["resource"],
+        singular=row.get("singularResource") or kind.lower(),
+        kind=kind,
+        namespaced=row["scope"] == "Namespaced",
+        short_names=tuple(row.get("shortNames") or ()),
+        categories=tuple(row.get("categories") or ()),
+        verbs=tuple(row.get("verbs") or ()),
+        subresources=tuple(entry["subresource"] for entry in row.get("subresources") or ()),
+    )

@@ -34,17 +34,18 @@ def dry_run(options: DryRunFlags) -> str:
 
 def params(options: DryRunFlags) -> dict[str, str]:
     """Return the ``dryRun``, ``fieldManager`` and ``fieldValidation`` query parameters of a write request."""
-    found = {
+    query = {
         "dryRun": "All" if dry_run(options) == "server" else "",
         "fieldManager": getattr(options, "field_manager", ""),
     }
     if hasattr(options, "validate"):
         if options.validate not in _VALIDATION:
             raise CliError(
-                f"invalid - validate option {options.validate!r}; must be one of: strict (or true), warn, ignore (or false)"
+                f"invalid - validate option {options.validate!r}; must be one of: strict (or true), warn, "
+                "ignore (or false)"
             )
-        found["fieldValidation"] = _VALIDATION[options.validate]
-    return found
+        query["fieldValidation"] = _VALIDATION[options.validate]
+    return query
 
 
 def report(options: OutputFlags, label: str, done: str, obj: Object) -> None:
@@ -63,7 +64,9 @@ def without_resource_version(manifest: Object) -> Object:
     return {**manifest, "metadata": {k: v for k, v in manifest["metadata"].items() if k != "resourceVersion"}}
 
 
-async def send(session: Session, options: DryRunFlags, method: str, item: Info, body: Any, **how: Any) -> Object:
+async def send(
+    session: Session, options: DryRunFlags, method: str, item: Info, body: Any, **request_options: Any
+) -> Object:
     """POST, PUT or PATCH one object and return the server's response.
 
     With ``--dry-run=client``, return ``body`` without sending it. The keyword arguments may be ``content_type`` and
@@ -76,5 +79,5 @@ async def send(session: Session, options: DryRunFlags, method: str, item: Info, 
         raise CliError("resource name may not be empty")
     if method == "POST":
         body = without_resource_version(body)
-    path = item.resource.at(session.client).path(item.namespace, name, how.pop("subresource", None))
-    return await session.client.json(method, path, body=body, params=params(options), **how)
+    path = item.resource.at(session.client).path(item.namespace, name, request_options.pop("subresource", None))
+    return await session.client.json(method, path, body=body, params=params(options), **request_options)

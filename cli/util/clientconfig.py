@@ -31,23 +31,24 @@ def load_config(options: ConnectionOptions, path: str | None) -> Config:
     try:
         config = Config.load(path, options.context, cluster=cluster, user=user)
     except ConfigError as error:
-        if isinstance(error, InvalidConfig) or not options.server or options.context or cluster or user:
+        needs_kubeconfig = not options.server or options.context or cluster or user
+        if needs_kubeconfig or isinstance(error, InvalidConfig):
             raise
         config = Config(options.server)
-    changed = _identity_flags(options)
+    overrides = _identity_flags(options)
     if options.server:
-        changed["server"] = server_url(options.server)
+        overrides["server"] = server_url(options.server)
     if options.token:
-        changed |= {"token": options.token, "token_file": ""}
+        overrides |= {"token": options.token, "token_file": ""}
     if options.tls_server_name:
-        changed["tls_server_name"] = options.tls_server_name
+        overrides["tls_server_name"] = options.tls_server_name
     if "insecure-skip-tls-verify" in options.given:
-        changed["insecure_skip_tls_verify"] = options.insecure_skip_tls_verify
+        overrides["insecure_skip_tls_verify"] = options.insecure_skip_tls_verify
     files = {"ca": options.certificate_authority, "cert": options.client_certificate, "key": options.client_key}
     for field, name in files.items():
         if name:
-            changed[field] = _read(name)
-    return config._replace(**changed) if changed else config
+            overrides[field] = _read(name)
+    return config._replace(**overrides) if overrides else config
 
 
 def _read(path: str) -> bytes:
@@ -88,7 +89,7 @@ class VerboseClient(Client):
             content = error.message.encode()
             raise
         finally:
-            took = (time.monotonic() - began) * 1000
-            print(f"{method} {self.config.server}{path} {code or 'failed'} in {took:.0f} ms", file=sys.stderr)
+            milliseconds = (time.monotonic() - began) * 1000
+            print(f"{method} {self.config.server}{path} {code or 'failed'} in {milliseconds:.0f} ms", file=sys.stderr)
             if self.verbosity >= RESPONSE_LOG_LEVEL:
                 print(content.decode(errors="replace"), file=sys.stderr)

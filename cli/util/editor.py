@@ -16,8 +16,8 @@ def launch_editor(text: str, *, windows: bool = False, environment: dict[str, st
     editor = os.environ.get("KUBE_EDITOR") or os.environ.get("EDITOR") or "vi"
     path = Path(save_temporary(text))
     try:
-        done = subprocess.run([*shlex.split(editor), str(path)], env=environment, check=False)
-        if done.returncode:
+        process = subprocess.run([*shlex.split(editor), str(path)], env=environment, check=False)
+        if process.returncode:
             raise CliError(f'there was a problem with the editor "{editor}"')
         edited = reader.decode(path.read_bytes(), "the edited file", lambda warning: print_error(f"Warning: {warning}"))
         return edited.replace("\r\n", "\n").replace("\r", "\n")
@@ -28,6 +28,7 @@ def launch_editor(text: str, *, windows: bool = False, environment: dict[str, st
 
 
 def save_temporary(text: str) -> str:
+    """Write the text to a new temporary file, which is not deleted, and return its path."""
     with tempfile.NamedTemporaryFile(
         "w", encoding="utf-8", newline="", prefix="mk8s-edit-", suffix=".yaml", delete=False
     ) as file:

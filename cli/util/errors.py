@@ -1,4 +1,7 @@
-"""The errors that commands raise, and how API errors are printed. Upstream: ``CheckErr`` in ``kubectl/pkg/cmd/util``."""
+"""The errors that commands raise, and how API errors are printed.
+
+Upstream: ``CheckErr`` in ``kubectl/pkg/cmd/util``.
+"""
 
 import sys
 from typing import Any
@@ -74,7 +77,7 @@ def _format_invalid(details: Any) -> str:
 
 
 class Failures:
-    """Collects API errors and CliErrors, so that one rejected object does not stop a command from processing the others."""
+    """Collects API errors and CliErrors, so that one rejected object does not keep a command from the others."""
 
     def __init__(self) -> None:
         self._errors: list[tuple[Any, str]] = []

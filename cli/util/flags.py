@@ -6,13 +6,14 @@ default gives the type: ``false`` is a boolean (``--flag`` alone sets it), ``0``
 """
 
 import re
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 _LINE = re.compile(r"(?:-(\w), )?--([\w-]+)=(.*?): +(.*)")
 #: The values that these flags take when given without one.
-_ALONE = {"dry-run": "unchanged", "cascade": "background", "validate": "strict"}
-_TRUTH = {**dict.fromkeys(("1", "t", "T", "true", "TRUE", "True"), True)}
-_TRUTH |= dict.fromkeys(("0", "f", "F", "false", "FALSE", "False"), False)
+_IMPLIED_VALUES = {"dry-run": "unchanged", "cascade": "background", "validate": "strict"}
+_BOOLEANS = dict.fromkeys(("1", "t", "T", "true", "TRUE", "True"), True)
+_BOOLEANS |= dict.fromkeys(("0", "f", "F", "false", "FALSE", "False"), False)
 
 
 class FlagError(Exception):
@@ -35,7 +36,7 @@ class Flag(NamedTuple):
     @property
     def alone(self) -> str:
         """The value that the flag takes when given without one; empty if a value is required."""
-        return "true" if self.default in ("true", "false") else _ALONE.get(self.name, "")
+        return "true" if self.default in ("true", "false") else _IMPLIED_VALUES.get(self.name, "")
 
     def start(self) -> Any:
         """Return the flag's default as a Python value."""
@@ -48,13 +49,13 @@ class Flag(NamedTuple):
         return int(self.default) if self.default.lstrip("-").isdigit() else _seconds(self.default)
 
     def read(self, text: str, before: Any) -> Any:
-        """Parse ``text`` and return the flag's new value. A repeatable flag appends to ``before``, its previous value."""
+        """Parse ``text`` and return the flag's new value. A repeatable flag appends to its value ``before``."""
         if isinstance(before, list):
             return before + (_comma_separated(text) if self.default == "[,]" else [text])
         if self.default in ("true", "false"):
-            if text not in _TRUTH:
+            if text not in _BOOLEANS:
                 raise self._invalid(text, "strconv.ParseBool")
-            return _TRUTH[text]
+            return _BOOLEANS[text]
         if self.default.lstrip("-").isdigit():
             try:
                 return int(text)
@@ -70,8 +71,8 @@ class Flag(NamedTuple):
             ) from None
 
     def _invalid(self, text: str, function: str) -> FlagError:
-        why = f'{function}: parsing "{text}": invalid syntax'
-        return FlagError(f'invalid argument "{text}" for "{self._names}" flag: {why}')
+        reason = f'{function}: parsing "{text}": invalid syntax'
+        return FlagError(f'invalid argument "{text}" for "{self._names}" flag: {reason}')
 
     @property
     def _names(self) -> str:
@@ -117,13 +118,14 @@ class Options:
 
 def flags_of(lines: str) -> list[Flag]:
     """Parse flag declarations from the command table, one per line."""
-    found = []
+    flags = []
     for line in filter(None, map(str.strip, lines.splitlines())):
         match = _LINE.fullmatch(line)
         if match is None:
             raise ValueError(f"no flag: {line!r}")
-        found.append(Flag(match[2], match[1] or "", match[3], match[4]))
-    return found
+        short, name, default, description = match.groups("")
+        flags.append(Flag(name, short, default, description))
+    return flags
 
 
 def parse(flags: list[Flag], arguments: list[str]) -> Options:
@@ -132,7 +134,7 @@ def parse(flags: list[Flag], arguments: list[str]) -> Options:
     shorts = {f.short: f for f in flags if f.short}
     options = Options(**{f.attribute: f.start() for f in flags})
 
-    def put(flag: Flag, text: str) -> None:
+    def set_flag(flag: Flag, text: str) -> None:
         options.given.add(flag.name)
         setattr(options, flag.attribute, flag.read(text, getattr(options, flag.attribute)))
 
@@ -147,16 +149,16 @@ def parse(flags: list[Flag], arguments: list[str]) -> Options:
                 raise FlagError(f"unknown flag: --{name}")
             flag = names[name]
             if not equals and not (value := flag.alone):
-                value = _next(rest, f"flag needs an argument: --{name}")
-            put(flag, value)
+                value = _next_argument(rest, f"flag needs an argument: --{name}")
+            set_flag(flag, value)
         elif word.startswith("-") and word != "-":
-            _shorthands(shorts, word, rest, put)
+            _shorthands(shorts, word, rest, set_flag)
         else:
             options.words.append(word)
     return options
 
 
-def _shorthands(shorts: dict[str, Flag], word: str, rest: Any, put: Any) -> None:
+def _shorthands(shorts: dict[str, Flag], word: str, rest: Iterator[str], set_flag: Callable[[Flag, str], None]) -> None:
     """Parse a word of short flags: ``-it``, ``-n shop``, ``-nshop`` or ``-n=shop``."""
     letters = word[1:]
     while letters:
@@ -166,17 +168,18 @@ def _shorthands(shorts: dict[str, Flag], word: str, rest: Any, put: Any) -> None
             raise FlagError(f"unknown shorthand flag: '{letter}' in {word}")
         flag = shorts[letter]
         if letters.startswith("="):
-            return put(flag, letters[1:])
+            return set_flag(flag, letters[1:])
         if flag.alone:
-            put(flag, flag.alone)
+            set_flag(flag, flag.alone)
         elif letters:
-            return put(flag, letters)
+            return set_flag(flag, letters)
         else:
-            return put(flag, _next(rest, f"flag needs an argument: '{letter}' in {word}"))
+            return set_flag(flag, _next_argument(rest, f"flag needs an argument: '{letter}' in {word}"))
     return None
 
 
-def _next(rest: Any, message: str) -> str:
+def _next_argument(rest: Iterator[str], message: str) -> str:
+    """Return the next argument. Raises FlagError with ``message`` if there is none."""
     for word in rest:
-        return str(word)
+        return word
     raise FlagError(message)

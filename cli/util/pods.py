@@ -14,22 +14,22 @@ async def pod_of(session: Session, word: str, *, refusal: str = "cannot attach t
 
     If there is none yet, wait for up to ``--pod-running-timeout``.
     """
-    found = await pods_of(session, word, refusal=refusal)
+    pods = await pods_of(session, word, refusal=refusal)
     timeout = getattr(session.options, "pod_running_timeout", 0)
-    if not found and not timeout:
+    if not pods and not timeout:
         raise CliError(f"no pods found for {word}")
-    if not found:
+    if not pods:
         try:
-            found = await with_timeout(session, timeout, _wait_for_pods, word, refusal)
+            pods = await with_timeout(session, timeout, _wait_for_pods, word, refusal)
         except TimeoutError:
             raise CliError("timed out waiting for the condition") from None
-    return min(found, key=order)
+    return min(pods, key=order)
 
 
 async def _wait_for_pods(session: Session, word: str, refusal: str) -> list[Object]:
-    while not (found := await pods_of(session, word, refusal=refusal)):
+    while not (pods := await pods_of(session, word, refusal=refusal)):
         await session.client.sleep(0.2)
-    return found
+    return pods
 
 
 async def pods_of(session: Session, word: str, *, refusal: str) -> list[Object]:
@@ -43,17 +43,17 @@ async def pods_of(session: Session, word: str, *, refusal: str) -> list[Object]:
     _, [item] = await parse_names(session, [word])
     item.object = await item.resource.at(session.client).get(item.name, item.namespace)
     if item.resource.kind == "Pod":
-        return [item.found]
+        return [item.obj]
     selector = _selector(item, refusal)
     query = ",".join(f"{key}={value}" for key, value in selector.items())
     return (await client.list(session.namespace, label_selector=query))["items"] if query else []
 
 
 def _selector(item: Info, refusal: str) -> dict[str, str]:
-    selector = (item.found.get("spec") or {}).get("selector")
+    selector = (item.obj.get("spec") or {}).get("selector")
     if not isinstance(selector, dict):
-        what = f"*{item.resource.version}.{item.resource.kind}"
-        raise CliError(f"{refusal} {what}: selector for {what} not implemented")
+        go_type = f"*{item.resource.version}.{item.resource.kind}"
+        raise CliError(f"{refusal} {go_type}: selector for {go_type} not implemented")
     return selector.get("matchLabels", selector if item.resource.kind == "Service" else {})
 
 
@@ -71,17 +71,17 @@ def containers_of(pod: Object) -> dict[str, str]:
     """
     spec: dict[str, Any] = pod["spec"]
     kinds = (("containers", ""), ("initContainers", " (init)"), ("ephemeralContainers", " (ephem)"))
-    return {c["name"]: mark for field, mark in kinds for c in spec.get(field) or []}
+    return {c["name"]: suffix for field, suffix in kinds for c in spec.get(field) or []}
 
 
 def default_container(pod: Object, *, quiet: bool = False) -> str:
     """Return the container in the default-container annotation, else the first. Print a notice if there are several."""
-    everything = containers_of(pod)
-    chosen = (pod["metadata"].get("annotations") or {}).get("kubectl.kubernetes.io/default-container")
-    if chosen in everything:
-        return str(chosen)
-    first = next(iter(everything))
-    if len(everything) > 1 and not quiet:
-        listed = ", ".join(name + mark for name, mark in everything.items())
+    suffixes = containers_of(pod)
+    annotated = (pod["metadata"].get("annotations") or {}).get("kubectl.kubernetes.io/default-container")
+    if annotated in suffixes:
+        return str(annotated)
+    first = next(iter(suffixes))
+    if len(suffixes) > 1 and not quiet:
+        listed = ", ".join(name + suffix for name, suffix in suffixes.items())
         print(f'Defaulted container "{first}" out of: {listed}', file=sys.stderr)
     return first

@@ -24,6 +24,10 @@ if TYPE_CHECKING:
 
 Command = Callable[["Session", Any], Coroutine[Any, Any, int]]
 
+_DEFAULT_TIMEOUT = 30.0
+#: Stands for ``--request-timeout=0``: a week.
+_NO_TIMEOUT = 7 * 24 * 3600.0
+
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
 
@@ -156,7 +160,9 @@ async def with_timeout(
     session: Session, seconds: float, part: Callable[Concatenate[Session, _P], Coroutine[Any, Any, _T]], *args: Any
 ) -> _T:
     """Run ``part(session, *args)`` and return its result. Raises TimeoutError after ``seconds`` (0: no timeout)."""
-    return await (_run_with_timeout(session, seconds, part, *args) if seconds else part(session, *args))  # type: ignore[call-arg]
+    if seconds:
+        return await _run_with_timeout(session, seconds, part, *args)
+    return await part(session, *args)  # type: ignore[call-arg]
 
 
 @concurrent
@@ -170,12 +176,12 @@ async def _run_with_timeout(session: Session, seconds: float, part: Any, *args: 
 def _request_timeout(options: ConnectionOptions) -> float:
     """Return ``--request-timeout`` in seconds. The flag takes a duration or a plain number."""
     if "request-timeout" not in options.given:
-        return 30.0
+        return _DEFAULT_TIMEOUT
     from minik8s.componentbase.flags import duration
 
     text = options.request_timeout
     try:
-        return (float(text) if text.isdigit() else duration(text)) or 7 * 24 * 3600.0
+        return (float(text) if text.isdigit() else duration(text)) or _NO_TIMEOUT
     except ValueError:
         raise CliError(
             "Invalid timeout value. Timeout must be a single integer in seconds, or an integer followed by a "
@@ -187,8 +193,8 @@ def _run_without_loop(coroutine: Coroutine[Any, Any, int]) -> int:
     """Run a coroutine that never suspends, without an event loop, and return its result."""
     try:
         coroutine.send(None)
-    except StopIteration as done:
-        return int(done.value)
+    except StopIteration as stop:
+        return int(stop.value)
     coroutine.close()
     raise RuntimeError("the command needs an event loop: decorate it with @concurrent")
 
@@ -241,12 +247,10 @@ def format_error(error: Exception, options: ConnectionOptions) -> str:
 
         config = load_config(options, kubeconfig_path(options))
         server = config.server
-        why = str(error) or type(error).__name__
+        reason = str(error) or type(error).__name__
         if clock_problem := validity.of_connection(error, config.ca, config.cert):
-            return f"error: the server {server} cannot be reached: {why}\n{clock_problem}"
-        return (
-            f"error: the server {server} cannot be reached: {why} (is the cluster up? try 'mk8s status'){disk_hint()}"
-        )
+            return f"error: the server {server} cannot be reached: {reason}\n{clock_problem}"
+        return f"error: the server {server} cannot be reached: {reason} (is the cluster up? try 'mk8s status'){disk_hint()}"
     if isinstance(error, CliError):
         return f"error: {error}"
     raise error
