@@ -50,19 +50,20 @@ class CustomCodec(Codec):
         return self.encode(self._read({**obj, "apiVersion": api_version}, to_storage=True))
 
     def _read(self, obj: Object, *, to_storage: bool = False) -> Object:
+        """Prune and default a stored object by the schema of the version that it was stored in."""
         kind = obj.pop("kind", self.kind)
         api_version = obj.pop("apiVersion", self.api_version)
         metadata = obj.pop("metadata", None) or {}
-        written = self._versions.get(api_version, self._storage)
-        written.structural.prune(obj, stored=True)
-        written.structural.default(obj)
-        if written is not self._storage and (to_storage or not self._mixed):
+        stored_version = self._versions.get(api_version, self._storage)
+        stored_version.structural.prune(obj, stored=True)
+        stored_version.structural.default(obj)
+        if stored_version is not self._storage and (to_storage or not self._mixed):
             self._storage.structural.prune(obj, stored=True)
+        # Metadata that was stored before it was validated may be malformed. Upstream drops such fields; here they
+        # stay, and the next write reports them.
         try:
-            metadata = read_metadata(metadata)[0]
+            metadata, _ = read_metadata(metadata)
         except DecodeError:
-            # stored before metadata was validated: upstream drops malformed fields, we report them on the next
-            # write
             pass
         metadata.setdefault("generation", 1)
         return {"kind": kind, "apiVersion": self.api_version, "metadata": metadata, **obj}

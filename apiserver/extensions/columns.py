@@ -18,9 +18,9 @@ def columns(version: Object) -> tuple[Column, ...]:
     """Return the table columns of a CRD version: Name, then its ``additionalPrinterColumns``, or Age if it has none. If
     building a column raises JSONPathError, return only Name.
     """
-    wanted = version.get("additionalPrinterColumns") or (_AGE,)
+    definitions = version.get("additionalPrinterColumns") or (_AGE,)
     try:
-        return NAME, *(_column(column) for column in wanted)
+        return NAME, *(_column(column) for column in definitions)
     except JSONPathError:
         return (NAME,)
 
@@ -28,9 +28,9 @@ def columns(version: Object) -> tuple[Column, ...]:
 def _column(column: Object) -> Column:
     path = column["jsonPath"]
     kind = column["type"]
-    described = column.get("description") or f"Custom resource definition column (in JSONPath format): {path}"
+    description = column.get("description") or f"Custom resource definition column (in JSONPath format): {path}"
     return Column(
-        column["name"], _cell(path, kind), kind, column.get("format", ""), described, column.get("priority", 0)
+        column["name"], _cell(path, kind), kind, column.get("format", ""), description, column.get("priority", 0)
     )
 
 
@@ -38,16 +38,17 @@ def _column(column: Object) -> Column:
 def _cell(path: str, kind: str) -> Cell:
     """Return the cell function for a JSONPath and column type. Cached, so that kinds with equal columns share it."""
     try:
-        expression, shown = JSONPath(f"{{{path}}}"), _SHOWN[kind]
+        expression = JSONPath(f"{{{path}}}")
     except JSONPathError:  # validation only demands that the path starts with a dot
         return lambda obj, now: None
+    format_cell = _FORMATTERS[kind]
 
     def cell(obj: Object, now: float) -> Any:
         try:
-            found = expression.values(obj, missing_ok=True)
+            matches = expression.values(obj, missing_ok=True)
         except (JSONPathError, ValueError, TypeError):
             return None
-        return shown(found[0], now) if found and found[0] is not None else None
+        return format_cell(matches[0], now) if matches and matches[0] is not None else None
 
     return cell
 
@@ -73,7 +74,7 @@ def _date(value: Any, now: float) -> str | None:
         return duration.INVALID
 
 
-_SHOWN: dict[str, Callable[[Any, float], Any]] = {
+_FORMATTERS: dict[str, Callable[[Any, float], Any]] = {
     "string": lambda value, now: show(value),
     "integer": _integer,
     "number": _number,

@@ -24,72 +24,74 @@ def accept(crd: Object, others: Iterable[Object]) -> tuple[Object, Object]:
     """Return a CRD's accepted names and its NamesAccepted condition. ``others`` holds the accepted names of the group's
     other CRDs.
     """
-    wanted = crd["spec"]["names"]
+    requested = crd["spec"]["names"]
     accepted = (crd.get("status") or {}).get("acceptedNames") or {}
-    others = list(others)
-    resources = {
-        name
-        for names in others
-        for name in (names.get("plural"), names.get("singular"), *(names.get("shortNames") or ()))
-    }
-    kinds = {name for names in others for name in (names.get("kind"), names.get("listKind"))}
+    resources: set[str | None] = set()
+    kinds: set[str | None] = set()
+    for names in others:
+        resources.update((names.get("plural"), names.get("singular")), names.get("shortNames") or ())
+        kinds.update((names.get("kind"), names.get("listKind")))
     new = dict(accepted)
-    verdict = condition("NamesAccepted", True, "NoConflicts", "no conflicts found")
+    names_accepted = condition("NamesAccepted", True, "NoConflicts", "no conflicts found")
     for fields, taken in ((_NAMES, resources), (_KINDS, kinds)):
         for field, reason in fields:
-            if conflicts := _name_conflict(wanted.get(field), accepted.get(field), taken):
-                verdict = condition("NamesAccepted", False, reason, conflicts)
-            elif wanted.get(field):
-                new[field] = wanted[field]
+            if conflicts := _name_conflict(requested.get(field), accepted.get(field), taken):
+                names_accepted = condition("NamesAccepted", False, reason, conflicts)
+            elif requested.get(field):
+                new[field] = requested[field]
             else:
                 new.pop(field, None)
     new.pop("categories", None)
-    return new | ({"categories": wanted["categories"]} if wanted.get("categories") else {}), verdict
+    if requested.get("categories"):
+        new["categories"] = requested["categories"]
+    return new, names_accepted
 
 
-def _name_conflict(wanted: str | list[str] | None, accepted: str | list[str] | None, taken: set[str | None]) -> str:
+def _name_conflict(requested: str | list[str] | None, accepted: str | list[str] | None, taken: set[str | None]) -> str:
     """Return the conflict message if a requested name is already in use, else an empty string."""
-    if isinstance(wanted, list):
-        found = [
-            f"{quote(name)} is already in use" for name in wanted if name not in (accepted or ()) and name in taken
-        ]
-        return found[0] if len(found) == 1 else f"[{', '.join(dict.fromkeys(found))}]" if found else ""
-    return f"{quote(wanted)} is already in use" if wanted and wanted != accepted and wanted in taken else ""
+    if isinstance(requested, list):
+        new_names = [name for name in requested if name not in (accepted or ())]
+    else:
+        new_names = [requested] if requested and requested != accepted else []
+    conflicts = [f"{quote(name)} is already in use" for name in new_names if name in taken]
+    if len(conflicts) > 1:
+        return f"[{', '.join(dict.fromkeys(conflicts))}]"
+    return conflicts[0] if conflicts else ""
 
 
 def status(crd: Object, others: Iterable[Object], now: str) -> Object:
     """Return a CRD's complete status, established if its names are free. ``others`` holds the accepted names of the
     group's other CRDs.
     """
-    found: Object = {**(crd.get("status") or {})}
-    found["conditions"] = [dict(c) for c in found.get("conditions") or ()]
-    found["acceptedNames"], named = accept(crd, others)
-    meta.set_condition(found, named, now)
+    new_status: Object = {**(crd.get("status") or {})}
+    new_status["conditions"] = [dict(c) for c in new_status.get("conditions") or ()]
+    new_status["acceptedNames"], names_accepted = accept(crd, others)
+    meta.set_condition(new_status, names_accepted, now)
     if not meta.condition_is_true(crd, "Established"):
-        if named["status"] == "True":
+        if names_accepted["status"] == "True":
             reason = "InitialNamesAccepted"
             text = "the initial names have been accepted"
         else:
             reason = "NotAccepted"
             text = "not all names are accepted"
-        meta.set_condition(found, condition("Established", named["status"] == "True", reason, text), now)
+        meta.set_condition(new_status, condition("Established", names_accepted["status"] == "True", reason, text), now)
     if is_protected(crd["spec"]["group"]):
         state, reason, text = approval(meta.annotations(crd))
-        about = condition("KubernetesAPIApprovalPolicyConformant", state == "True", reason, text)
-        meta.set_condition(found, about, now)
+        approval_condition = condition("KubernetesAPIApprovalPolicyConformant", state == "True", reason, text)
+        meta.set_condition(new_status, approval_condition, now)
     if violations := _violations(crd["spec"]):
-        meta.set_condition(found, condition("NonStructuralSchema", True, "Violations", aggregate(violations)), now)
+        meta.set_condition(new_status, condition("NonStructuralSchema", True, "Violations", aggregate(violations)), now)
     else:
-        meta.remove_condition(found, "NonStructuralSchema")
-    return found
+        meta.remove_condition(new_status, "NonStructuralSchema")
+    return new_status
 
 
 def _violations(spec: Object) -> list[str]:
-    """Return the structural schema violations of a CRD. Only legacy CRDs with ``preserveUnknownFields`` can have any."""
+    """Return a CRD's structural schema violations. Only legacy CRDs with ``preserveUnknownFields`` have any."""
     if not spec.get("preserveUnknownFields"):
         return []
-    found = ["spec.preserveUnknownFields: Invalid value: true: must be false"]
+    messages = ["spec.preserveUnknownFields: Invalid value: true: must be false"]
     for i, version in enumerate(spec["versions"]):
         schema = (version.get("schema") or {}).get("openAPIV3Schema") or {}
-        found += map(str, validate_structural(schema, f"spec.versions[{i}].schema.openAPIV3Schema"))
-    return found
+        messages += map(str, validate_structural(schema, f"spec.versions[{i}].schema.openAPIV3Schema"))
+    return messages

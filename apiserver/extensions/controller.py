@@ -6,6 +6,7 @@ nothing to do. Names are assigned one CRD at a time. Upstream: ``k8s.io/apiexten
 
 import asyncio
 import logging
+from collections.abc import Callable
 from typing import Any
 
 from minik8s.apimachinery import meta
@@ -32,27 +33,29 @@ _WORKERS = 16
 
 
 class CRDController:
+    """Reconciles CRDs one at a time. ``kinds`` is the ``CustomKinds`` that serves them."""
+
     def __init__(self, context: Context, kinds: Any) -> None:
         self._context = context
         self._kinds = kinds
         self._definitions: Endpoint = context.endpoint("apiextensions.k8s.io", "customresourcedefinitions")
-        self._waiting: dict[str, None] = {}
-        self._done: dict[str, int] = {}
+        self._queue: dict[str, None] = {}
+        self._reconciled: dict[str, int] = {}
         """For each CRD, the revision at which it was last fully reconciled."""
         self._worker: asyncio.Task[None] | None = None
-        self._ending: dict[str, asyncio.Task[None]] = {}
+        self._finalizing: dict[str, asyncio.Task[None]] = {}
 
     def add(self, name: str) -> None:
         """Queue the named CRD for reconciliation."""
-        self._waiting[name] = None
+        self._queue[name] = None
         if self._worker is None:
             self._worker = asyncio.create_task(self._work(), name="definitions")
 
     async def _work(self) -> None:
         try:
-            while self._waiting:
-                name = next(iter(self._waiting))
-                del self._waiting[name]
+            while self._queue:
+                name = next(iter(self._queue))
+                del self._queue[name]
                 try:
                     await self._reconcile(name)
                 except StatusError as error:
@@ -64,52 +67,55 @@ class CRDController:
     async def _reconcile(self, name: str) -> None:
         entry = self._definitions.cache.get(name)
         if entry is None:
-            self._done.pop(name, None)
-            self._reconsider(name)  # its names are free now
+            self._reconciled.pop(name, None)
+            self._requeue_group(name)  # its names are free now
             return
-        if self._done.get(name) == entry.revision:
+        if self._reconciled.get(name) == entry.revision:
             return
         crd = self._definitions.decode_entry(entry)
         if meta.is_deleting(crd):
-            if meta.has_finalizer(crd, CLEANUP_FINALIZER) and name not in self._ending:
+            if meta.has_finalizer(crd, CLEANUP_FINALIZER) and name not in self._finalizing:
                 task = asyncio.create_task(self._finalize(name), name=f"end of {name}")
-                self._ending[name] = task
-                task.add_done_callback(lambda _: self._ending.pop(name, None))
+                self._finalizing[name] = task
+                task.add_done_callback(lambda _: self._finalizing.pop(name, None))
             return
-        if status(crd, self._others(name), "") == crd.get("status"):
-            self._done[name] = entry.revision
+        if status(crd, self._other_names(name), "") == crd.get("status"):
+            self._reconciled[name] = entry.revision
             return
         # Established must mean that this server can serve the kind immediately.
         await self._kinds.settled(name)
-        released = (crd.get("status") or {}).get("acceptedNames") or {}
+        old_names = (crd.get("status") or {}).get("acceptedNames") or {}
 
-        def with_status(now: Object) -> Object:
-            return {**now, "status": status(now, self._others(name), meta.now_rfc3339())}
+        def with_status(current: Object) -> Object:
+            return {**current, "status": status(current, self._other_names(name), meta.now_rfc3339())}
 
         written = await self._write(name, with_status)
         if written is None:
             return
-        self._done[name] = int(written["metadata"]["resourceVersion"])
-        if released.get("plural") and written["status"]["acceptedNames"] != released:
-            self._reconsider(name)
+        self._reconciled[name] = int(written["metadata"]["resourceVersion"])
+        if old_names.get("plural") and written["status"]["acceptedNames"] != old_names:
+            self._requeue_group(name)
 
     def _read(self, name: str) -> Object | None:
         entry = self._definitions.cache.get(name)
         return None if entry is None else self._definitions.decode_entry(entry)
 
-    def _others(self, name: str) -> list[Object]:
-        """Return the accepted names of the other CRDs in the same group."""
+    def _siblings(self, name: str) -> list[str]:
+        """Return the names of the other CRDs in the same group."""
         group = name.partition(".")[2]
-        return [names for n, names in self._kinds.names.items() if n != name and n.partition(".")[2] == group]
+        return [other for other in self._kinds.names if other != name and other.partition(".")[2] == group]
 
-    def _reconsider(self, name: str) -> None:
+    def _other_names(self, name: str) -> list[Object]:
+        """Return the accepted names of the other CRDs in the same group."""
+        return [self._kinds.names[other] for other in self._siblings(name)]
+
+    def _requeue_group(self, name: str) -> None:
         """Queue the other CRDs of the group, which may be waiting for names that are now free."""
-        group = name.partition(".")[2]
-        for other in [n for n in self._kinds.names if n != name and n.partition(".")[2] == group]:
-            self._done.pop(other, None)
+        for other in self._siblings(name):
+            self._reconciled.pop(other, None)
             self.add(other)
 
-    async def _write(self, name: str, change: Any) -> Object | None:
+    async def _write(self, name: str, change: Callable[[Object], Object]) -> Object | None:
         """Update a CRD's status or finalizers and return it, or None if it no longer exists."""
         endpoint = self._definitions
 
@@ -131,37 +137,38 @@ class CRDController:
     async def _finalize(self, name: str) -> None:
         while (crd := self._read(name)) is not None and meta.has_finalizer(crd, CLEANUP_FINALIZER):
             try:
-                await self._empty(name, crd)
+                await self._finalize_once(name, crd)
             except StatusError as error:
                 log.warning("cannot delete the custom resources of %s yet: %s", name, error.message)
             await asyncio.sleep(_RETRY_SECONDS)
 
-    async def _empty(self, name: str, crd: Object) -> None:
+    async def _finalize_once(self, name: str, crd: Object) -> None:
+        """Try once to delete a terminating CRD's custom resources and remove its finalizer."""
         await self._kinds.settled(name)
         cache = self._kinds.cache(name)
         if cache is None or not meta.condition_is_true(crd, "Established"):
-            await self._finish(name, "NeverEstablished", "resource was never established")
+            await self._remove_finalizer(name, "NeverEstablished", "resource was never established")
             return
         text = "CustomResource deletion is in progress"
-        await self._set(name, condition("Terminating", True, "InstanceDeletionInProgress", text))
+        await self._set_condition(name, condition("Terminating", True, "InstanceDeletionInProgress", text))
         await self._kinds.drained(name)
         try:
-            if not await self._emptied(name, cache):
+            if not await self._delete_all_instances(name, cache):
                 return
         except TimeoutError:
             text = "could not confirm zero CustomResources remaining: timed out waiting for the condition"
-            await self._set(name, condition("Terminating", True, "InstanceDeletionCheck", text))
+            await self._set_condition(name, condition("Terminating", True, "InstanceDeletionCheck", text))
             return
-        await self._finish(name, "InstanceDeletionCompleted", "removed all instances")
+        await self._remove_finalizer(name, "InstanceDeletionCompleted", "removed all instances")
 
-    async def _set(self, name: str, found: Object) -> None:
+    async def _set_condition(self, name: str, new_condition: Object) -> None:
         def change(crd: Object) -> Object:
-            meta.set_condition(crd["status"], found)
+            meta.set_condition(crd["status"], new_condition)
             return crd
 
         await self._write(name, change)
 
-    async def _finish(self, name: str, reason: str, text: str) -> None:
+    async def _remove_finalizer(self, name: str, reason: str, text: str) -> None:
         def change(crd: Object) -> Object:
             meta.set_condition(crd["status"], condition("Terminating", False, reason, text))
             meta.remove_finalizer(crd, CLEANUP_FINALIZER)
@@ -169,7 +176,7 @@ class CRDController:
 
         await self._write(name, change)
 
-    async def _emptied(self, name: str, cache: ResourceCache) -> bool:
+    async def _delete_all_instances(self, name: str, cache: ResourceCache) -> bool:
         """Delete all custom resources of a CRD and wait until they are gone.
 
         Return True once none is left, or False if the CRD stopped being served because another API server finished
@@ -189,10 +196,10 @@ class CRDController:
             while self._kinds.cache(name) is cache:
                 if not len(cache):
                     return True
-                there = [key for key in keys if cache.get(key)]
+                remaining = [key for key in keys if cache.get(key)]
                 keys.clear()
                 changed.clear()
-                await self._delete_instances(cache, there)
+                await self._delete_instances(cache, remaining)
                 async with asyncio.timeout(_FINALIZE_TIMEOUT):
                     await changed.wait()
         finally:
@@ -209,18 +216,18 @@ class CRDController:
         )
         request.user = User("system:apiserver", groups=(MASTERS_GROUP,))
         chain = Chain([])
-        gate = asyncio.Semaphore(_WORKERS)
+        semaphore = asyncio.Semaphore(_WORKERS)
 
-        async def one(key: str) -> None:
+        async def delete_one(key: str) -> None:
             namespace, _, name = key.rpartition("/")
-            async with gate:
+            async with semaphore:
                 try:
                     await delete_object(request, endpoint, chain, namespace, name, {}, dry_run=False)
                 except StatusError as error:
                     if error.code != 404:
                         raise
 
-        await asyncio.gather(*(one(key) for key in keys))
+        await asyncio.gather(*(delete_one(key) for key in keys))
 
 
 async def _empty_receive() -> dict[str, Any]:

@@ -20,8 +20,8 @@ class CreateGate:
         self._store = store
         self._resource = resource
         self.closed = False
-        self._entering = 0
-        self._empty = asyncio.Event()
+        self._in_flight = 0
+        self._idle = asyncio.Event()
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._store, name)
@@ -30,16 +30,16 @@ class CreateGate:
         """Create a key like ``Store.create``, or raise 403 if the gate is closed."""
         if self.closed:
             raise errors.forbidden(self._resource, key.rpartition("/")[2], TERMINATING)
-        self._entering += 1
-        self._empty.clear()
+        self._in_flight += 1
+        self._idle.clear()
         try:
             return await self._store.create(key, value, **more)
         finally:
-            self._entering -= 1
-            if not self._entering:
-                self._empty.set()
+            self._in_flight -= 1
+            if not self._in_flight:
+                self._idle.set()
 
     async def drained(self) -> None:
         """Wait until every create that passed the gate has completed."""
-        if self._entering:
-            await self._empty.wait()
+        if self._in_flight:
+            await self._idle.wait()

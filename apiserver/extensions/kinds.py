@@ -42,53 +42,53 @@ class Kind:
 
     def __init__(self, crd: Object, body: bytes) -> None:
         spec = crd["spec"]
-        called = (crd.get("status") or {}).get("acceptedNames") or {}
+        accepted_names = (crd.get("status") or {}).get("acceptedNames") or {}
         group = spec["group"]
         versions = spec["versions"]
         self.uid = crd["metadata"]["uid"]
         self.generation = crd["metadata"].get("generation", 1)
         self.accepted = meta.condition_is_true(crd, "NamesAccepted") or meta.condition_is_true(crd, "Established")
         self.terminating = meta.is_deleting(crd)
-        self.accepted_names: Object = called
+        self.accepted_names: Object = accepted_names
         conversion = spec.get("conversion") or {}
         self.webhook: Object | None = conversion.get("webhook") if conversion.get("strategy") == "Webhook" else None
         # Nothing is served until the names are accepted, but stored objects are still read.
-        self.names: Object = {**spec["names"], **{k: v for k, v in called.items() if v}}
+        self.names: Object = {**spec["names"], **{k: v for k, v in accepted_names.items() if v}}
         self.names["plural"] = spec["names"]["plural"]
         kind = self.names["kind"]
-        facts = [{k: v for k, v in version.items() if k != "schema"} for version in versions]
+        entries = [{k: v for k, v in version.items() if k != "schema"} for version in versions]
         self.versions = [
-            Version(group, kind, f"{self.uid}/{self.generation}", version, body, i) for i, version in enumerate(facts)
+            Version(group, kind, f"{self.uid}/{self.generation}", version, body, i) for i, version in enumerate(entries)
         ]
-        stored = next(i for i, v in enumerate(versions) if v["storage"])
-        self.storage = self.versions[stored]
+        storage_index = next(i for i, v in enumerate(versions) if v["storage"])
+        self.storage = self.versions[storage_index]
         self.rows = [self._row(spec, version) for version in self.versions]
-        self.stored_row = self.rows[stored]
-        self.differing = {v["name"] for v in versions if v.get("schema") != versions[stored].get("schema")}
+        self.stored_row = self.rows[storage_index]
+        self.differing = {v["name"] for v in versions if v.get("schema") != versions[storage_index].get("schema")}
         # Objects may still be stored in a version whose schema is not the storage version's.
         self._mixed = not self.differing.isdisjoint((crd.get("status") or {}).get("storedVersions") or ())
-        self._content = (self.uid, self.generation, self.accepted, repr(called), self._mixed)
+        self._content = (self.uid, self.generation, self.accepted, repr(accepted_names), self._mixed)
         self.state = (*self._content, self.terminating)
 
     def _row(self, spec: Object, version: Version) -> Resource:
         group = spec["group"]
-        called = self.names
-        facts = version.facts
+        names = self.names
+        entry = version.facts
         return Resource(
             group=group,
             version=version.name,
-            kind=called["kind"],
-            plural=called["plural"],
-            singular=called.get("singular") or called["kind"].lower(),
+            kind=names["kind"],
+            plural=names["plural"],
+            singular=names.get("singular") or names["kind"].lower(),
             namespaced=spec["scope"] == "Namespaced",
-            short_names=tuple(called.get("shortNames") or ()),
-            categories=tuple(called.get("categories") or ()),
+            short_names=tuple(names.get("shortNames") or ()),
+            categories=tuple(names.get("categories") or ()),
             verbs=_VERBS,
             subresources=tuple(name for name in ("status", "scale") if name in version.subresources),
-            storage_prefix=f"{group}/{called['plural']}",
+            storage_prefix=f"{group}/{names['plural']}",
             storage_version=self.storage.api_version,
-            deprecation=deprecation(group, called["kind"], facts, [v.facts for v in self.versions]),
-            list_kind=called.get("listKind") or f"{called['kind']}List",
+            deprecation=deprecation(group, names["kind"], entry, [v.facts for v in self.versions]),
+            list_kind=names.get("listKind") or f"{names['kind']}List",
             definition=version,
         )
 
@@ -106,8 +106,8 @@ class _ServingInfo:
 
     def __init__(self, kind: Kind, cache: ResourceCache, store: Store) -> None:
         self.kind = kind
-        self.entrance = CreateGate(store, kind.stored_row)
-        self.store = cast(Store, self.entrance)
+        self.create_gate = CreateGate(store, kind.stored_row)
+        self.store = cast(Store, self.create_gate)
         self.cache = cache
         self.rows: list[Resource] = []
         self.converted: dict[str, ConvertedCacher] = {}
@@ -120,7 +120,7 @@ class _ServingInfo:
 
 
 class CustomKinds:
-    """Serves the kinds of all CRDs. Call ``changed`` with each change of a CRD, or with None when any may have changed."""
+    """Serves the kinds of all CRDs. Call ``changed`` with each change of a CRD, or with None after a reload."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
@@ -128,15 +128,16 @@ class CustomKinds:
         self._served: dict[str, _ServingInfo] = {}
         self.names: dict[str, Object] = {}
         """The accepted names of every CRD, served or not."""
-        self._arriving: dict[str, asyncio.Task[None]] = {}
+        self._loading: dict[str, asyncio.Task[None]] = {}
         self._rereading: set[asyncio.Task[None]] = set()
         self._client: Any = None
         self.controller = CRDController(context, self)
 
     def changed(self, change: Change | None) -> None:
-        names = (
-            [change.key] if change is not None else [*self._served, *(e.key for e in self._definitions.cache.entries())]
-        )
+        if change is not None:
+            names = [change.key]
+        else:
+            names = [*self._served, *(entry.key for entry in self._definitions.cache.entries())]
         for name in dict.fromkeys(names):
             try:
                 self._sync(name)
@@ -159,17 +160,18 @@ class CustomKinds:
 
     async def settled(self, name: str = "") -> None:
         """Wait until the stored custom resources of the named CRD, or of all CRDs, are loaded into the cache."""
-        tasks = [self._arriving[name]] if name in self._arriving else [] if name else list(self._arriving.values())
+        tasks = [task for loading, task in self._loading.items() if name in ("", loading)]
         if tasks:
             await asyncio.wait(tasks)
 
     async def drained(self, name: str) -> None:
         """Wait until the cache holds every object that this server accepted for a CRD that is being deleted."""
         if served := self._served.get(name):
-            await served.entrance.drained()
+            await served.create_gate.drained()
         await self._context.cacher.wait_for(await self._context.store.revision())
 
     def _sync(self, name: str) -> None:
+        """Start, update or stop serving the named CRD, to match its state in the watch cache."""
         entry = self._definitions.cache.get(name)
         served = self._served.get(name)
         kind = None if entry is None else Kind(self._definitions.decode_entry(entry), entry.body)
@@ -177,19 +179,21 @@ class CustomKinds:
             self.names.pop(name, None)
         else:
             self.names[name] = kind.accepted_names
-        if served is not None and (
-            kind is None or kind.uid != served.kind.uid or _conversion_mode_changed(kind, served.kind)
-        ):
-            served.entrance.closed |= kind is None or kind.uid != served.kind.uid
-            self._withdraw(name, served)
-            served = None
+        if served is not None:
+            if kind is None or kind.uid != served.kind.uid:
+                served.create_gate.closed = True
+                self._withdraw(name, served)
+                served = None
+            elif _conversion_mode_changed(kind, served.kind):
+                self._withdraw(name, served)  # it is loaded again below
+                served = None
         if kind is None:
             return
         if served is not None:
             if kind.state != served.kind.state:
-                self._renew(served, kind)
-        elif name not in self._arriving and kind.stored_row.storage_prefix not in self._context.cacher.caches:
-            self._arriving[name] = asyncio.create_task(self._load_kind(name, kind), name=f"instances of {name}")
+                self._update(served, kind)
+        elif name not in self._loading and kind.stored_row.storage_prefix not in self._context.cacher.caches:
+            self._loading[name] = asyncio.create_task(self._load_kind(name, kind), name=f"instances of {name}")
 
     async def _load_kind(self, name: str, kind: Kind) -> None:
         """Load a new kind's objects from the store, then handle any change made to its CRD meanwhile."""
@@ -197,7 +201,7 @@ class CustomKinds:
             while (cache := await self._read(kind)) is None:
                 await asyncio.sleep(_RETRY_SECONDS)
         finally:
-            del self._arriving[name]
+            del self._loading[name]
         served = _ServingInfo(kind, cache, self._context.store)
         self._served[name] = served
         self._install(served, kind)
@@ -205,12 +209,13 @@ class CustomKinds:
 
     async def _read(self, kind: Kind) -> ResourceCache | None:
         try:
-            return await additions.add(self._context.cacher, kind.stored_row, _fields([]), kind.codec())
+            return await additions.add(self._context.cacher, kind.stored_row, _field_extractor([]), kind.codec())
         except StatusError as error:
             log.warning("cannot load the custom resources of %s yet: %s", kind.stored_row.group_resource, error.message)
             return None
 
-    def _renew(self, served: _ServingInfo, kind: Kind) -> None:
+    def _update(self, served: _ServingInfo, kind: Kind) -> None:
+        """Serve a changed CRD, and apply a changed schema to the cached objects."""
         if kind.generation != served.kind.generation or kind._mixed != served.kind._mixed:
             codec = kind.codec()
             served.cache.codec = codec
@@ -235,7 +240,7 @@ class CustomKinds:
             del endpoints[row]
         served.kind = kind
         served.rows = []
-        served.entrance.closed = kind.terminating
+        served.create_gate.closed = kind.terminating
         strategies = []
         for version, row in zip(kind.versions, kind.rows, strict=True):
             # A CRD never replaces a built-in resource.
@@ -248,7 +253,7 @@ class CustomKinds:
             strategies.append(strategy)
             endpoints[row] = self._endpoint(row, version, strategy, served)
             served.rows.append(row)
-        served.cache.fields = _fields(strategies)
+        served.cache.fields = _field_extractor(strategies)
         resources.change(add=served.rows)
 
     def _endpoint(self, row: Resource, version: Version, strategy: CustomStrategy, served: _ServingInfo) -> Endpoint:
@@ -256,7 +261,7 @@ class CustomKinds:
         store = served.store
         stored = served.cache.codec
         if isinstance(stored, RawCodec):
-            return self._converting(row, version, strategy, served, stored)
+            return self._converting_endpoint(row, version, strategy, served, stored)
         assert isinstance(stored, CustomCodec), "the cache of a custom kind"
         differs = served.kind._mixed or version.name in served.kind.differing
         if version is served.kind.storage and not differs:
@@ -264,7 +269,7 @@ class CustomKinds:
         codec = ServedCodec(row, stored, version, differs=differs)
         return Endpoint(row, strategy, cacher, store, _IdentityConverter() if differs else None, codec)
 
-    def _converting(
+    def _converting_endpoint(
         self, row: Resource, version: Version, strategy: CustomStrategy, served: _ServingInfo, raw: RawCodec
     ) -> Endpoint:
         """Build an endpoint whose cache and store convert to its version through the CRD's webhook."""
@@ -287,6 +292,7 @@ class CustomKinds:
         return endpoint
 
     def _withdraw(self, name: str, served: _ServingInfo) -> None:
+        """Stop serving a CRD, and drop the cache of its objects."""
         del self._served[name]
         served.close()
         resources.change(remove=served.rows)
@@ -297,12 +303,12 @@ class CustomKinds:
 
 
 def _conversion_mode_changed(new: Kind, old: Kind) -> bool:
-    """Return whether a conversion webhook was added or removed, which changes the cache's format and requires a reload."""
+    """Return whether a conversion webhook was added or removed, which changes the cache's format."""
     return (new.webhook is None) is not (old.webhook is None)
 
 
 def _with_schemas(convert: Convert, kind: Kind) -> Convert:
-    """Wrap a webhook's conversion as upstream does: default and prune by an object's own version, then prune by the new."""
+    """Wrap a conversion as upstream does: default and prune by an object's own version, then prune by the new."""
     versions = {version.api_version: version for version in kind.versions}
 
     def read(obj: Object) -> Object:
@@ -332,14 +338,14 @@ class _IdentityConverter:
         return obj
 
 
-def _fields(strategies: list[CustomStrategy]) -> Callable[[Object], dict[str, str]]:
+def _field_extractor(strategies: list[CustomStrategy]) -> Callable[[Object], dict[str, str]]:
     """Return a function that extracts the selectable fields of all versions from an object."""
 
     def fields(obj: Object) -> dict[str, str]:
-        found: dict[str, str] = {}
+        values: dict[str, str] = {}
         for strategy in strategies:
-            found |= strategy.selectable_fields(obj)
-        return found
+            values |= strategy.selectable_fields(obj)
+        return values
 
     return fields
 

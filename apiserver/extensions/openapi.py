@@ -20,34 +20,32 @@ def register_kinds(definitions: Iterable[Object]) -> None:
     resources.change(remove=[row for row in resources.served() if row.definition is not None])
     for crd in definitions:
         kind = Kind(crd, orjson.dumps(crd)[1:])
-        served = (row for v, row in zip(kind.versions, kind.rows, strict=True) if v.facts["served"] and kind.accepted)
-        free = [
-            r
-            for r in served
-            if not (resources.lookup(r.group, r.version, r.plural) or resources.by_kind(r.api_version, r.kind))
-        ]
-        resources.change(add=free)
+        served = [row for version, row in zip(kind.versions, kind.rows, strict=True) if version.facts["served"]]
+        resources.change(add=[row for row in served if kind.accepted and not _is_taken(row)])
+
+
+def _is_taken(row: Resource) -> bool:
+    return bool(resources.lookup(row.group, row.version, row.plural) or resources.by_kind(row.api_version, row.kind))
 
 
 def definitions(version: int) -> dict[str, Object]:
     """Return the definitions of all custom kinds by name, for OpenAPI ``version`` 2 or 3."""
-    found: dict[str, Object] = {}
+    by_name: dict[str, Object] = {}
     for row in resources.served():
         if isinstance(row.definition, Version):
             reversed_group = ".".join(reversed(row.group.split(".")))
             name = f"{reversed_group}.{row.version}.{row.kind}"
-            found[name] = row.definition.structural.openapi(version) | _of_kind(row, row.kind)
-            found[f"{reversed_group}.{row.version}.{row.list_kind}"] = _list(row, name, found[name]) | _of_kind(
-                row, row.list_kind
-            )
-    return found
+            by_name[name] = row.definition.structural.openapi(version) | _gvk_extension(row, row.kind)
+            list_name = f"{reversed_group}.{row.version}.{row.list_kind}"
+            by_name[list_name] = _list_definition(row, name, by_name[name]) | _gvk_extension(row, row.list_kind)
+    return by_name
 
 
-def _of_kind(row: Resource, kind: str) -> Object:
+def _gvk_extension(row: Resource, kind: str) -> Object:
     return {"x-kubernetes-group-version-kind": [{"group": row.group, "kind": kind, "version": row.version}]}
 
 
-def _list(row: Resource, name: str, item: Object) -> Object:
+def _list_definition(row: Resource, name: str, item: Object) -> Object:
     properties = item.get("properties") or {}
     return {
         "description": f"{row.list_kind} is a list of {row.kind}",

@@ -8,7 +8,7 @@ from minik8s.apiserver.registry.scale import Scaling, scale_of
 
 #: Marks unset replicas while a Scale is being updated.
 _UNSET = -(1 << 31)
-MOST = (1 << 31) - 1
+MAX_REPLICAS = (1 << 31) - 1
 
 
 class CustomScaling(Scaling):
@@ -32,13 +32,13 @@ class CustomScaling(Scaling):
         return scale
 
     def write(self, obj: Object, scale: Object) -> None:
-        wanted = (scale.get("spec") or {}).get("replicas", 0)
-        if wanted == _UNSET:
+        count = (scale.get("spec") or {}).get("replicas", 0)
+        if count == _UNSET:
             raise errors.bad_request(f"the spec replicas field {errors.quote(self.spec_path)} cannot be empty")
         *parents, last = steps(self.spec_path)
         for name in parents:
             obj = obj.setdefault(name, {})
-        obj[last] = wanted
+        obj[last] = count
 
 
 def steps(path: str) -> list[str]:

@@ -9,7 +9,7 @@ from minik8s.apimachinery.errors import FieldError, StatusError, invalid_value
 from minik8s.apimachinery.meta import FOREGROUND_FINALIZER, ORPHAN_FINALIZER, Object
 from minik8s.apimachinery.resources import Resource
 from minik8s.apiserver.extensions.columns import columns
-from minik8s.apiserver.extensions.scale import MOST, CustomScaling, at
+from minik8s.apiserver.extensions.scale import MAX_REPLICAS, CustomScaling, at
 from minik8s.apiserver.extensions.schema.reporting import format_number
 from minik8s.apiserver.extensions.version import Version
 from minik8s.apiserver.registry import objectmeta
@@ -67,69 +67,72 @@ class CustomStrategy(Strategy):
         """Reset everything except the status to the stored object."""
         status = {"status": new["status"]} if "status" in new else {}
         objectmeta.keep_for_status(new["metadata"], old["metadata"], reset_uid=True)
-        kept = {k: v for k, v in old.items() if k not in ("metadata", "status")}
+        stored = {k: v for k, v in old.items() if k not in ("metadata", "status")}
         for field in [f for f in new if f != "metadata"]:
             del new[field]
-        new.update(kept | status)
+        new.update(stored | status)
 
     # --- rules ---
 
     def validate(self, obj: Object) -> list[FieldError]:
-        found = objectmeta.validate(obj["metadata"], self.resource.namespaced, self.validate_name)
-        return self._wrong_type(obj) or found + self._version.structural.validate(obj) + self._scale_rules(obj)
+        field_errors = objectmeta.validate(obj["metadata"], self.resource.namespaced, self.validate_name)
+        return self._kind_errors(obj) or field_errors + self._version.structural.validate(obj) + self._scale_rules(obj)
 
     def validate_update(self, new: Object, old: Object) -> list[FieldError]:
-        found = objectmeta.validate_update(new["metadata"], old["metadata"])
-        return self._wrong_type(new) or found + self._version.structural.validate(new, old) + self._scale_rules(new)
+        field_errors = objectmeta.validate_update(new["metadata"], old["metadata"])
+        return self._kind_errors(new) or field_errors + self._version.structural.validate(new, old) + self._scale_rules(
+            new
+        )
 
     def validate_status_update(self, new: Object, old: Object) -> list[FieldError]:
         """Validate only the status; errors elsewhere in the object do not block a status update."""
-        found = objectmeta.validate_update(new["metadata"], old["metadata"])
-        found += self._version.structural.validate_status(new, old)
-        return self._wrong_type(new) or found + self._scale_rules(new)
+        field_errors = objectmeta.validate_update(new["metadata"], old["metadata"])
+        field_errors += self._version.structural.validate_status(new, old)
+        return self._kind_errors(new) or field_errors + self._scale_rules(new)
 
-    def _wrong_type(self, obj: Object) -> list[FieldError]:
-        right = self.resource.kind
-        given = obj.get("kind", "")
-        return [] if given == right else [invalid_value("kind", given, f"must be {right}")]
+    def _kind_errors(self, obj: Object) -> list[FieldError]:
+        expected = self.resource.kind
+        kind = obj.get("kind", "")
+        return [] if kind == expected else [invalid_value("kind", kind, f"must be {expected}")]
 
     def _scale_rules(self, obj: Object) -> list[FieldError]:
         scaling = self.scaling
-        found = []
+        field_errors = []
         if not isinstance(scaling, CustomScaling):
             return []
         for path in (scaling.spec_path, scaling.status_path):
             value = at(obj, path, 0)
             if type(value) is not int:
-                text = format_number(value) if isinstance(value, float) else _text(value)
+                text = format_number(value) if isinstance(value, float) else _format_value(value)
                 detail = f"{path} accessor error: {text} is of the type {_go_type(value)}, expected int64"
-                found.append(invalid_value(path, 0, detail))
+                field_errors.append(invalid_value(path, 0, detail))
             elif value < 0:
-                found.append(invalid_value(path, value, "should be a non-negative integer"))
-            elif value > MOST:
-                found.append(invalid_value(path, value, f"should be less than or equal to {MOST}"))
+                field_errors.append(invalid_value(path, value, "should be a non-negative integer"))
+            elif value > MAX_REPLICAS:
+                field_errors.append(invalid_value(path, value, f"should be less than or equal to {MAX_REPLICAS}"))
         selector = at(obj, scaling.selector_path, "") if scaling.selector_path else ""
         if not isinstance(selector, str):
-            detail = f"{scaling.selector_path} accessor error: {selector} is of the type {_go_type(selector)}, expected string"
-            found.append(invalid_value(scaling.selector_path, "", detail))
-        return found
+            path = scaling.selector_path
+            detail = f"{path} accessor error: {selector} is of the type {_go_type(selector)}, expected string"
+            field_errors.append(invalid_value(path, "", detail))
+        return field_errors
 
     def warnings(self, obj: Object, old: Object | None = None) -> list[str]:
-        before = ((old or {}).get("metadata") or {}).get("finalizers") or ()
-        found = []
-        for finalizer in sorted(set(obj["metadata"].get("finalizers") or ()).difference(before)):
-            start = f"metadata.finalizers: {errors.quote(finalizer)}: "
-            found += [start + problem for problem in names.qualified_name(finalizer)]
+        old_finalizers = ((old or {}).get("metadata") or {}).get("finalizers") or ()
+        warnings = []
+        for finalizer in sorted(set(obj["metadata"].get("finalizers") or ()).difference(old_finalizers)):
+            prefix = f"metadata.finalizers: {errors.quote(finalizer)}: "
+            warnings += [prefix + problem for problem in names.qualified_name(finalizer)]
             if "/" not in finalizer and finalizer not in _KNOWN_FINALIZERS:
                 form = " including a path (/)" if "." in finalizer else ""
-                wish = f"prefer a domain-qualified finalizer name{form} to avoid accidental conflicts with other finalizer writers"
-                found.append(start + wish)
-        return found
+                advice = f"prefer a domain-qualified finalizer name{form} to avoid accidental conflicts"
+                warnings.append(f"{prefix}{advice} with other finalizer writers")
+        return warnings
 
     # --- reading ---
 
     def selectable_fields(self, obj: Object) -> dict[str, str]:
-        return super().selectable_fields(obj) | {label: _text(at(obj, label)) for label in self.selectable}
+        return super().selectable_fields(obj) | {label: _format_value(at(obj, label)) for label in self.selectable}
 
     def unsupported_field_label(self, label: str) -> StatusError:
         return errors.bad_request(f"field label not supported: {label}")
@@ -139,7 +142,7 @@ def _content(obj: Object) -> Object:
     return {k: v for k, v in obj.items() if k not in ("metadata", "apiVersion", "kind")}
 
 
-def _text(value: Any) -> str:
+def _format_value(value: Any) -> str:
     if value is None:
         return ""
     return str(value).lower() if isinstance(value, bool) else str(value)

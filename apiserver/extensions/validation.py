@@ -19,15 +19,15 @@ from minik8s.apiserver.registry.rules import unchanged
 
 APPROVED = "api-approved.kubernetes.io"
 _SEE = "see https://github.com/kubernetes/enhancements/pull/1111"
-_REVIEWS = ("v1", "v1beta1")
+_REVIEW_VERSIONS = ("v1", "v1beta1")
 _COLUMN_TYPES = ("boolean", "date", "integer", "number", "string")
 _COLUMN_FORMATS = ("byte", "date", "date-time", "double", "float", "int32", "int64", "password")
 _SELECTABLE_TYPES = ("string", "boolean", "integer")
 _NOT_SELECTABLE = (
     "must point to a field of type string, boolean or integer. Enum string fields and strings with formats are allowed."
 )
-_MOST_SELECTABLE = 8
-_LONGEST_WARNING = 256
+_MAX_SELECTABLE = 8
+_MAX_WARNING_LENGTH = 256
 #: A version's field -> the top-level path used when all versions agree.
 _SHARED = {
     "schema": "validation",
@@ -41,47 +41,49 @@ def validate(new: Object, old: Object | None = None) -> list[FieldError]:
     """Return the validation errors in a CRD's ``spec`` and ``status``, and in their change from ``old``."""
     spec = new["spec"]
     status = new.get("status") or {}
-    found = _spec(spec, old)
+    field_errors = _validate_spec(spec, old)
     if old is not None:
-        found += _immutable(spec, old)
-    found += validate_names(status.get("acceptedNames") or {}, "status.acceptedNames")
-    found += _stored_versions(status.get("storedVersions") or [], spec.get("versions") or [])
-    found += _approval(new, old)
+        field_errors += _validate_immutable(spec, old)
+    field_errors += validate_names(status.get("acceptedNames") or {}, "status.acceptedNames")
+    field_errors += _validate_stored_versions(status.get("storedVersions") or [], spec.get("versions") or [])
+    field_errors += _validate_approval(new, old)
     if spec.get("preserveUnknownFields") and not (old and old["spec"].get("preserveUnknownFields")):
         detail = (
             "cannot set to true, set x-kubernetes-preserve-unknown-fields to true in spec.versions[*].schema instead"
         )
-        found.append(invalid_value("spec.preserveUnknownFields", True, detail))
-    return found
+        field_errors.append(invalid_value("spec.preserveUnknownFields", True, detail))
+    return field_errors
 
 
 # --- spec -----------------------------------------------------------------------------------------------------------
 
 
-def _spec(spec: Object, old: Object | None) -> list[FieldError]:
+def _validate_spec(spec: Object, old: Object | None) -> list[FieldError]:
     group = spec.get("group", "")
     versions = spec.get("versions") or []
-    called = spec.get("names") or {}
-    found: list[FieldError] = []
+    crd_names = spec.get("names") or {}
+    field_errors: list[FieldError] = []
     if not group:
-        found.append(required("spec.group"))
+        field_errors.append(required("spec.group"))
     elif problems := names.dns1123_subdomain(group):
-        found.append(invalid_value("spec.group", group, ",".join(problems)))
+        field_errors.append(invalid_value("spec.group", group, ",".join(problems)))
     elif "." not in group:
-        found.append(invalid_value("spec.group", group, "should be a domain with at least one dot"))
-    found += _one_of("spec.scope", spec.get("scope", ""), ("Cluster", "Namespaced"))
-    found += _versions(spec, versions, old)
+        field_errors.append(invalid_value("spec.group", group, "should be a domain with at least one dot"))
+    field_errors += _validate_choice("spec.scope", spec.get("scope", ""), ("Cluster", "Namespaced"))
+    field_errors += _validate_versions(spec, versions, old)
     if len({v.get("name") for v in versions}) < len(versions):
-        found.append(invalid_value("spec.versions", versions, "must contain unique version names"))
+        field_errors.append(invalid_value("spec.versions", versions, "must contain unique version names"))
     if sum(bool(v.get("storage")) for v in versions) != 1:
         detail = "must have exactly one version marked as storage version"
-        found.append(invalid_value("spec.versions", versions, detail))
-    found += [required(f"spec.names.{f}") for f in ("plural", "singular", "kind", "listKind") if not called.get(f)]
-    found += validate_names(called, "spec.names")
-    return found + _conversion(spec.get("conversion") or {}, old)
+        field_errors.append(invalid_value("spec.versions", versions, detail))
+    for f in ("plural", "singular", "kind", "listKind"):
+        if not crd_names.get(f):
+            field_errors.append(required(f"spec.names.{f}"))
+    field_errors += validate_names(crd_names, "spec.names")
+    return field_errors + _validate_conversion(spec.get("conversion") or {}, old)
 
 
-def _one_of(path: str, value: str, choices: tuple[str, ...]) -> list[FieldError]:
+def _validate_choice(path: str, value: str, choices: tuple[str, ...]) -> list[FieldError]:
     if not value:
         return [required(path)]
     return [] if value in choices else [not_supported(path, value, choices)]
@@ -89,29 +91,34 @@ def _one_of(path: str, value: str, choices: tuple[str, ...]) -> list[FieldError]
 
 def validate_names(called: Object, path: str) -> list[FieldError]:
     """Validate the format of a CRD's names; missing names are not errors here."""
-    found: list[FieldError] = []
+    field_errors: list[FieldError] = []
     mixed = "may have mixed case, but should otherwise match: "
     for field in ("plural", "singular", "kind", "listKind"):
         name = called.get(field, "")
-        cased = field in ("kind", "listKind")
-        if name and (problems := names.dns1035_label(name.lower() if cased else name)):
-            found.append(invalid_value(f"{path}.{field}", name, (mixed if cased else "") + ",".join(problems)))
-    found += _labels(called.get("shortNames") or (), f"{path}.shortNames")
+        is_camel_case = field in ("kind", "listKind")
+        if name and (problems := names.dns1035_label(name.lower() if is_camel_case else name)):
+            field_errors.append(
+                invalid_value(f"{path}.{field}", name, (mixed if is_camel_case else "") + ",".join(problems))
+            )
+    field_errors += _validate_dns_labels(called.get("shortNames") or (), f"{path}.shortNames")
     kind = called.get("kind", "")
     if kind and kind == called.get("listKind"):
-        found.append(invalid_value(f"{path}.listKind", kind, "kind and listKind may not be the same"))
-    return found + _labels(called.get("categories") or (), f"{path}.categories")
+        field_errors.append(invalid_value(f"{path}.listKind", kind, "kind and listKind may not be the same"))
+    return field_errors + _validate_dns_labels(called.get("categories") or (), f"{path}.categories")
 
 
-def _labels(values: Any, path: str) -> list[FieldError]:
-    checked = ((i, value, names.dns1035_label(value)) for i, value in enumerate(values))
-    return [invalid_value(f"{path}[{i}]", value, ",".join(problems)) for i, value, problems in checked if problems]
+def _validate_dns_labels(values: Any, path: str) -> list[FieldError]:
+    field_errors: list[FieldError] = []
+    for i, value in enumerate(values):
+        if problems := names.dns1035_label(value):
+            field_errors.append(invalid_value(f"{path}[{i}]", value, ",".join(problems)))
+    return field_errors
 
 
 # --- versions -------------------------------------------------------------------------------------------------------
 
 
-def _parts(versions: list[Object]) -> Iterator[tuple[str, str, Object]]:
+def _version_fields(versions: list[Object]) -> Iterator[tuple[str, str, Object]]:
     """Yield ``(field, error path, version)`` for each per-version field to validate: schema, subresources, printer
     columns and selectable fields.
 
@@ -124,181 +131,201 @@ def _parts(versions: list[Object]) -> Iterator[tuple[str, str, Object]]:
             yield from ((field, f"spec.versions[{i}].{field}", v) for i, v in enumerate(versions))
 
 
-def _versions(spec: Object, versions: list[Object], old: Object | None) -> list[FieldError]:
-    found: list[FieldError] = []
+def _validate_versions(spec: Object, versions: list[Object], old: Object | None) -> list[FieldError]:
+    field_errors: list[FieldError] = []
     for i, version in enumerate(versions):
         if problems := names.dns1035_label(version.get("name", "")):
-            found.append(invalid_value(f"spec.versions[{i}].name", version.get("name", ""), ",".join(problems)))
-        found += _deprecation(version, f"spec.versions[{i}].deprecationWarning")
+            field_errors.append(invalid_value(f"spec.versions[{i}].name", version.get("name", ""), ",".join(problems)))
+        field_errors += _validate_deprecation(version, f"spec.versions[{i}].deprecationWarning")
         if "openAPIV3Schema" not in (version.get("schema") or {}):
-            found.append(required(f"spec.versions[{i}].schema.openAPIV3Schema"))
-    before = {v["name"]: v for v in old["spec"]["versions"]} if old is not None else {}
-    for field, path, version in _parts(versions):
+            field_errors.append(required(f"spec.versions[{i}].schema.openAPIV3Schema"))
+    old_versions = {v["name"]: v for v in old["spec"]["versions"]} if old is not None else {}
+    for field, path, version in _version_fields(versions):
         value = version.get(field)
         if not value:
             continue
         if field == "schema":
-            found += _schema(version, path, before.get(version.get("name", "")))
+            field_errors += _validate_schema(version, path, old_versions.get(version.get("name", "")))
         elif field == "subresources":
-            found += _scale(value.get("scale"), f"{path}.scale")
+            field_errors += _validate_scale(value.get("scale"), f"{path}.scale")
         elif field == "selectableFields":
-            found += _selectable(value, (version.get("schema") or {}).get("openAPIV3Schema") or {}, path)
+            field_errors += _validate_selectable(
+                value, (version.get("schema") or {}).get("openAPIV3Schema") or {}, path
+            )
         else:
-            found += [error for i, column in enumerate(value) for error in _column(column, f"{path}[{i}]")]
-    return found
+            for i, column in enumerate(value):
+                field_errors += _validate_column(column, f"{path}[{i}]")
+    return field_errors
 
 
-def _schema(version: Object, path: str, old: Object | None) -> list[FieldError]:
+def _validate_schema(version: Object, path: str, old: Object | None) -> list[FieldError]:
     """Validate a version's schema, unless it is unchanged from ``old``."""
     if old is not None and old.get("schema") == version["schema"]:
         return []
     has_status = "status" in (version.get("subresources") or {})
-    given = version["schema"].get("openAPIV3Schema")
-    return schemas.check(given, f"{path}.openAPIV3Schema", has_status=has_status) if given is not None else []
+    root = version["schema"].get("openAPIV3Schema")
+    return schemas.check(root, f"{path}.openAPIV3Schema", has_status=has_status) if root is not None else []
 
 
-def _deprecation(version: Object, path: str) -> list[FieldError]:
+def _validate_deprecation(version: Object, path: str) -> list[FieldError]:
     warning = version.get("deprecationWarning")
     if warning is None:
         return []
     problems = [] if version.get("deprecated") else ["can only be set for deprecated versions"]
-    if len(warning.encode()) > _LONGEST_WARNING:
-        problems.append(f"must be <= {_LONGEST_WARNING} characters long")
+    if len(warning.encode()) > _MAX_WARNING_LENGTH:
+        problems.append(f"must be <= {_MAX_WARNING_LENGTH} characters long")
     if not warning:
         problems.append("must not be an empty string")
-    bad = next((i for i, c in enumerate(warning) if not c.isprintable()), None)
-    if bad is not None:
-        at = len(warning[:bad].encode())
+    unprintable = next((i for i, c in enumerate(warning) if not c.isprintable()), None)
+    if unprintable is not None:
+        offset = len(warning[:unprintable].encode())
         text = "must only contain printable UTF-8 characters; non-printable character found at index "
-        problems.append(f"{text}{at}")
+        problems.append(f"{text}{offset}")
     return [invalid_value(path, warning, problem) for problem in problems]
 
 
-def _scale(scale: Object | None, path: str) -> list[FieldError]:
+def _validate_scale(scale: Object | None, path: str) -> list[FieldError]:
     if scale is None:
         return []
-    found: list[FieldError] = []
+    field_errors: list[FieldError] = []
     for field, root in (("specReplicasPath", ".spec"), ("statusReplicasPath", ".status")):
-        found += _path_below(scale.get(field, ""), f"{path}.{field}", root, f"{root}.")
+        field_errors += _validate_json_path(scale.get(field, ""), f"{path}.{field}", root, f"{root}.")
     if labels := scale.get("labelSelectorPath"):
-        found += _path_below(labels, f"{path}.labelSelectorPath", "either .spec or .status", ".spec.", ".status.")
-    return found
+        field_errors += _validate_json_path(
+            labels, f"{path}.labelSelectorPath", "either .spec or .status", ".spec.", ".status."
+        )
+    return field_errors
 
 
-def _path_below(value: str, path: str, named: str, *roots: str) -> list[FieldError]:
+def _validate_json_path(value: str, path: str, roots_text: str, *roots: str) -> list[FieldError]:
     if not value:
         return [required(path)]
     if not value.startswith("."):
         return [invalid_value(path, value, "must be a simple json path starting with .")]
-    return [] if value.startswith(roots) else [invalid_value(path, value, f"should be a json path under {named}")]
+    return [] if value.startswith(roots) else [invalid_value(path, value, f"should be a json path under {roots_text}")]
 
 
-def _column(column: Object, path: str) -> list[FieldError]:
+def _validate_column(column: Object, path: str) -> list[FieldError]:
     kind = column.get("type", "")
     form = column.get("format", "")
-    where = column.get("jsonPath", "")
-    found = [] if column.get("name") else [required(f"{path}.name")]
+    json_path = column.get("jsonPath", "")
+    field_errors = [] if column.get("name") else [required(f"{path}.name")]
     detail = f"must be one of {','.join(_COLUMN_TYPES)}"
     if not kind:
-        found.append(required(f"{path}.type", detail))
+        field_errors.append(required(f"{path}.type", detail))
     elif kind not in _COLUMN_TYPES:
-        found.append(invalid_value(f"{path}.type", kind, detail))
+        field_errors.append(invalid_value(f"{path}.type", kind, detail))
     if form and form not in _COLUMN_FORMATS:
-        found.append(invalid_value(f"{path}.format", form, f"must be one of {','.join(_COLUMN_FORMATS)}"))
-    if not where:
-        found.append(required(f"{path}.JSONPath"))
-    elif not where.startswith("."):
-        found.append(invalid_value(f"{path}.JSONPath", where, "must be a simple json path starting with ."))
-    return found
+        field_errors.append(invalid_value(f"{path}.format", form, f"must be one of {','.join(_COLUMN_FORMATS)}"))
+    if not json_path:
+        field_errors.append(required(f"{path}.JSONPath"))
+    elif not json_path.startswith("."):
+        field_errors.append(invalid_value(f"{path}.JSONPath", json_path, "must be a simple json path starting with ."))
+    return field_errors
 
 
-def _selectable(fields: list[Object], schema: Object, path: str) -> list[FieldError]:
-    found: list[FieldError] = []
+def _validate_selectable(fields: list[Object], schema: Object, path: str) -> list[FieldError]:
+    field_errors: list[FieldError] = []
     distinct: set[str] = set()
     for i, field in enumerate(fields):
-        at = f"{path}[{i}].jsonPath"
-        where = field.get("jsonPath", "")
-        if not where:
-            found.append(required(at))
+        field_path = f"{path}[{i}].jsonPath"
+        json_path = field.get("jsonPath", "")
+        if not json_path:
+            field_errors.append(required(field_path))
             continue
         try:
-            name, node = schemas.find_field(schema, where, brackets=False)
+            name, node = schemas.find_field(schema, json_path, brackets=False)
         except ValueError as error:
-            found.append(invalid_value(at, where, f"is an invalid path: {error}"))
+            field_errors.append(invalid_value(field_path, json_path, f"is an invalid path: {error}"))
             continue
         if name.partition(".")[0] == "metadata":
-            found.append(invalid_value(at, where, "must not point to fields in metadata"))
+            field_errors.append(invalid_value(field_path, json_path, "must not point to fields in metadata"))
         if node.get("type") not in _SELECTABLE_TYPES:
-            found.append(invalid_value(at, where, _NOT_SELECTABLE))
+            field_errors.append(invalid_value(field_path, json_path, _NOT_SELECTABLE))
         if name in distinct:
-            found.append(errors.duplicate(at, where))
+            field_errors.append(errors.duplicate(field_path, json_path))
         distinct.add(name)
-    if len(distinct) > _MOST_SELECTABLE:
-        found.append(errors.too_many(path, len(distinct), _MOST_SELECTABLE))
-    return found
+    if len(distinct) > _MAX_SELECTABLE:
+        field_errors.append(errors.too_many(path, len(distinct), _MAX_SELECTABLE))
+    return field_errors
 
 
 # --- conversion -----------------------------------------------------------------------------------------------------
 
 
-def _conversion(conversion: Object, old: Object | None) -> list[FieldError]:
+def _validate_conversion(conversion: Object, old: Object | None) -> list[FieldError]:
     path = "spec.conversion"
     webhook = conversion.get("webhook")
-    found = _one_of(f"{path}.strategy", conversion.get("strategy", ""), ("None", "Webhook"))
+    field_errors = _validate_choice(f"{path}.strategy", conversion.get("strategy", ""), ("None", "Webhook"))
     versions = (webhook or {}).get("conversionReviewVersions") or []
     client = (webhook or {}).get("clientConfig")
     if conversion.get("strategy") != "Webhook":
         detail = "should not be set when strategy is not set to Webhook"
-        found += [errors.forbidden_field(f"{path}.webhookClientConfig", detail)] if client is not None else []
-        return found + ([errors.forbidden_field(f"{path}.conversionReviewVersions", detail)] if versions else [])
+        if client is not None:
+            field_errors.append(errors.forbidden_field(f"{path}.webhookClientConfig", detail))
+        if versions:
+            field_errors.append(errors.forbidden_field(f"{path}.conversionReviewVersions", detail))
+        return field_errors
     if client is None:
-        found.append(required(f"{path}.webhookClientConfig", "required when strategy is set to Webhook"))
+        field_errors.append(required(f"{path}.webhookClientConfig", "required when strategy is set to Webhook"))
     else:
-        found += validate_client(client, f"{path}.webhookClientConfig")
-    return found + _review_versions(versions, f"{path}.conversionReviewVersions", old)
+        field_errors += validate_client(client, f"{path}.webhookClientConfig")
+    return field_errors + _validate_review_versions(versions, f"{path}.conversionReviewVersions", old)
 
 
-def _review_versions(versions: list[str], path: str, old: Object | None) -> list[FieldError]:
+def _validate_review_versions(versions: list[str], path: str, old: Object | None) -> list[FieldError]:
     if not versions:
         return [required(path)]
-    found: list[FieldError] = []
-    for i, (version, again) in enumerate(zip(versions, repeated(versions), strict=True)):
-        problems = ["duplicate version"] if again else names.dns1035_label(version)
-        found += [invalid_value(f"{path}[{i}]", version, problem) for problem in problems]
+    field_errors: list[FieldError] = []
+    for i, (version, is_duplicate) in enumerate(zip(versions, repeated(versions), strict=True)):
+        problems = ["duplicate version"] if is_duplicate else names.dns1035_label(version)
+        field_errors += [invalid_value(f"{path}[{i}]", version, problem) for problem in problems]
     webhook = ((old or {}).get("spec", {}).get("conversion") or {}).get("webhook") or {}
-    stored = webhook.get("conversionReviewVersions") or _REVIEWS
-    if set(stored) & set(_REVIEWS) and not set(versions) & set(_REVIEWS):
-        found.append(invalid_value(path, versions, f"must include at least one of {', '.join(_REVIEWS)}"))
-    return found
+    stored = webhook.get("conversionReviewVersions") or _REVIEW_VERSIONS
+    if set(stored) & set(_REVIEW_VERSIONS) and not set(versions) & set(_REVIEW_VERSIONS):
+        detail = f"must include at least one of {', '.join(_REVIEW_VERSIONS)}"
+        field_errors.append(invalid_value(path, versions, detail))
+    return field_errors
 
 
 # --- changes, status, approval --------------------------------------------------------------------------------------
 
 
-def _immutable(spec: Object, old: Object) -> list[FieldError]:
+def _validate_immutable(spec: Object, old: Object) -> list[FieldError]:
     """Reject changes of an established CRD's scope and kind, which stored objects depend on."""
-    before = old["spec"]
-    found = []
+    old_spec = old["spec"]
+    field_errors = []
     new_names = spec.get("names") or {}
-    old_names = before.get("names") or {}
+    old_names = old_spec.get("names") or {}
     if meta.condition_is_true(old, "Established"):
-        found += unchanged(spec, before, "spec", "scope") + unchanged(new_names, old_names, "spec.names", "kind")
-    return found + unchanged(spec, before, "spec", "group") + unchanged(new_names, old_names, "spec.names", "plural")
+        field_errors += unchanged(spec, old_spec, "spec", "scope") + unchanged(
+            new_names, old_names, "spec.names", "kind"
+        )
+    return (
+        field_errors
+        + unchanged(spec, old_spec, "spec", "group")
+        + unchanged(new_names, old_names, "spec.names", "plural")
+    )
 
 
-def _stored_versions(stored: list[str], versions: list[Object]) -> list[FieldError]:
+def _validate_stored_versions(stored: list[str], versions: list[Object]) -> list[FieldError]:
     path = "status.storedVersions"
     if not stored:
         return [invalid_value(path, None, "must have at least one stored version")]
-    known = {v.get("name") for v in versions}
-    there = set(stored)
+    defined = {v.get("name") for v in versions}
+    stored_names = set(stored)
     storage = [v.get("name", "") for v in versions if v.get("storage")]
-    found = [invalid_value(path, stored, f"must have the storage version {v}") for v in storage if v not in there]
+    field_errors = [
+        invalid_value(path, stored, f"must have the storage version {v}") for v in storage if v not in stored_names
+    ]
     text = (
-        "missing from spec.versions; {0} was previously a storage version, and must remain in spec.versions until a storage "
-        "migration ensures no data remains persisted in {0} and removes {0} from status.storedVersions"
+        "missing from spec.versions; {0} was previously a storage version, and must remain in spec.versions "
+        "until a storage migration ensures no data remains persisted in {0} and removes {0} from "
+        "status.storedVersions"
     )
-    return found + [invalid_value(f"{path}[{i}]", v, text.format(v)) for i, v in enumerate(stored) if v not in known]
+    return field_errors + [
+        invalid_value(f"{path}[{i}]", v, text.format(v)) for i, v in enumerate(stored) if v not in defined
+    ]
 
 
 def is_protected(group: str) -> bool:
@@ -308,22 +335,22 @@ def is_protected(group: str) -> bool:
 
 def approval(annotations: dict[str, str]) -> tuple[str, str, str]:
     """Return the status, reason and message of a CRD's API approval condition."""
-    given = annotations.get(APPROVED, "")
+    annotation = annotations.get(APPROVED, "")
     needs = f"protected groups must have approval annotation {errors.quote(APPROVED)}"
-    if not given:
+    if not annotation:
         return "False", "MissingAnnotation", f"{needs}, {_SEE}"
-    if given.startswith("unapproved"):
-        return "False", "UnapprovedAnnotation", f"not approved: {errors.quote(given)}"
+    if annotation.startswith("unapproved"):
+        return "False", "UnapprovedAnnotation", f"not approved: {errors.quote(annotation)}"
     try:
-        url = urlsplit(given)
+        url = urlsplit(annotation)
     except ValueError:
         url = urlsplit("")
     if url.scheme and url.netloc:
-        return "True", "ApprovedAnnotation", f"approved in {given}"
+        return "True", "ApprovedAnnotation", f"approved in {annotation}"
     return "False", "InvalidAnnotation", f'{needs} with either a URL or a reason starting with "unapproved", {_SEE}'
 
 
-def _approval(new: Object, old: Object | None) -> list[FieldError]:
+def _validate_approval(new: Object, old: Object | None) -> list[FieldError]:
     if not is_protected(new["spec"].get("group", "")):
         return []
     annotations = meta.annotations(new)

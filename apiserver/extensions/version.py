@@ -50,7 +50,7 @@ class Version:
         """Return a pruned copy of a client's object and the paths of unknown fields. Only the metadata is type-checked
         here.
         """
-        self._check(value)
+        self._check_type_meta(value)
         obj: Object = orjson.loads(orjson.dumps(value))
         try:
             metadata, unknown = read_metadata(obj.pop("metadata", None))
@@ -72,14 +72,14 @@ class Version:
         self.structural.prune(obj, stored=True)
         return {**obj, "metadata": metadata}
 
-    def _check(self, value: Object) -> None:
-        given = value.get("apiVersion") or ""
+    def _check_type_meta(self, value: Object) -> None:
+        sent_version = value.get("apiVersion") or ""
         kind = value.get("kind")
         if not isinstance(kind, str) or not kind:
             raise self._decode_error(f"Object 'Kind' is missing in '{orjson.dumps(value).decode()}'")
-        if given != self.api_version:
-            what = f"the API version in the data ({given})"
-            raise errors.bad_request(f"{what} does not match the expected API version ({self.api_version})")
+        if sent_version != self.api_version:
+            subject = f"the API version in the data ({sent_version})"
+            raise errors.bad_request(f"{subject} does not match the expected API version ({self.api_version})")
 
     def _decode_error(self, detail: str) -> UndecodableKindError:
         return UndecodableKindError(self.kind, self.name, self.kind, detail)
@@ -100,5 +100,5 @@ def deprecation(group: str, kind: str, version: Object, versions: list[Object]) 
         return str(version["deprecationWarning"])
     text = f"{group}/{version['name']} {kind} is deprecated"
     names = [v["name"] for v in versions if v.get("served") and not v.get("deprecated")]
-    better = min((n for n in names if rank(n) < rank(version["name"])), key=rank, default="")
-    return f"{text}; use {group}/{better} {kind}" if better else text
+    successor = min((n for n in names if rank(n) < rank(version["name"])), key=rank, default="")
+    return f"{text}; use {group}/{successor} {kind}" if successor else text

@@ -52,6 +52,8 @@ class RawCodec(Codec):
 
 
 class _Target(ResourceCache):
+    """The cache of converted objects. It refuses watches until it is loaded, and reports each new one."""
+
     loaded = False
     on_watch: Callable[[], None]
 
@@ -66,29 +68,31 @@ class _Target(ResourceCache):
 class _ConvertedBackfill(Backfill):
     """Extends a converted cache's history by converting that of ``source``, which ``stored`` extends from the store.
 
-    ``turn`` is held by whoever changes the converted cache.
+    ``lock`` must be held to change the converted cache.
     """
 
     def __init__(
         self,
         stored: Backfill,
         source: ResourceCache,
-        turn: asyncio.Lock,
+        lock: asyncio.Lock,
         convert: Callable[[list[Object]], Awaitable[list[Object]]],
     ) -> None:
         self._stored = stored
         self._source = source
-        self._turn = turn
+        self._lock = lock
         self._convert = convert
 
     async def extend(self, cache: ResourceCache, since: int) -> None:
         await self._stored.extend(self._source, since)
-        async with self._turn:
+        async with self._lock:
             start = cache.history.start
             if not self._source.history.start <= since < start:
                 return
             changes = [change for change in self._source.history.after(since) if change.revision <= start]
-            entries = {entry: None for c in changes for entry in (c.entry, c.previous) if entry is not None}
+            entries: dict[Entry, None] = {}  # an ordered set
+            for change in changes:
+                entries |= dict.fromkeys(entry for entry in (change.entry, change.previous) if entry is not None)
             objects = await self._convert([self._source.codec.decode_body(entry.body) for entry in entries])
             if cache.history.start != start:  # it has expired meanwhile
                 return
@@ -117,18 +121,18 @@ class ConvertedCacher(Cacher):
         self._draining = False
         self._stale = False
         self._following = False
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
         self._task: asyncio.Task[None] | None = None
         self._converted_until = 0
-        self.backfill = _ConvertedBackfill(cacher.backfill, source, self._turn, self._in_version)
+        self.backfill = _ConvertedBackfill(cacher.backfill, source, self._lock, self._to_target_version)
 
     def cache(self, resource: Resource) -> ResourceCache:
         return self.target
 
     @property
     def revision(self) -> int:
-        behind = self._stale or self._changes
-        return self._converted_until if behind else self._cacher.revision
+        is_behind = self._stale or self._changes
+        return self._converted_until if is_behind else self._cacher.revision
 
     @revision.setter
     def revision(self, value: int) -> None:
@@ -158,8 +162,8 @@ class ConvertedCacher(Cacher):
         self.target.close_watchers()
 
     def _changed(self, change: Change | None) -> None:
-        unread = not self.target.watchers and not self._turn.locked()
-        if change is None or (unread and len(self._changes) >= _MAX_UNREAD):
+        has_no_readers = not self.target.watchers and not self._lock.locked()
+        if change is None or (has_no_readers and len(self._changes) >= _MAX_UNREAD):
             self._stale = True
             self._resets += 1
             self._changes.clear()
@@ -194,17 +198,17 @@ class ConvertedCacher(Cacher):
             self._following = True
             self._stale = True
             self._source.listeners.append(self._changed)
-        async with self._turn:
+        async with self._lock:
             while self._stale or (self._changes and self._converted_until < goal):
-                await (self._load() if self._stale else self._follow())
+                await (self._load() if self._stale else self._apply_pending())
 
     async def _load(self) -> None:
-        """Convert all objects. The target stays stale if this fails or is cancelled, or the source is reset meanwhile."""
+        """Convert all objects. The target stays stale if this fails or is cancelled, or if the source is reset."""
         entries = self._source.entries()
         revision = self._cacher.revision
         resets = self._resets
         self._changes.clear()  # the entries include them
-        objects = await self._in_version([self._source.codec.decode_body(entry.body) for entry in entries])
+        objects = await self._to_target_version([self._source.codec.decode_body(entry.body) for entry in entries])
         if self._resets == resets:
             encode = self.target.codec.encode
             items = [(e.key, encode(obj), e.revision) for e, obj in zip(entries, objects, strict=True)]
@@ -213,11 +217,12 @@ class ConvertedCacher(Cacher):
             self._stale = False
             self._converted_until = revision
 
-    async def _follow(self) -> None:
+    async def _apply_pending(self) -> None:
+        """Convert the pending changes and apply them to the target, in order."""
         changes = list(self._changes)
         revision = self._cacher.revision
         entries = [change.entry for change in changes if change.entry is not None]
-        objects = iter(await self._in_version([self._source.codec.decode_body(entry.body) for entry in entries]))
+        objects = iter(await self._to_target_version([self._source.codec.decode_body(entry.body) for entry in entries]))
         if self._stale:
             return
         for change in changes:
@@ -228,7 +233,7 @@ class ConvertedCacher(Cacher):
                 self.target.put(change.key, self.target.codec.encode(next(objects)), change.revision)
         self._converted_until = revision
 
-    async def _in_version(self, objects: list[Object]) -> list[Object]:
+    async def _to_target_version(self, objects: list[Object]) -> list[Object]:
         return [self._read(obj) for obj in await self._convert(objects, self._api_version)]
 
 
@@ -248,8 +253,8 @@ class ConvertingStore(Store):
         self._read = read
 
     async def get(self, key: str) -> KeyValue | None:
-        found = await self._store.get(key)
-        return None if found is None else (await self._to_served([found]))[0]
+        item = await self._store.get(key)
+        return None if item is None else (await self._to_served([item]))[0]
 
     async def range(self, prefix: str, *, start: str = "", revision: int = 0, limit: int = 0) -> Page:
         page = await self._store.range(prefix, start=start, revision=revision, limit=limit)
@@ -299,4 +304,7 @@ class ConvertingStore(Store):
 
     async def _to_served(self, items: list[KeyValue]) -> list[KeyValue]:
         objects = await self._convert([orjson.loads(item.value) for item in items], self._codec.api_version)
-        return [i._replace(value=self._codec.encode(self._read(o))) for i, o in zip(items, objects, strict=True)]
+        return [
+            stored_item._replace(value=self._codec.encode(self._read(obj)))
+            for stored_item, obj in zip(items, objects, strict=True)
+        ]

@@ -8,11 +8,15 @@ from minik8s.apiserver.registry.objectmeta import validate_annotations, validate
 
 GROUP = "apiextensions.k8s.io"
 _SUPPORTED_VERSIONS = ("v1", "v1beta1")
-_SAME = (("name", "name"), ("namespace", "namespace"), ("uid", "UID"))
+_IDENTITY_FIELDS = (("name", "name"), ("namespace", "namespace"), ("uid", "UID"))
 
 
 class ConversionFailed(Exception):
     """Raised when a conversion webhook fails or returns invalid objects."""
+
+
+class _InvalidObjects(ConversionFailed):
+    """The webhook reported success, but returned the wrong number of objects or an invalid one."""
 
 
 def build_review(versions: list[str], uid: str, wanted: str, objects: list[Object]) -> Object:
@@ -24,25 +28,26 @@ def build_review(versions: list[str], uid: str, wanted: str, objects: list[Objec
     return {"kind": "ConversionReview", "apiVersion": f"{GROUP}/{version}", "request": request}
 
 
-def parse_response(answer: Any, asked: Object) -> list[Object]:
+def parse_response(answer: Any, review: Object) -> list[Object]:
     """Return the converted objects of a response in order, with their original metadata except for labels and
     annotations.
     """
-    request = asked["request"]
-    objects = _objects(answer, asked["apiVersion"], request["uid"])
+    request = review["request"]
+    objects = _converted_objects(answer, review["apiVersion"], request["uid"])
     if len(objects) != len(request["objects"]):
-        raise ConversionFailed(f"returned {len(objects)} objects, expected {len(request['objects'])}")
+        raise _InvalidObjects(f"returned {len(objects)} objects, expected {len(request['objects'])}")
     pairs = zip(request["objects"], objects, strict=True)
-    return [_checked(before, after, request["desiredAPIVersion"], i) for i, (before, after) in enumerate(pairs)]
+    return [_check_converted(before, after, request["desiredAPIVersion"], i) for i, (before, after) in enumerate(pairs)]
 
 
-def _objects(answer: Any, api_version: str, uid: str) -> list[Any]:
+def _converted_objects(answer: Any, api_version: str, uid: str) -> list[Any]:
     answer = answer if isinstance(answer, dict) else {}
     response = answer.get("response")
-    given = (answer.get("apiVersion"), answer.get("kind"))
-    if api_version == f"{GROUP}/v1" and given != (api_version, "ConversionReview"):
+    version = answer.get("apiVersion")
+    kind = answer.get("kind")
+    if api_version == f"{GROUP}/v1" and (version, kind) != (api_version, "ConversionReview"):
         raise ConversionFailed(
-            f"expected webhook response of {api_version}, Kind=ConversionReview, got {given[0]}, Kind={given[1]}"
+            f"expected webhook response of {api_version}, Kind=ConversionReview, got {version}, Kind={kind}"
         )
     if not isinstance(response, dict):
         raise ConversionFailed("no response provided")
@@ -57,30 +62,31 @@ def _objects(answer: Any, api_version: str, uid: str) -> list[Any]:
     return objects if isinstance(objects, list) else []
 
 
-def _checked(before: Object, after: Any, wanted: str, index: int) -> Object:
-    where = f"returned invalid converted object at index {index}: "
-    if not isinstance(after, dict) or after.get("apiVersion") != wanted:
-        given = after.get("apiVersion") if isinstance(after, dict) else None
-        raise ConversionFailed(f"{where}invalid groupVersion (expected {wanted}, received {given})")
-    if after.get("kind") != before["kind"]:
-        raise ConversionFailed(f"{where}invalid kind (expected {before['kind']}, received {after.get('kind')})")
-    metadata = after.get("metadata")
-    old = before["metadata"]
+def _check_converted(original: Object, converted: Any, api_version: str, index: int) -> Object:
+    """Validate a converted object and return it with the original's metadata, except labels and annotations."""
+    prefix = f"returned invalid converted object at index {index}: "
+    if not isinstance(converted, dict) or converted.get("apiVersion") != api_version:
+        received = converted.get("apiVersion") if isinstance(converted, dict) else None
+        raise _InvalidObjects(f"{prefix}invalid groupVersion (expected {api_version}, received {received})")
+    if converted.get("kind") != original["kind"]:
+        raise _InvalidObjects(f"{prefix}invalid kind (expected {original['kind']}, received {converted.get('kind')})")
+    metadata = converted.get("metadata")
+    old = original["metadata"]
     if not isinstance(metadata, dict):
-        raise ConversionFailed(f"{where}missing metadata in converted object")
-    for field, called in _SAME:
+        raise _InvalidObjects(f"{prefix}missing metadata in converted object")
+    for field, label in _IDENTITY_FIELDS:
         if metadata.get(field, "") != old.get(field, ""):
-            raise ConversionFailed(
-                f"{where}must have the same {called}: {old.get(field, '')} != {metadata.get(field, '')}"
+            raise _InvalidObjects(
+                f"{prefix}must have the same {label}: {old.get(field, '')} != {metadata.get(field, '')}"
             )
-    kept = {k: v for k, v in old.items() if k not in ("labels", "annotations")}
+    restored = {k: v for k, v in old.items() if k not in ("labels", "annotations")}
     for field, validator in (("labels", validate_labels), ("annotations", validate_annotations)):
-        texts = metadata.get(field)
-        if not texts:
+        values = metadata.get(field)
+        if not values:
             continue
-        if not isinstance(texts, dict) or not all(isinstance(text, str) for text in texts.values()):
-            raise ConversionFailed(f"{where}invalid metadata.{field} in converted object")
-        if texts != old.get(field) and (found := validator(texts, f"metadata.{field}")):
-            raise ConversionFailed(where + aggregate(map(str, found)))
-        kept[field] = texts
-    return {**after, "metadata": kept}
+        if not isinstance(values, dict) or not all(isinstance(text, str) for text in values.values()):
+            raise _InvalidObjects(f"{prefix}invalid metadata.{field} in converted object")
+        if values != old.get(field) and (field_errors := validator(values, f"metadata.{field}")):
+            raise _InvalidObjects(prefix + aggregate(map(str, field_errors)))
+        restored[field] = values
+    return {**converted, "metadata": restored}

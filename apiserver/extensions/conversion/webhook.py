@@ -5,10 +5,15 @@ from typing import Any
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apimachinery.meta import Object
-from minik8s.apiserver.extensions.conversion.review import ConversionFailed, build_review, parse_response
+from minik8s.apiserver.extensions.conversion.review import (
+    ConversionFailed,
+    _InvalidObjects,
+    build_review,
+    parse_response,
+)
 from minik8s.apiserver.webhooks.client import CallFailed, WebhookClient
 
-_SECONDS = 30
+_TIMEOUT_SECONDS = 30
 #: Objects per call, limited so that the response stays within the size limit.
 _BATCH = 100
 
@@ -22,19 +27,20 @@ class WebhookConverter:
 
     async def convert(self, objects: list[Object], wanted: str) -> list[Object]:
         """Return the objects converted to the API version ``wanted``. Raise 500, as upstream, if the webhook fails."""
-        other = [obj for obj in objects if obj["apiVersion"] != wanted]
-        found: list[Object] = []
-        for first in range(0, len(other), _BATCH):
-            found += await self._call_webhook(other[first : first + _BATCH], wanted)
-        converted = iter(found)
+        unconverted = [obj for obj in objects if obj["apiVersion"] != wanted]
+        results: list[Object] = []
+        for first in range(0, len(unconverted), _BATCH):
+            results += await self._call_webhook(unconverted[first : first + _BATCH], wanted)
+        converted = iter(results)
         return [obj if obj["apiVersion"] == wanted else next(converted) for obj in objects]
 
     async def _call_webhook(self, objects: list[Object], wanted: str) -> list[Object]:
-        what = f"conversion webhook for {objects[0]['apiVersion']}, Kind={objects[0]['kind']}"
+        webhook = f"conversion webhook for {objects[0]['apiVersion']}, Kind={objects[0]['kind']}"
         try:
-            asked = build_review(self._config.get("conversionReviewVersions") or [], meta.new_uid(), wanted, objects)
-            answer: Any = await self._client.ask(self._config["clientConfig"], asked, _SECONDS)
-            return parse_response(answer, asked)
+            review = build_review(self._config.get("conversionReviewVersions") or [], meta.new_uid(), wanted, objects)
+            answer: Any = await self._client.ask(self._config["clientConfig"], review, _TIMEOUT_SECONDS)
+            return parse_response(answer, review)
+        except _InvalidObjects as error:
+            raise StatusError(500, "", f"{webhook} {error}") from None
         except (CallFailed, ConversionFailed) as error:
-            text = str(error)
-            raise StatusError(500, "", f"{what} {text if text.startswith('returned') else f'failed: {text}'}") from None
+            raise StatusError(500, "", f"{webhook} failed: {error}") from None

@@ -22,22 +22,22 @@ def validate_rules(schema: Object, path: str) -> list[FieldError]:
     if not has_rules(schema):
         return []
     costs = Costs()
-    place = RuleNode(schema, schema, Types(), resource=True)
-    found = [*_validate_node(place, schema, Path().field(path), "", 1, costs), *costs.together(path)]
-    return found or limit_errors(_invalid_defaults(place, schema, Path().field(path), Budget()))
+    node = RuleNode(schema, schema, Types(), resource=True)
+    errors = [*_validate_node(node, schema, Path().field(path), "", 1, costs), *costs.total_errors(path)]
+    return errors or limit_errors(_invalid_defaults(node, schema, Path().field(path), Budget()))
 
 
-def _invalid_defaults(place: RuleNode, schema: Object, path: Path, budget: Budget) -> Iterator[FieldError]:
+def _invalid_defaults(node: RuleNode, schema: Object, path: Path, budget: Budget) -> Iterator[FieldError]:
     """Yield errors for default values that violate their own field's rules. All defaults share one cost budget."""
-    yield from evaluate_rules(place, schema.get("default"), path.field("default"), budget)
-    for name, below in place.fields.items():
-        yield from _invalid_defaults(below, schema["properties"][name], path.field("properties").key(name), budget)
-    if place.items is not None:
-        yield from _invalid_defaults(place.items, schema["items"], path.field("items"), budget)
+    yield from evaluate_rules(node, schema.get("default"), path.field("default"), budget)
+    for name, child in node.fields.items():
+        yield from _invalid_defaults(child, schema["properties"][name], path.field("properties").key(name), budget)
+    if node.items is not None:
+        yield from _invalid_defaults(node.items, schema["items"], path.field("items"), budget)
 
 
 def _validate_node(
-    place: RuleNode, schema: Object, path: Path, uncorrelated: str, count: int | None, costs: Costs
+    node: RuleNode, schema: Object, path: Path, uncorrelated: str, count: int | None, costs: Costs
 ) -> Iterator[FieldError]:
     """Yield the compile and cost errors in the CEL rules of a schema node and its children.
 
@@ -45,31 +45,35 @@ def _validate_node(
       out ``oldSelf``; empty if there is none.
     - ``count``: how many times the node can occur in one object, or None if unbounded.
     """
-    inside = elements(schema, count)
-    for name, below in place.fields.items():
-        where = path.field("properties").key(name)
-        yield from _validate_node(below, schema["properties"][name], where, uncorrelated, inside, costs)
-    if place.extra is not None:
-        where = path.field("additionalProperties")
-        yield from _validate_node(place.extra, schema["additionalProperties"], where, uncorrelated, inside, costs)
-    if place.items is not None:
-        there = uncorrelated or ("" if schema.get("x-kubernetes-list-type") == "map" else str(path))
-        yield from _validate_node(place.items, schema["items"], path.field("items"), there, inside, costs)
-    compiled = zip(place.rules, place.ruled, costs.of(place, count, path), strict=True)
+    child_count = elements(schema, count)
+    for name, child in node.fields.items():
+        field_path = path.field("properties").key(name)
+        yield from _validate_node(child, schema["properties"][name], field_path, uncorrelated, child_count, costs)
+    if node.extra is not None:
+        field_path = path.field("additionalProperties")
+        yield from _validate_node(
+            node.extra, schema["additionalProperties"], field_path, uncorrelated, child_count, costs
+        )
+    if node.items is not None:
+        items_uncorrelated = uncorrelated or ("" if schema.get("x-kubernetes-list-type") == "map" else str(path))
+        yield from _validate_node(
+            node.items, schema["items"], path.field("items"), items_uncorrelated, child_count, costs
+        )
+    compiled = zip(node.rules, node.ruled, costs.rule_errors(node, count, path), strict=True)
     for index, (rule, source, cost_errors) in enumerate(compiled):
-        where = path.field(RULES).item(index)
+        field_path = path.field(RULES).item(index)
         yield from cost_errors
         if rule.error:
-            yield invalid_value(str(where.field("rule")), _shown(source), rule.error)
+            yield invalid_value(str(field_path.field("rule")), _bad_value(source), rule.error)
         if rule.message_error:
-            yield invalid_value(str(where.field("messageExpression")), _shown(source), rule.message_error)
+            yield invalid_value(str(field_path.field("messageExpression")), _bad_value(source), rule.message_error)
         if rule.uses_old and uncorrelated:
             detail = f"oldSelf cannot be used on the uncorrelatable portion of the schema within {uncorrelated}"
-            yield invalid_value(str(where.field("rule")), source["rule"], detail)
+            yield invalid_value(str(field_path.field("rule")), source["rule"], detail)
         elif not rule.uses_old and source.get("optionalOldSelf") is not None:
             detail = "may not be set if oldSelf is not used in rule"
-            yield invalid_value(str(where.field("optionalOldSelf")), source["optionalOldSelf"], detail)
+            yield invalid_value(str(field_path.field("optionalOldSelf")), source["optionalOldSelf"], detail)
 
 
-def _shown(rule: Object) -> Literal:
+def _bad_value(rule: Object) -> Literal:
     return struct(rule, rule="", message="", messageExpression="", reason=None, fieldPath="", optionalOldSelf=None)

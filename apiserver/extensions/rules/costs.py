@@ -12,9 +12,9 @@ from minik8s.apimachinery.schema.path import Path
 from minik8s.apiserver.extensions.rules.rule import declared
 from minik8s.apiserver.extensions.rules.validator import RULES, RuleNode
 
-_EACH: Final = 10_000_000
-_ALL: Final = 100_000_000
-_NAMED: Final = 4
+_RULE_LIMIT: Final = 10_000_000
+_SCHEMA_LIMIT: Final = 100_000_000
+_MAX_NAMED_RULES: Final = 4
 """How many of the most expensive rules are named when the total cost is too high. A rule that costs less than 1% of the
 limit is never named.
 """
@@ -39,9 +39,9 @@ class Costs:
 
     def __init__(self) -> None:
         self._total = 0
-        self._dear: list[tuple[int, str]] = []
+        self._expensive: list[tuple[int, str]] = []
 
-    def of(self, place: RuleNode, count: int | None, path: Path) -> Iterator[list[FieldError]]:
+    def rule_errors(self, place: RuleNode, count: int | None, path: Path) -> Iterator[list[FieldError]]:
         """Yield the cost errors of each rule at ``path``, given that it is evaluated for up to ``count`` values."""
         size = shape(place.schema) if place.ruled else None
         if count is None and size is not None:
@@ -51,41 +51,44 @@ class Costs:
                 yield []
                 continue
             variables = declared(source, place.type)
-            where = path.field(RULES).item(index)
+            field_path = path.field(RULES).item(index)
             cost = estimate_cost(source["rule"], variables, place.pool, size)
-            found = self._check_cost("rule", times(cost, count or 0), where)
+            errors = self._check_cost("rule", times(cost, count or 0), field_path)
             if (message := source.get("messageExpression")) and not rule.message_error:
-                found += self._check_cost(
-                    "messageExpression", estimate_cost(message, variables, place.pool, size), where
-                )
-            yield found
+                message_cost = estimate_cost(message, variables, place.pool, size)
+                errors += self._check_cost("messageExpression", message_cost, field_path)
+            yield errors
 
     def _check_cost(self, field: str, cost: int, path: Path) -> list[FieldError]:
-        where = str(path.field(field))
+        """Add an expression's cost to the total, and return an error if it alone exceeds the limit."""
+        field_path = str(path.field(field))
         self._total = min(self._total + cost, MOST)
-        if cost >= _ALL // 100:
-            self._dear.append((cost, where))
-        return (
-            [forbidden_field(where, _cost_error_message(f"estimated {field} cost", cost, _EACH))]
-            if cost > _EACH
-            else []
-        )
+        if cost >= _SCHEMA_LIMIT // 100:
+            self._expensive.append((cost, field_path))
+        if cost <= _RULE_LIMIT:
+            return []
+        return [forbidden_field(field_path, _cost_error_message(f"estimated {field} cost", cost, _RULE_LIMIT))]
 
-    def together(self, path: str) -> Iterator[FieldError]:
+    def total_errors(self, path: str) -> Iterator[FieldError]:
         """Yield errors if the total cost of the schema at ``path`` exceeds the limit."""
-        if self._total <= _ALL:
+        if self._total <= _SCHEMA_LIMIT:
             return
-        for _, where in sorted(self._dear, key=lambda dear: -dear[0])[:_NAMED]:
+        for _, field_path in sorted(self._expensive, key=lambda entry: -entry[0])[:_MAX_NAMED_RULES]:
             detail = "contributed to estimated rule cost total exceeding cost limit for entire OpenAPIv3 schema"
-            yield forbidden_field(where, detail)
-        what = "x-kubernetes-validations estimated rule cost total for entire OpenAPIv3 schema"
-        yield forbidden_field(path, _cost_error_message(what, self._total, _ALL))
+            yield forbidden_field(field_path, detail)
+        subject = "x-kubernetes-validations estimated rule cost total for entire OpenAPIv3 schema"
+        yield forbidden_field(path, _cost_error_message(subject, self._total, _SCHEMA_LIMIT))
 
 
-def _cost_error_message(what: str, cost: int, limit: int) -> str:
+def _cost_error_message(subject: str, cost: int, limit: int) -> str:
     factor = cost / limit
-    shown = "more than 100x" if factor > 100 else f"{factor:.6f}x" if factor < 1.5 else f"{factor:.1f}x"
+    if factor > 100:
+        excess = "more than 100x"
+    elif factor < 1.5:  # more digits, so that it does not round to 1.0x
+        excess = f"{factor:.6f}x"
+    else:
+        excess = f"{factor:.1f}x"
     return (
-        f"{what} exceeds budget by factor of {shown} (try simplifying the rule, or adding maxItems, maxProperties, and maxLength "
-        "where arrays, maps, and strings are declared)"
+        f"{subject} exceeds budget by factor of {excess} (try simplifying the rule, or adding maxItems, "
+        "maxProperties, and maxLength where arrays, maps, and strings are declared)"
     )

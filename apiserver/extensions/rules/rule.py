@@ -5,6 +5,7 @@ from typing import Any, Final
 from minik8s.apimachinery.cel.environment import Pool
 from minik8s.apimachinery.cel.errors import Budget, CompileError, EvaluationError, OutOfBudget
 from minik8s.apimachinery.cel.program import Program
+from minik8s.apimachinery.cel.values import NO_SUCH_OVERLOAD
 from minik8s.apimachinery.errors import OMITTED, FieldError, duplicate, forbidden_field, invalid_value, required
 from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.extensions.schema.fieldpath import find_field
@@ -14,7 +15,7 @@ _MAX_MESSAGE: Final = 5 * 1024
 
 
 class Rule:
-    """One compiled CEL rule. ``kind`` is the CEL type of ``self``; ``error`` and ``message_error`` hold compile errors."""
+    """One compiled CEL rule. ``kind`` is the type of ``self``; ``error`` and ``message_error`` are compile errors."""
 
     def __init__(self, schema: Object, rule: Object, kind: str, pool: Pool) -> None:
         self._source = rule
@@ -67,12 +68,12 @@ class Rule:
         except OutOfBudget:
             raise
         except EvaluationError as error:
-            if str(error).startswith("no such overload"):
+            if str(error).startswith(NO_SUCH_OVERLOAD):
                 why = "call arguments did not match a supported operator, function or macro signature for rule"
                 return invalid_value(path, kind, f"'{error}': {why}: {self._name}"), False
             return invalid_value(path, kind, f"{error} evaluating rule: {self._name}"), False
-        shown = OMITTED if kind in ("object", "array") else literal(value)
-        return self._refusal(path, shown, self._violation_message(values, budget)), True
+        bad_value = OMITTED if kind in ("object", "array") else literal(value)
+        return self._violation(path, bad_value, self._violation_message(values, budget)), True
 
     def _violation_message(self, values: Object, budget: Budget) -> str:
         """Return the violation message: from ``messageExpression``, else ``message``, else the rule's text."""
@@ -87,14 +88,18 @@ class Rule:
                 return text
         return self._name if self._source.get("message") else f"failed rule: {self._name}"
 
-    def _refusal(self, path: str, shown: Any, detail: str) -> FieldError:
-        where = _joined(path, self._path)
+    def _violation(self, path: str, bad_value: Any, detail: str) -> FieldError:
+        field_path = _join_path(path, self._path)
         reason = self._source.get("reason")
         if reason == "FieldValueForbidden":
-            return forbidden_field(where, detail)
+            return forbidden_field(field_path, detail)
         if reason == "FieldValueRequired":
-            return required(where, detail)
-        return duplicate(where, shown) if reason == "FieldValueDuplicate" else invalid_value(where, shown, detail)
+            return required(field_path, detail)
+        return (
+            duplicate(field_path, bad_value)
+            if reason == "FieldValueDuplicate"
+            else invalid_value(field_path, bad_value, detail)
+        )
 
 
 def declared(rule: Object, kind: str) -> dict[str, str]:
@@ -109,10 +114,10 @@ def _path(schema: Object, path: str) -> str:
         return ""
 
 
-def _joined(path: str, below: str) -> str:
-    if not below:
+def _join_path(path: str, suffix: str) -> str:
+    if not suffix:
         return path
-    return below if path == ROOT else f"{path}.{below}"
+    return suffix if path == ROOT else f"{path}.{suffix}"
 
 
 #: Upstream's field path for the whole object.

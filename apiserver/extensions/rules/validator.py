@@ -37,12 +37,12 @@ class RuleNode:
         self._view = view(self.schema) if self.ruled else None
         properties = schema.get("properties") or {}
         self.fields = {
-            name: _rule_node(properties[name], below, types)
-            for name, below in (ruled.get("properties") or {}).items()
-            if name in properties and has_rules(below)
+            name: _rule_node(properties[name], child, types)
+            for name, child in (ruled.get("properties") or {}).items()
+            if name in properties and has_rules(child)
         }
-        self.items = _inner(schema.get("items"), ruled.get("items"), types)
-        self.extra = _inner(schema.get("additionalProperties"), ruled.get("additionalProperties"), types)
+        self.items = _child_node(schema.get("items"), ruled.get("items"), types)
+        self.extra = _child_node(schema.get("additionalProperties"), ruled.get("additionalProperties"), types)
         self.also = [RuleNode(schema, part, types, resource) for part in ruled.get("allOf") or () if has_rules(part)]
 
     @property
@@ -61,29 +61,29 @@ class RuleNode:
         The first is for ordinary rules, and lacks ``oldSelf`` if there is no old value. The second is for rules with
         ``optionalOldSelf``, where ``oldSelf`` is a CEL optional.
         """
-        seen = self._view or (lambda value: value)
-        before = seen(old) if old is not None else None
-        found = {"self": seen(value)}
-        maybe = {**found, "oldSelf": NONE if old is None else Optional(before)}
-        return (found if old is None else {**found, "oldSelf": before}), maybe
+        to_cel = self._view or (lambda value: value)
+        old_self = to_cel(old) if old is not None else None
+        variables = {"self": to_cel(value)}
+        with_optional = {**variables, "oldSelf": NONE if old is None else Optional(old_self)}
+        return (variables if old is None else {**variables, "oldSelf": old_self}), with_optional
 
 
 def _rule_node(schema: Object, ruled: Object, types: Types) -> RuleNode:
     return RuleNode(schema, ruled, types, schema.get("x-kubernetes-embedded-resource") is True)
 
 
-def _inner(schema: Any, ruled: Any, types: Types) -> RuleNode | None:
-    both = isinstance(schema, dict) and isinstance(ruled, dict)
-    return _rule_node(schema, ruled, types) if both and has_rules(ruled) else None
+def _child_node(schema: Any, ruled: Any, types: Types) -> RuleNode | None:
+    are_schemas = isinstance(schema, dict) and isinstance(ruled, dict)
+    return _rule_node(schema, ruled, types) if are_schemas and has_rules(ruled) else None
 
 
 def has_rules(schema: Object) -> bool:
     if schema.get(RULES):
         return True
-    below: Iterable[Any] = (*(schema.get("properties") or {}).values(), *(schema.get("allOf") or ()))
+    children: Iterable[Any] = (*(schema.get("properties") or {}).values(), *(schema.get("allOf") or ()))
     return any(
         isinstance(part, dict) and has_rules(part)
-        for part in (*below, schema.get("items"), schema.get("additionalProperties"))
+        for part in (*children, schema.get("items"), schema.get("additionalProperties"))
     )
 
 
@@ -104,13 +104,13 @@ def evaluate_rules(
     place: RuleNode, value: Any, path: Path, budget: Budget, before: CorrelatedObject | None = None
 ) -> list[FieldError]:
     """Return a value's violations of the rules at a schema node and below it."""
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     try:
         for error in _validate(place, value, _OldValue(before), path, budget):
-            found.append(error)  # errors found before the budget ran out are kept
-    except _Exhausted as end:
-        found.append(end.error)
-    return found
+            errors.append(error)  # errors found before the budget ran out are kept
+    except _Exhausted as exhausted:
+        errors.append(exhausted.error)
+    return errors
 
 
 def rules(schema: Object) -> Rules | None:
@@ -130,59 +130,62 @@ class _OldValue:
     matched is unchanged.
     """
 
-    __slots__ = ("_around", "_before")
+    __slots__ = ("_correlated", "_enclosing")
 
-    def __init__(self, before: CorrelatedObject | None, around: CorrelatedObject | None = None) -> None:
-        self._before = before
-        self._around = around
+    def __init__(self, correlated: CorrelatedObject | None, enclosing: CorrelatedObject | None = None) -> None:
+        self._correlated = correlated
+        self._enclosing = enclosing
 
     @property
     def old(self) -> Any:
-        return None if self._before is None else self._before.old
+        return None if self._correlated is None else self._correlated.old
 
     @property
     def same(self) -> bool:
-        known = self._before or self._around
-        return known is not None and known.same(known.new)
+        nearest = self._correlated or self._enclosing
+        return nearest is not None and nearest.same(nearest.new)
 
     def field(self, name: str, value: Any) -> "_OldValue":
-        return self if self._before is None else _OldValue(self._before.field(name, value), self._before)
+        return self if self._correlated is None else _OldValue(self._correlated.field(name, value), self._correlated)
 
     def item(self, index: int, value: Any) -> "_OldValue":
-        return self if self._before is None else _OldValue(self._before.item(index, value), self._before)
+        return self if self._correlated is None else _OldValue(self._correlated.item(index, value), self._correlated)
 
 
-def _validate(place: RuleNode, value: Any, was: _OldValue, path: Path, budget: Budget) -> Iterator[FieldError]:
+def _validate(node: RuleNode, value: Any, old_value: _OldValue, path: Path, budget: Budget) -> Iterator[FieldError]:
     if value is None:
         return
-    if place.ruled and is_of(value, place.kind):
-        yield from _evaluate_node_rules(place, value, was, str(path) or ROOT, budget)
-    for part in place.also:
-        yield from _validate(part, value, was, path, budget)
-    if isinstance(value, list) and place.items is not None:
+    if node.ruled and is_of(value, node.kind):
+        yield from _evaluate_node_rules(node, value, old_value, str(path) or ROOT, budget)
+    for part in node.also:
+        yield from _validate(part, value, old_value, path, budget)
+    if isinstance(value, list) and node.items is not None:
         for index, item in enumerate(value):
-            yield from _validate(place.items, item, was.item(index, item), path.item(index), budget)
+            yield from _validate(node.items, item, old_value.item(index, item), path.item(index), budget)
     elif isinstance(value, dict):
-        for name, below in place.fields.items():
+        for name, child in node.fields.items():
             if name in value:
-                yield from _validate(below, value[name], was.field(name, value[name]), path.field(name), budget)
-        if place.extra is not None:
+                yield from _validate(child, value[name], old_value.field(name, value[name]), path.field(name), budget)
+        if node.extra is not None:
             for name, item in value.items():
-                yield from _validate(place.extra, item, was.field(name, item), path.key(name), budget)
+                yield from _validate(node.extra, item, old_value.field(name, item), path.key(name), budget)
 
 
 def _evaluate_node_rules(
-    place: RuleNode, value: Any, was: _OldValue, path: str, budget: Budget
+    node: RuleNode, value: Any, old_value: _OldValue, path: str, budget: Budget
 ) -> Iterator[FieldError]:
-    old = was.old
-    plain, optional = place.variables(value, old)
-    for rule in place.rules:
+    old = old_value.old
+    plain, optional = node.variables(value, old)
+    for rule in node.rules:
         if rule.uses_old and old is None and not rule.optional:
             continue
         try:
-            error, said = rule.evaluate(path, place.kind, value, optional if rule.optional else plain, budget)
+            error, evaluated = rule.evaluate(path, node.kind, value, optional if rule.optional else plain, budget)
         except OutOfBudget:
             detail = "validation failed due to running out of cost budget, no further validation rules will be run"
-            raise _Exhausted(invalid_value(path, place.kind, detail)) from None
-        if error is not None and not (said and not rule.uses_old and was.same):
+            raise _Exhausted(invalid_value(path, node.kind, detail)) from None
+        if error is None:
+            continue
+        is_ratcheted = evaluated and not rule.uses_old and old_value.same
+        if not is_ratcheted:
             yield error

@@ -15,7 +15,7 @@ from minik8s.apiserver.extensions.schema.reporting import limit_errors, literal
 
 #: The root keywords allowed with ``/status``, whose schema is split off the root and so cannot be constrained by other
 #: keywords.
-_WITH_STATUS: Final = (
+_ALLOWED_WITH_STATUS: Final = (
     "description", "type", "format", "title", "maximum", "exclusiveMaximum", "minimum", "exclusiveMinimum", "maxLength",
     "minLength", "pattern", "maxItems", "minItems", "uniqueItems", "multipleOf", "required", "items", "properties",
     "externalDocs", "example", "x-kubernetes-preserve-unknown-fields", "x-kubernetes-validations",
@@ -31,54 +31,62 @@ def check(schema: Object, path: str, *, has_status: bool = False) -> list[FieldE
 
     ``has_status`` says whether the version has the ``status`` subresource.
     """
-    found = _root(schema, path) if has_status else []
+    errors = _validate_root_with_status(schema, path) if has_status else []
     if schema.get("nullable"):
-        found.append(forbidden_field(f"{path}.nullable", "nullable cannot be true at the root"))
-    where = Path().field(path)
-    if not _has_foreign_parts(schema):
-        found += validate_structural(schema, path) or limit_errors(validate_defaults(schema, Node(schema), where))
-    found += limit_errors(validate_keywords(schema, where, SchemaContext(root=True)))
-    if found or RULED not in orjson.dumps(schema):
-        return found
+        errors.append(forbidden_field(f"{path}.nullable", "nullable cannot be true at the root"))
+    root_path = Path().field(path)
+    if not _has_unsupported_keywords(schema):
+        errors += validate_structural(schema, path) or limit_errors(validate_defaults(schema, Node(schema), root_path))
+    errors += limit_errors(validate_keywords(schema, root_path, SchemaContext(root=True)))
+    if errors or RULED not in orjson.dumps(schema):
+        return errors
     from minik8s.apiserver.extensions.rules import validate_rules  # loads the type checker
 
     return limit_errors(validate_rules(schema, path))
 
 
-def _root(schema: Object, path: str) -> list[FieldError]:
+def _validate_root_with_status(schema: Object, path: str) -> list[FieldError]:
     kind = schema.get("type")
     if kind and kind != "object":
         detail = 'only "object" is allowed as the type at the root of the schema if the status subresource is enabled'
         return [invalid_value(f"{path}.type", kind, detail)]
-    if schema.keys() <= set(_WITH_STATUS):
+    if schema.keys() <= set(_ALLOWED_WITH_STATUS):
         return []
-    names = " ".join(map(_go_name, _WITH_STATUS))
+    names = " ".join(map(_go_name, _ALLOWED_WITH_STATUS))
     detail = f"only [{names}] fields are allowed at the root of the schema if the status subresource is enabled"
     return [invalid_value(path, literal(schema), detail)]
 
 
 def _go_name(keyword: str) -> str:
-    """Return a keyword's Go field name: ``maxItems`` -> ``MaxItems``, ``x-kubernetes-validations`` -> ``XValidations``."""
+    """Return a keyword's Go field name, such as ``MaxItems`` or ``XValidations``."""
     parts = keyword.replace("x-kubernetes-", "x-").split("-")
     return "".join(part[0].upper() + part[1:] for part in parts)
 
 
-def _has_foreign_parts(schema: Object) -> bool:
+def _has_unsupported_keywords(schema: Object) -> bool:
     """Return whether the schema uses keywords that a structural schema cannot represent; ``validate_keywords`` reports
     them.
     """
-    left = [schema]
-    while left:
-        here = left.pop()
-        if is_plain(here):
+    pending = [schema]
+    while pending:
+        current = pending.pop()
+        if is_plain(current):
             continue
-        if any(here.get(n) for n in ("id", "$schema", "$ref", "patternProperties", "dependencies", "definitions")):
+        if any(
+            current.get(keyword)
+            for keyword in ("id", "$schema", "$ref", "patternProperties", "dependencies", "definitions")
+        ):
             return True
-        if here.get("additionalItems") is not None or isinstance(here.get("items"), list):
+        if current.get("additionalItems") is not None or isinstance(current.get("items"), list):
             return True
-        if here.get("x-kubernetes-preserve-unknown-fields") is False:
+        if current.get("x-kubernetes-preserve-unknown-fields") is False:
             return True
-        left += (here.get("properties") or {}).values()
-        left += [below for name in ("allOf", "anyOf", "oneOf") for below in here.get(name) or ()]
-        left += [here[n] for n in ("items", "not", "additionalProperties") if isinstance(here.get(n), dict)]
+        pending += (current.get("properties") or {}).values()
+        for junctor in ("allOf", "anyOf", "oneOf"):
+            pending += current.get(junctor) or ()
+        pending += [
+            current[keyword]
+            for keyword in ("items", "not", "additionalProperties")
+            if isinstance(current.get(keyword), dict)
+        ]
     return False

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import math
+import sys
 from collections.abc import Callable, Iterator
 from typing import Any, Final, Generic, NamedTuple, TypeVar
 
@@ -38,14 +39,14 @@ def mistyped(value: Any, says: str) -> Problem:
     return Problem("FieldValueTypeInvalid", value, "", f" in body must be of type {says}")
 
 
-def _invalid(value: Any, says: str) -> Problem:
-    return Problem("FieldValueInvalid", value, "", f" in body {says}")
+def _invalid(value: Any, detail: str) -> Problem:
+    return Problem("FieldValueInvalid", value, "", f" in body {detail}")
 
 
 _COUNTS: Final = ("minLength", "maxLength", "minItems", "maxItems", "minProperties", "maxProperties")
-_LOGIC: Final = ("allOf", "anyOf", "oneOf", "not")
+_JUNCTORS: Final = ("allOf", "anyOf", "oneOf", "not")
 _KEYWORDS: Final = frozenset(
-    (*_COUNTS, *_LOGIC, "format", "pattern", "minimum", "maximum", "multipleOf", "enum", "uniqueItems")
+    (*_COUNTS, *_JUNCTORS, "format", "pattern", "minimum", "maximum", "multipleOf", "enum", "uniqueItems")
 )
 
 
@@ -54,12 +55,12 @@ class ValueValidation(Generic[N]):
 
     __slots__ = (
         "above", "all_of", "any_of", "below", "choices", "enum", "format_name", "known", "max_items", "max_length",
-        "max_properties", "maximum", "min_items", "min_length", "min_properties", "minimum", "multiple_of", "negated", "one_of",
-        "pattern", "unique",
+        "max_properties", "maximum", "min_items", "min_length", "min_properties", "minimum", "multiple_of",
+        "negated", "one_of", "pattern", "unique",
     )  # fmt: skip
 
     @staticmethod
-    def of(schema: Object, node_of: Callable[[Object], N]) -> ValueValidation[N] | None:
+    def from_schema(schema: Object, node_of: Callable[[Object], N]) -> ValueValidation[N] | None:
         """Return a schema's value constraints, or None if it has none."""
         return None if schema.keys().isdisjoint(_KEYWORDS) else ValueValidation(schema, node_of)
 
@@ -68,9 +69,12 @@ class ValueValidation(Generic[N]):
         name: str = get("format") or ""
         #: The format as the schema spells it; empty if upstream does not know it.
         self.format_name = name if name and format_named(name) is not None else ""
-        self.min_length, self.max_length, self.min_items, self.max_items, self.min_properties, self.max_properties = (
-            get(name) for name in _COUNTS
-        )
+        self.min_length = get("minLength")
+        self.max_length = get("maxLength")
+        self.min_items = get("minItems")
+        self.max_items = get("maxItems")
+        self.min_properties = get("minProperties")
+        self.max_properties = get("maxProperties")
         self.pattern: str = get("pattern") or ""
         self.minimum = get("minimum")
         self.maximum = get("maximum")
@@ -82,10 +86,10 @@ class ValueValidation(Generic[N]):
         self.enum: tuple[Any, ...] = tuple(get("enum") or ())
         #: The enum's values as error messages show them, computed on first use.
         self.choices = ""
-        self.known = frozenset(map(_text, self.enum))
-        self.all_of, self.any_of, self.one_of = (
-            tuple(node_of(branch) for branch in get(name) or ()) for name in ("allOf", "anyOf", "oneOf")
-        )
+        self.known = frozenset(map(_enum_key, self.enum))
+        self.all_of = tuple(map(node_of, get("allOf") or ()))
+        self.any_of = tuple(map(node_of, get("anyOf") or ()))
+        self.one_of = tuple(map(node_of, get("oneOf") or ()))
         self.negated: N | None = node_of(schema["not"]) if get("not") is not None else None
 
     # Each of these methods checks one group of keywords, in upstream's order.
@@ -108,30 +112,24 @@ class ValueValidation(Generic[N]):
 
     def number(self, value: float) -> Iterator[Problem]:
         """Check a number against its bounds, which are truncated if the value is an integer."""
-        exact: Callable[[float], float] = int if type(value) is int else float
+        convert: Callable[[float], float] = int if type(value) is int else float
         if self.multiple_of is not None:
-            factor = exact(self.multiple_of)
+            factor = convert(self.multiple_of)
             if factor <= 0:
-                says = "factor MultipleOf declared for ", f" must be positive: {format_number(factor)}"
-                yield Problem("FieldValueInvalid", factor, *says)
-            elif (
-                value % factor
-                if type(value) is int
-                else not whole(1 / factor * value if factor < 1 else value / factor)
-            ):
+                after = f" must be positive: {format_number(factor)}"
+                yield Problem("FieldValueInvalid", factor, "factor MultipleOf declared for ", after)
+            elif not _is_multiple(value, factor):
                 yield _invalid(value, f"should be a multiple of {format_number(factor)}")
         if self.minimum is not None:
-            bound = exact(self.minimum)
+            bound = convert(self.minimum)
             if value < bound or (self.above and value == bound):
-                yield _invalid(
-                    value, f"should be greater than {'' if self.above else 'or equal to '}{format_number(bound)}"
-                )
+                relation = "greater than" if self.above else "greater than or equal to"
+                yield _invalid(value, f"should be {relation} {format_number(bound)}")
         if self.maximum is not None:
-            bound = exact(self.maximum)
+            bound = convert(self.maximum)
             if value > bound or (self.below and value == bound):
-                yield _invalid(
-                    value, f"should be less than {'' if self.below else 'or equal to '}{format_number(bound)}"
-                )
+                relation = "less than" if self.below else "less than or equal to"
+                yield _invalid(value, f"should be {relation} {format_number(bound)}")
 
     def length(self, value: list[Any]) -> Iterator[Problem]:
         if self.min_items is not None and len(value) < self.min_items:
@@ -142,7 +140,7 @@ class ValueValidation(Generic[N]):
             yield _invalid("", "shouldn't contain duplicates")
 
     def choice(self, value: Any) -> Iterator[Problem]:
-        if self.enum and self.known.isdisjoint(_texts(value)):
+        if self.enum and self.known.isdisjoint(_enum_keys(value)):
             if not self.choices:
                 names = (quote(v if isinstance(v, str) else _json(v)) for v in self.enum)
                 self.choices = f"supported values: {', '.join(names)}"
@@ -155,25 +153,31 @@ class ValueValidation(Generic[N]):
             yield _too_many(len(value), self.max_properties)
 
 
+def _is_multiple(value: float, factor: float) -> bool:
+    if type(value) is int:
+        return value % factor == 0
+    return whole(1 / factor * value if factor < 1 else value / factor)
+
+
 def _too_many(actual: int, limit: int) -> Problem:
     return Problem("FieldValueTooMany", actual, too_many("", actual, limit).detail)
 
 
-def _text(value: Any) -> str | bytes:
+def _enum_key(value: Any) -> str | bytes:
     """Return a hashable key for a value: a string as it is, anything else as JSON."""
     return value if type(value) is str else orjson.dumps(value, option=orjson.OPT_SORT_KEYS)
 
 
-def _texts(value: Any) -> Iterator[str | bytes]:
+def _enum_keys(value: Any) -> Iterator[str | bytes]:
     """Yield the keys under which a value may appear in an enum, imitating Go's type conversion. Null never matches."""
     if value is None:
         return
-    yield _text(value)
+    yield _enum_key(value)
     if type(value) is float and math.isfinite(value) and abs(value) < 1 << 63:
-        yield _text(int(value))
+        yield _enum_key(int(value))
     elif type(value) is int:
-        yield _text(float(value))
-        if 0 < value < 0x110000:
+        yield _enum_key(float(value))
+        if 0 < value <= sys.maxunicode:
             yield chr(value)
 
 
@@ -181,12 +185,12 @@ def _json(value: Any) -> str:
     return json.dumps(value, separators=(",", ":"), ensure_ascii=False)
 
 
-_LARGEST_WHOLE: Final = float((1 << 53) - 1)
+_MAX_SAFE_INTEGER: Final = float((1 << 53) - 1)
 
 
 def whole(value: float) -> bool:
     """Return whether a float counts as an integer; upstream tolerates a relative error of 1e-9."""
-    if not math.isfinite(value) or abs(value) > _LARGEST_WHOLE:
+    if not math.isfinite(value) or abs(value) > _MAX_SAFE_INTEGER:
         return False
     nearest = float(int(value))
     if value == nearest:

@@ -27,35 +27,37 @@ def validate_defaults(
     if node.own_default is None and not node.with_defaults:
         return
     if node.own_default is not None:
-        where = path.field("default")
-        yield from _in_metadata(node, where, around) if around else _default_errors(node, where)
+        default_path = path.field("default")
+        yield from (
+            _metadata_default_errors(node, default_path, around) if around else _default_errors(node, default_path)
+        )
     if isinstance(schema.get("items"), dict) and node.items is not None:
         yield from validate_defaults(schema["items"], node.items, path.field("items"), around and around.item())
-    for name, below in (schema.get("properties") or {}).items():
+    for name, child in (schema.get("properties") or {}).items():
+        child_around = None
         if node.embedded and name in META:
-            inner: SurroundingObject | None = SurroundingObject(node).field(name)
-        else:
-            inner = (around and not node.embedded and around.field(name)) or None
-        yield from validate_defaults(below, node.fields[name], path.field("properties").key(name), inner)
+            child_around = SurroundingObject(node).field(name)
+        elif around and not node.embedded:
+            child_around = around.field(name)
+        yield from validate_defaults(child, node.fields[name], path.field("properties").key(name), child_around)
 
 
-def _default_errors(node: Node, where: Path) -> Iterator[FieldError]:
+def _default_errors(node: Node, default_path: Path) -> Iterator[FieldError]:
     assert node.own_default is not None
     value = node.own_default()
     pruned = node.own_default()
     prune(node, pruned)
-    if _text(pruned) != _text(value):
-        yield invalid_value(str(where), literal(value), "must not have unknown fields")
+    if _canonical_json(pruned) != _canonical_json(value):
+        yield invalid_value(str(default_path), literal(value), "must not have unknown fields")
     try:
-        decode_embedded(node, value, where)
+        decode_embedded(node, value, default_path)
     except DecodeError as e:
-        yield invalid_value(str(where), literal(value), str(e))
+        yield invalid_value(str(default_path), literal(value), str(e))
         return
-    found = list(validate_embedded(node, value, where)) or violations(node, value, under=str(where))
-    yield from found
+    yield from list(validate_embedded(node, value, default_path)) or violations(node, value, under=str(default_path))
 
 
-def _text(value: Any) -> bytes:
+def _canonical_json(value: Any) -> bytes:
     return orjson.dumps(value, option=orjson.OPT_SORT_KEYS)
 
 
@@ -81,16 +83,14 @@ class SurroundingObject:
             decode_embedded(self._root, resource, Path())
         except DecodeError as e:
             return str(e)
-        return aggregate(map(str, validate_embedded(self._root, resource, Path()))) if self._wrong(resource) else ""
-
-    def _wrong(self, resource: Object) -> bool:
-        return any(validate_embedded(self._root, resource, Path()))
+        errors = list(validate_embedded(self._root, resource, Path()))
+        return aggregate(map(str, errors)) if errors else ""
 
 
-def _in_metadata(node: Node, where: Path, around: SurroundingObject) -> Iterator[FieldError]:
+def _metadata_default_errors(node: Node, default_path: Path, around: SurroundingObject) -> Iterator[FieldError]:
     assert node.own_default is not None
     value = node.own_default()
     if problem := around.problem(value):
-        yield invalid_value(str(where), literal(value), f"must result in valid metadata: {problem}")
+        yield invalid_value(str(default_path), literal(value), f"must result in valid metadata: {problem}")
     else:
-        yield from violations(node, value, under=str(where))
+        yield from violations(node, value, under=str(default_path))

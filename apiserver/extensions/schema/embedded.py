@@ -31,10 +31,10 @@ def _decode(node: Node, value: Any, path: Path, lenient: bool) -> Iterator[str]:
         if node.embedded:
             yield from _decode_resource(value, path, lenient)
         for name, item in value.items():
-            below = node.fields.get(name)
-            if below is not None and below.with_embedded:
-                yield from _decode(below, item, path.field(name), lenient)
-            elif below is None and node.extra is not None and node.extra.with_embedded:
+            child = node.fields.get(name)
+            if child is not None and child.with_embedded:
+                yield from _decode(child, item, path.field(name), lenient)
+            elif child is None and node.extra is not None and node.extra.with_embedded:
                 yield from _decode(node.extra, item, path.key(name), lenient)
     elif isinstance(value, list) and node.items is not None and node.items.with_embedded:
         for i, item in enumerate(value):
@@ -48,21 +48,21 @@ def _decode_resource(value: Object, path: Path, lenient: bool) -> Iterator[str]:
                 raise DecodeError(str(invalid_value(str(path.field(name)), literal(value[name]), "must be a string")))
             del value[name]
     if "metadata" in value:
-        where = path.field("metadata")
-        value["metadata"], unknown = _read_metadata(value["metadata"], where, lenient)
-        yield from (f"{where}.{name}" for name in unknown)
+        metadata_path = path.field("metadata")
+        value["metadata"], unknown = _read_metadata(value["metadata"], metadata_path, lenient)
+        yield from (f"{metadata_path}.{name}" for name in unknown)
 
 
-def _read_metadata(given: Any, where: Path, lenient: bool) -> tuple[Object, list[str]]:
+def _read_metadata(raw: Any, metadata_path: Path, lenient: bool) -> tuple[Object, list[str]]:
     schema = definition(_OBJECT_META)
     try:
-        metadata, unknown = decode(schema, {} if given is None else given)
+        metadata, unknown = decode(schema, {} if raw is None else raw)
     except DecodeError as e:
         if not lenient:
-            raise DecodeError(str(invalid_value(str(where), literal(given), str(e)))) from None
+            raise DecodeError(str(invalid_value(str(metadata_path), literal(raw), str(e)))) from None
         metadata = {}
         unknown = []
-        for name, value in given.items() if isinstance(given, dict) else ():
+        for name, value in raw.items() if isinstance(raw, dict) else ():
             try:
                 metadata.update(decode(schema, {name: value})[0])
             except DecodeError:
@@ -80,9 +80,9 @@ def validate_embedded(node: Node, value: Any, path: Path) -> Iterator[FieldError
         if node.embedded:
             yield from _resource_errors(value, path)
         for name, item in value.items():
-            below = node.fields.get(name)
-            if below is not None:
-                yield from validate_embedded(below, item, path.field(name))
+            child = node.fields.get(name)
+            if child is not None:
+                yield from validate_embedded(child, item, path.field(name))
             elif node.extra is not None:
                 yield from validate_embedded(node.extra, item, path.key(name))
     elif isinstance(value, list) and node.items is not None:

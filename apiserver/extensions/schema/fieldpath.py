@@ -16,7 +16,7 @@ def find_field(schema: Object, path: str, *, brackets: bool = True) -> tuple[str
     ``brackets`` allows names in brackets. Raise ValueError with upstream's message.
     """
     tokens = _tokens(path)
-    found = Path()
+    resolved = Path()
     for token in tokens:
         if token == ".":
             name = _next(tokens)
@@ -29,23 +29,23 @@ def find_field(schema: Object, path: str, *, brackets: bool = True) -> tuple[str
         if "properties" in schema:
             if name not in schema["properties"]:
                 raise ValueError("does not refer to a valid field")
-            found = found.field(name)
+            resolved = resolved.field(name)
             schema = schema["properties"][name]
         elif isinstance(schema.get("additionalProperties"), dict):
-            found = found.key(name)
+            resolved = resolved.key(name)
             schema = schema["additionalProperties"]
         else:
             raise ValueError("does not refer to a valid field")
         if token == "[" and (end := _next(tokens)) != "]":
             raise ValueError(f"expected ] but got {end}")
-    return str(found), schema
+    return str(resolved), schema
 
 
 def _tokens(path: str) -> Iterator[str]:
-    at = 0
-    while match := _TOKEN.match(path, at):
+    position = 0
+    while match := _TOKEN.match(path, position):
         yield match[0]
-        at = match.end()
+        position = match.end()
 
 
 def _next(tokens: Iterator[str]) -> str:

@@ -21,21 +21,21 @@ def validate_list_types(node: Node, value: Any, path: Path) -> Iterator[FieldErr
         for name, item in value.items():
             if node.extra is not None and name not in node.fields:
                 yield from validate_list_types(node.extra, item, path.key(name))
-        for name, below in node.fields.items():
+        for name, child in node.fields.items():
             if name in value:
-                yield from validate_list_types(below, value[name], path.field(name))
+                yield from validate_list_types(child, value[name], path.field(name))
     elif isinstance(value, list):
         if node.list_type == "set":
             for i in _repeated(value):
                 yield duplicate(str(path.item(i)), literal(value[i]))
         elif node.list_type == "map":
-            yield from _same_keys(node.list_keys, value, path)
+            yield from _duplicate_key_errors(node.list_keys, value, path)
         if node.items is not None and node.items.with_identity:
             for i, item in enumerate(value):
                 yield from validate_list_types(node.items, item, path.item(i))
 
 
-def _same_keys(keys: tuple[str, ...], value: list[Any], path: Path) -> Iterator[FieldError]:
+def _duplicate_key_errors(keys: tuple[str, ...], value: list[Any], path: Path) -> Iterator[FieldError]:
     for i, item in enumerate(value):
         if item is not None and not isinstance(item, dict):
             yield invalid_value(str(path.item(i)), literal(item), _NOT_AN_OBJECT)
@@ -47,9 +47,9 @@ def _same_keys(keys: tuple[str, ...], value: list[Any], path: Path) -> Iterator[
 
 def _repeated(items: list[Any]) -> Iterator[int]:
     """Yield the index of each item's second occurrence."""
-    seen: dict[bytes, int] = {}
+    counts: dict[bytes, int] = {}
     for i, item in enumerate(items):
-        text = orjson.dumps(item, option=orjson.OPT_SORT_KEYS)
-        seen[text] = seen.get(text, 0) + 1
-        if seen[text] == 2:
+        key_json = orjson.dumps(item, option=orjson.OPT_SORT_KEYS)
+        counts[key_json] = counts.get(key_json, 0) + 1
+        if counts[key_json] == 2:
             yield i

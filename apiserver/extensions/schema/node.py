@@ -13,7 +13,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apiserver.extensions.schema.constraints import ValueValidation
 
 #: The Python types of each JSON type. Integers may be written as ``3.0``.
-_PYTHON: Final = {
+_PYTHON_TYPES: Final = {
     "object": dict, "array": list, "string": str, "integer": int, "number": float, "boolean": bool,
 }  # fmt: skip
 #: Sentinel for a field without a default.
@@ -28,6 +28,10 @@ class Node:
     - ``extra``: the node of additional properties; None if they are pruned, ``FREE`` if they are kept without a
       schema.
     - ``types``: the allowed JSON types; empty if any type is allowed.
+    - ``takes``: the Python types of those JSON types; None if any type is allowed.
+    - ``limits``: the value constraints, if any.
+    - ``own_default``: a function that returns the default value, if there is one.
+    - ``closed``: whether ``additionalProperties`` is false.
     - ``plain``: a Python type whose values are all valid, so that validation can skip them; else None.
     """
 
@@ -45,28 +49,29 @@ class Node:
         self.list_keys: tuple[str, ...] = tuple(schema.get("x-kubernetes-list-map-keys") or ())
         self.required: tuple[str, ...] = tuple(schema.get("required") or ())
         self.own_default = _default(schema.get("default"))
-        self.limits: ValueValidation[Node] | None = ValueValidation.of(schema, node_of)
+        self.limits: ValueValidation[Node] | None = ValueValidation.from_schema(schema, node_of)
         self.takes = _python_types(self.types, self.limits)
-        self.plain = (
-            _PYTHON[self.types[0]] if self.types in (("string",), ("boolean",)) and self.limits is None else None
-        )
+        needs_no_checks = self.types in (("string",), ("boolean",)) and self.limits is None
+        self.plain = _PYTHON_TYPES[self.types[0]] if needs_no_checks else None
         self.fields: dict[str, Node] = {
-            name: node_of(below) for name, below in (schema.get("properties") or {}).items()
+            name: node_of(child) for name, child in (schema.get("properties") or {}).items()
         }
         self.items: Node | None = node_of(schema["items"]) if isinstance(schema.get("items"), dict) else None
         extra = schema.get("additionalProperties")
-        self.extra: Node | None = None if extra is None else node_of(extra) if isinstance(extra, dict) else FREE
+        self.extra: Node | None = None
+        if extra is not None:
+            self.extra = node_of(extra) if isinstance(extra, dict) else FREE
         self.closed: bool = extra is False
         self._precompute_descendants()
 
     def _precompute_descendants(self) -> None:
         """Precompute whether any descendant needs defaulting or other work, so that walks can skip this subtree."""
-        below = [*self.fields.values(), *(n for n in (self.extra, self.items) if n is not None)]
+        children = [*self.fields.values(), *(child for child in (self.extra, self.items) if child is not None)]
         #: Whether any nested field has a default.
-        self.with_defaults: bool = any(n.own_default is not None or n.with_defaults for n in below)
-        self.with_embedded: bool = self.embedded or any(n.with_embedded for n in below)
+        self.with_defaults: bool = any(child.own_default is not None or child.with_defaults for child in children)
+        self.with_embedded: bool = self.embedded or any(child.with_embedded for child in children)
         #: Whether this node or a nested one is a list whose items must be unique.
-        self.with_identity: bool = self.list_type in ("set", "map") or any(n.with_identity for n in below)
+        self.with_identity: bool = self.list_type in ("set", "map") or any(child.with_identity for child in children)
 
 
 def _types(schema: Object) -> tuple[str, ...]:
@@ -80,13 +85,13 @@ def _python_types(types: tuple[str, ...], limits: ValueValidation[Node] | None) 
     formatted = limits is not None and limits.format_name != ""
     if not types and not formatted:
         return None
-    taken = {_PYTHON[name] for name in types if name in _PYTHON}
-    if float in taken:
-        taken.add(int)
-    if formatted and int not in taken:
+    accepted = {_PYTHON_TYPES[name] for name in types if name in _PYTHON_TYPES}
+    if float in accepted:
+        accepted.add(int)
+    if formatted and int not in accepted:
         # With a format, upstream checks only the format of a string, and treats a list the same way.
-        taken |= {str, list}
-    return frozenset(taken)
+        accepted |= {str, list}
+    return frozenset(accepted)
 
 
 def _default(value: Any) -> Callable[[], Any] | None:
@@ -117,7 +122,7 @@ def _plain(name: str) -> Node:
     return Node({"type": name})
 
 
-def _free() -> Node:
+def _schemaless_node() -> Node:
     node = Node.__new__(Node)
     node.types = ()
     node.required = ()
@@ -141,4 +146,4 @@ def _free() -> Node:
 
 
 #: The node for values without a schema. As upstream, objects here have all their fields pruned.
-FREE: Final = _free()
+FREE: Final = _schemaless_node()

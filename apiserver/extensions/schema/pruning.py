@@ -37,19 +37,19 @@ def _prune(node: Node, value: Any, path: Path, unknown: list[Path], resource: bo
 def _prune_fields(node: Node, value: Object, path: Path, unknown: list[Path], resource: bool, preserve: bool) -> None:
     fields = node.fields
     extra = node.extra
-    gone: list[str] = []
+    to_remove: list[str] = []
     for name, item in value.items():
-        below = fields.get(name, extra)
-        if below is None:
+        child = fields.get(name, extra)
+        if child is None:
             if not preserve and not (resource and name in META):
-                gone.append(name)
+                to_remove.append(name)
                 unknown.append(path.field(name))
         elif item is None:
-            if not below.nullable and below.own_default is None:
-                gone.append(name)
+            if not child.nullable and child.own_default is None:
+                to_remove.append(name)
         elif (type(item) is dict or type(item) is list) and not (resource and name in META):
-            _prune(below, item, path.field(name), unknown, below.embedded, below.preserve)
-    for name in gone:
+            _prune(child, item, path.field(name), unknown, child.embedded, child.preserve)
+    for name in to_remove:
         del value[name]
 
 
@@ -58,21 +58,21 @@ def fill(node: Node, value: Any) -> None:
     if not node.with_defaults:
         return
     if type(value) is dict:
-        for name, below in node.fields.items():
-            make = below.own_default
-            if make is not None and (name not in value or (value[name] is None and not below.nullable)):
-                value[name] = make()
-            if below.with_defaults and name in value:
-                fill(below, value[name])
+        for name, child in node.fields.items():
+            make_default = child.own_default
+            if make_default is not None and (name not in value or (value[name] is None and not child.nullable)):
+                value[name] = make_default()
+            if child.with_defaults and name in value:
+                fill(child, value[name])
         if node.extra is not None and (node.extra.with_defaults or node.extra.own_default is not None):
             for name, item in value.items():
                 if name not in node.fields:
-                    value[name] = _filled(node.extra, item)
+                    value[name] = _with_defaults(node.extra, item)
     elif type(value) is list and node.items is not None:
-        value[:] = [_filled(node.items, item) for item in value]
+        value[:] = [_with_defaults(node.items, item) for item in value]
 
 
-def _filled(node: Node, value: Any) -> Any:
+def _with_defaults(node: Node, value: Any) -> Any:
     if value is None and not node.nullable and node.own_default is not None:
         value = node.own_default()
     fill(node, value)

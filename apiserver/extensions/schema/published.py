@@ -25,56 +25,56 @@ def published(schema: Object, version: int) -> Object:
     """Return a kind's OpenAPI definition from its schema; ``version`` is 2 or 3. An empty schema allows everything."""
     if not schema or (version == 2 and schema.get(_PRESERVE)):
         return {"type": "object"}
-    out = _published(schema, v2=version == 2)
-    out["properties"] = {**out.get("properties", {}), **_STANDARD_FIELDS}
-    return out
+    result = _convert(schema, v2=version == 2)
+    result["properties"] = {**result.get("properties", {}), **_STANDARD_FIELDS}
+    return result
 
 
-def _published(schema: Object, *, v2: bool) -> Object:
-    out = {name: value for name, value in schema.items() if name not in ("example", "externalDocs")}
+def _convert(schema: Object, *, v2: bool) -> Object:
+    result = {name: value for name, value in schema.items() if name not in ("example", "externalDocs")}
     if schema.get("x-kubernetes-int-or-string"):
-        _unfold(out)
+        _unfold_int_or_string(result)
     if v2:
-        _simplify(out)
-    if "properties" in out:
-        out["properties"] = {name: _published(below, v2=v2) for name, below in out["properties"].items()}
+        _simplify_for_v2(result)
+    if "properties" in result:
+        result["properties"] = {name: _convert(child, v2=v2) for name, child in result["properties"].items()}
     for name in ("items", "additionalProperties"):
-        if isinstance(out.get(name), dict):
-            out[name] = _published(out[name], v2=v2)
-    if out.get("x-kubernetes-embedded-resource") and not (v2 and out.get(_PRESERVE)):
-        out["properties"] = {**out.get("properties", {}), **_STANDARD_FIELDS}
-        needed = out.get("required") or []
-        out["required"] = [*needed, *(name for name in ("kind", "apiVersion") if name not in needed)]
-    return out
+        if isinstance(result.get(name), dict):
+            result[name] = _convert(result[name], v2=v2)
+    if result.get("x-kubernetes-embedded-resource") and not (v2 and result.get(_PRESERVE)):
+        result["properties"] = {**result.get("properties", {}), **_STANDARD_FIELDS}
+        required = result.get("required") or []
+        result["required"] = [*required, *(name for name in ("kind", "apiVersion") if name not in required)]
+    return result
 
 
-def _unfold(out: Object) -> None:
+def _unfold_int_or_string(result: Object) -> None:
     """Spell out ``x-kubernetes-int-or-string`` as a plain ``anyOf``, in place."""
-    all_of = out.get("allOf") or []
-    if out.get("anyOf") == _INT_OR_STRING or (all_of and all_of[0].get("anyOf") == _INT_OR_STRING):
+    all_of = result.get("allOf") or []
+    if result.get("anyOf") == _INT_OR_STRING or (all_of and all_of[0].get("anyOf") == _INT_OR_STRING):
         return
-    if "anyOf" not in out:
-        out["anyOf"] = _INT_OR_STRING
+    if "anyOf" not in result:
+        result["anyOf"] = _INT_OR_STRING
     else:
-        out["allOf"] = [{"anyOf": _INT_OR_STRING}, *all_of]
+        result["allOf"] = [{"anyOf": _INT_OR_STRING}, *all_of]
 
 
-def _simplify(out: Object) -> None:
+def _simplify_for_v2(result: Object) -> None:
     """Remove, in place, the keywords that OpenAPI v2 lacks or that kubectl mishandles."""
     for name in ("allOf", "anyOf", "oneOf", "not"):
-        out.pop(name, None)
-    fields: dict[str, Any] = out.get("properties") or {}
-    extra = out.get("additionalProperties")
-    needed = [name for name in out.get("required") or () if not fields.get(name, {}).get("nullable")]
-    if not needed or (isinstance(extra, dict) and extra.get("nullable")):
-        out.pop("required", None)
+        result.pop(name, None)
+    fields: dict[str, Any] = result.get("properties") or {}
+    extra = result.get("additionalProperties")
+    required = [name for name in result.get("required") or () if not fields.get(name, {}).get("nullable")]
+    if not required or (isinstance(extra, dict) and extra.get("nullable")):
+        result.pop("required", None)
     else:
-        out["required"] = needed
-    nullable = out.pop("nullable", False)
-    preserve = out.get(_PRESERVE)
+        result["required"] = required
+    nullable = result.pop("nullable", False)
+    preserve = result.get(_PRESERVE)
     if nullable or preserve:
-        out.pop("items", None)
-        out.pop("properties", None)
-    kind = out.get("type")
-    if nullable or (kind == "array" and "items" not in out) or (preserve and kind == "object"):
-        out.pop("type", None)
+        result.pop("items", None)
+        result.pop("properties", None)
+    kind = result.get("type")
+    if nullable or (kind == "array" and "items" not in result) or (preserve and kind == "object"):
+        result.pop("type", None)

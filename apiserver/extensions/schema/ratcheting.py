@@ -25,16 +25,18 @@ class CorrelatedObject:
     @classmethod
     def of_resource(cls, node: Node, new: Any, old: Any) -> "CorrelatedObject":
         """Correlate a whole object with its old version. Its ``apiVersion`` and ``kind`` always count as changed."""
-        whole = cls(node, new, old)
-        whole._children = {"apiVersion": None, "kind": None}
-        return whole
+        root = cls(node, new, old)
+        root._children = {"apiVersion": None, "kind": None}
+        return root
 
     def field(self, name: str, new: Any) -> "CorrelatedObject | None":
         """Pair the new value of field ``name`` with its old value. Return None if the field is new or has no schema."""
         if name not in self._children:
-            below = self._node.fields.get(name, self._node.extra)
-            known = below is not FREE and isinstance(self.old, dict) and name in self.old
-            self._children[name] = CorrelatedObject(below, new, self.old[name]) if known and below is not None else None
+            child = self._node.fields.get(name, self._node.extra)
+            is_correlated = child is not FREE and isinstance(self.old, dict) and name in self.old
+            self._children[name] = (
+                CorrelatedObject(child, new, self.old[name]) if is_correlated and child is not None else None
+            )
         return self._children[name]
 
     def item(self, index: int, new: Any) -> "CorrelatedObject | None":
@@ -44,12 +46,12 @@ class CorrelatedObject:
         if self._node.list_type != "map":
             return None
         if index not in self._children:
-            old = self._item(new) if isinstance(self.old, list) else None
-            below = self._node.items
-            self._children[index] = CorrelatedObject(below, new, old) if old is not None and below is not None else None
+            old = self._find_old_item(new) if isinstance(self.old, list) else None
+            child = self._node.items
+            self._children[index] = CorrelatedObject(child, new, old) if old is not None and child is not None else None
         return self._children[index]
 
-    def _item(self, new: Any) -> Any:
+    def _find_old_item(self, new: Any) -> Any:
         if self._keyed is None:
             self._keyed = {}
             for item in self.old:
@@ -70,22 +72,22 @@ class CorrelatedObject:
             if len(new) != len(old):
                 return False
             fields = ((self.field(name, item), item) for name, item in new.items())
-            return all(below is not None and below.same(item) for below, item in fields)
+            return all(child is not None and child.same(item) for child, item in fields)
         if isinstance(new, list):
             if len(new) != len(old):
                 return False
             if self._node.list_type != "map":
-                return _text(new) == _text(old)
+                return _canonical_json(new) == _canonical_json(old)
             items = ((self.item(i, item), item) for i, item in enumerate(new))
-            return all(below is not None and below.same(item) for below, item in items)
+            return all(child is not None and child.same(item) for child, item in items)
         return bool(new == old)
 
 
 def _identity(item: Any, keys: tuple[str, ...]) -> bytes:
     """Return a list item's encoded keys, or empty bytes if a key is missing or not a scalar."""
     values = [item.get(key) for key in keys] if isinstance(item, dict) else [None]
-    return b"" if any(value is None or isinstance(value, dict | list) for value in values) else _text(values)
+    return b"" if any(value is None or isinstance(value, dict | list) for value in values) else _canonical_json(values)
 
 
-def _text(value: Any) -> bytes:
+def _canonical_json(value: Any) -> bytes:
     return orjson.dumps(value, option=orjson.OPT_SORT_KEYS)

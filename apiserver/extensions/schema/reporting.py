@@ -9,21 +9,21 @@ from minik8s.apimachinery.errors import FieldError, Literal, render_value
 #: The most errors reported for one value.
 MAX_ERRORS: Final = 1000
 #: The most characters in all errors together; the first error is always reported.
-_LONGEST: Final = 1 << 20
+_MAX_TOTAL_LENGTH: Final = 1 << 20
 
 
 def limit_errors(errors: Iterable[FieldError]) -> list[FieldError]:
     """Return the leading errors, without duplicates, up to the limits on count and size."""
-    found: dict[tuple[str, str, str], FieldError] = {}
+    unique: dict[tuple[str, str, str], FieldError] = {}
     size = 0
     for error in errors:
         key = error.type, error.field, error.detail
-        if key not in found:
-            found[key] = error
+        if key not in unique:
+            unique[key] = error
             size += len(error.field) + len(error.detail)
-        if size > _LONGEST or len(found) >= MAX_ERRORS:
+        if size > _MAX_TOTAL_LENGTH or len(unique) >= MAX_ERRORS:
             break
-    return list(found.values())
+    return list(unique.values())
 
 
 def literal(value: Any) -> Any:

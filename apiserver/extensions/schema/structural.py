@@ -24,7 +24,9 @@ from minik8s.apiserver.extensions.schema.validation import violations
 if TYPE_CHECKING:
     from minik8s.apiserver.extensions.rules import Rules
 
-_BLOCKING: Final = {f"FieldValue{what}" for what in ("NotSupported", "Required", "TooLong", "TooMany", "TypeInvalid")}
+_BLOCKING: Final = {
+    f"FieldValue{reason}" for reason in ("NotSupported", "Required", "TooLong", "TooMany", "TypeInvalid")
+}
 _UNCHECKED: Final = (
     "some validation rules were not checked because the object was invalid; "
     "correct the existing errors to complete validation"
@@ -39,13 +41,13 @@ class Structural:
 
     def __init__(self, schema: Object) -> None:
         text = orjson.dumps(schema)
-        self._packed = zlib.compress(text, 1)
-        self._ruled = RULED in text
+        self._compressed = zlib.compress(text, 1)
+        self._has_rules = RULED in text
 
     @property
     def schema(self) -> Object:
         """A fresh copy of the original schema."""
-        return orjson.loads(zlib.decompress(self._packed))
+        return orjson.loads(zlib.decompress(self._compressed))
 
     @cached_property
     def root(self) -> Node:
@@ -53,13 +55,13 @@ class Structural:
 
     @cached_property
     def node(self) -> Schema:
-        """The schema as an ``apimachinery.schema.Schema``, like the one that ``schema_for`` returns for built-in kinds."""
+        """The schema as an ``apimachinery.schema.Schema``, the type that describes the built-in kinds."""
         return typed(self.schema)
 
     @cached_property
     def rules(self) -> "Rules | None":
         """The validator of the schema's CEL rules, or None if it has none."""
-        if not self._ruled:
+        if not self._has_rules:
             return None
         from minik8s.apiserver.extensions.rules import rules  # loads the type checker
 
@@ -84,36 +86,37 @@ class Structural:
 
     def validate(self, obj: Object, old: Object | None = None) -> list[FieldError]:
         """Return an object's validation errors; on an update, errors in unchanged values are ignored."""
-        found = violations(
-            self.root, obj, CorrelatedObject.of_resource(self.root, obj, old) if old is not None else None
-        )
-        found += limit_errors(validate_embedded(self.root, obj, Path()))
-        return self._by_rules(found + self._repetitions(obj, old), obj, old)
+        correlated = CorrelatedObject.of_resource(self.root, obj, old) if old is not None else None
+        errors = violations(self.root, obj, correlated)
+        errors += limit_errors(validate_embedded(self.root, obj, Path()))
+        return self._add_rule_errors(errors + self._duplicate_errors(obj, old), obj, old)
 
     def validate_status(self, obj: Object, old: Object) -> list[FieldError]:
         """Return the validation errors of a ``/status`` update. As upstream, paths in the messages are relative to the
         status.
         """
-        found: list[FieldError] = []
+        errors: list[FieldError] = []
         status = self.root.fields.get("status")
         if status is not None and "status" in obj:
-            before = CorrelatedObject(status, obj["status"], old.get("status"))
-            found = violations(status, obj["status"], before, under="status")
-        return self._by_rules(found + self._repetitions(obj, old), obj, old)
+            correlated = CorrelatedObject(status, obj["status"], old.get("status"))
+            errors = violations(status, obj["status"], correlated, under="status")
+        return self._add_rule_errors(errors + self._duplicate_errors(obj, old), obj, old)
 
-    def _by_rules(self, found: list[FieldError], obj: Object, old: Object | None) -> list[FieldError]:
-        """Return ``found`` plus the object's violations of CEL rules.
+    def _add_rule_errors(self, errors: list[FieldError], obj: Object, old: Object | None) -> list[FieldError]:
+        """Return ``errors`` plus the object's violations of CEL rules.
 
-        If ``found`` has an error that rules cannot cope with, such as a wrong type or a missing required field, they
+        If there is an error that rules cannot cope with, such as a wrong type or a missing required field, they
         are skipped and an error saying so is added.
         """
         if self.rules is None:
-            return found
-        if any(error.type in _BLOCKING for error in found):
-            return [*found, invalid_value("<nil>", literal(None), _UNCHECKED)]
-        return found + self.rules.validate(obj, old)
+            return errors
+        if any(error.type in _BLOCKING for error in errors):
+            return [*errors, invalid_value("<nil>", literal(None), _UNCHECKED)]
+        return errors + self.rules.validate(obj, old)
 
-    def _repetitions(self, obj: Object, old: Object | None) -> list[FieldError]:
+    def _duplicate_errors(self, obj: Object, old: Object | None) -> list[FieldError]:
         """Return errors for duplicate list items, unless the old object had duplicates too."""
-        found = limit_errors(validate_list_types(self.root, obj, Path()))
-        return found if found and (old is None or not limit_errors(validate_list_types(self.root, old, Path()))) else []
+        errors = limit_errors(validate_list_types(self.root, obj, Path()))
+        if errors and old is not None and limit_errors(validate_list_types(self.root, old, Path())):
+            return []
+        return errors

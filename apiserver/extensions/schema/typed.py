@@ -11,16 +11,16 @@ from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.schema import Field, Schema, definition
 
 _OBJECT_META: Final = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
-_GO: Final = {"string": "string", "integer": "int64", "number": "float64", "boolean": "bool"}
+_GO_TYPES: Final = {"string": "string", "integer": "int64", "number": "float64", "boolean": "bool"}
 
 
 def typed(schema: Object) -> Schema:
     """Return the ``Schema`` of a whole custom resource."""
-    root = _typed(schema)
+    root = _convert(schema)
     if root.kind == "any":  # schemaless: only metadata has a known type
         root = Schema("object")
         root.element = _undeclared(schema) if schema else Schema("any")
-    _as_resource(root)
+    _add_resource_fields(root)
     return root
 
 
@@ -29,19 +29,19 @@ def _undeclared(schema: Object) -> Schema | None:
     return Schema("any") if schema.get("x-kubernetes-preserve-unknown-fields") else None
 
 
-def _as_resource(node: Schema) -> None:
-    for name, below in (
+def _add_resource_fields(node: Schema) -> None:
+    for name, child in (
         ("apiVersion", _plain("string")),
         ("kind", _plain("string")),
         ("metadata", definition(_OBJECT_META)),
     ):
-        node.fields[name] = _Field(name, below)
+        node.fields[name] = _Field(name, child)
 
 
 @cache
 def _plain(kind: str) -> Schema:
     """Return the ``Schema`` shared by all plain fields of one scalar type."""
-    return Schema(kind, _GO[kind])
+    return Schema(kind, _GO_TYPES[kind])
 
 
 class _Field(Field):
@@ -55,36 +55,36 @@ class _Field(Field):
         self.default = default
 
 
-def _typed(schema: Object) -> Schema:
+def _convert(schema: Object) -> Schema:
     if schema.get("x-kubernetes-int-or-string"):
         return Schema("intstr")
     kind = schema.get("type")
     if kind == "object":
-        return _object(schema)
+        return _convert_object(schema)
     if kind == "array":
         node = Schema("list", "[]interface {}")
-        node.element = _typed(schema.get("items") or {})
+        node.element = _convert(schema.get("items") or {})
         node.list_type = schema.get("x-kubernetes-list-type") or "atomic"
         node.list_keys = tuple(schema.get("x-kubernetes-list-map-keys") or ())
         return node
-    return _plain(kind) if kind in _GO else Schema("any")
+    return _plain(kind) if kind in _GO_TYPES else Schema("any")
 
 
-def _object(schema: Object) -> Schema:
+def _convert_object(schema: Object) -> Schema:
     fields: dict[str, Any] = schema.get("properties") or {}
     extra = schema.get("additionalProperties")
     if fields:
         node = Schema("object")
-        for name, below in fields.items():
-            node.fields[name] = _Field(name, _typed(below), below.get("default"))
+        for name, child in fields.items():
+            node.fields[name] = _Field(name, _convert(child), child.get("default"))
     elif isinstance(extra, dict):
         node = Schema("map", "map[string]interface {}")
-        node.element = _typed(extra)
+        node.element = _convert(extra)
     else:
         node = Schema("any")
     if schema.get("x-kubernetes-embedded-resource"):
         node = node if node.kind == "object" else Schema("object")
-        _as_resource(node)
+        _add_resource_fields(node)
     if node.kind == "object":
         node.element = _undeclared(schema)
     node.atomic = schema.get("x-kubernetes-map-type") == "atomic"

@@ -57,8 +57,8 @@ def _fits_object(node: Node, value: dict[str, Any]) -> bool:
     fields = node.fields
     extra = node.extra
     for name, item in value.items():
-        below = fields.get(name, extra)
-        if below is not None and type(item) is not below.plain and not fits(below, item):
+        child = fields.get(name, extra)
+        if child is not None and type(item) is not child.plain and not fits(child, item):
             return False
     if node.closed and not value.keys() <= fields.keys():
         return False
@@ -70,9 +70,9 @@ def _fits_junctors(node: Node, value: Any) -> bool:
     limits = node.limits
     assert limits is not None
     return (
-        all(fits(other, value) for other in limits.all_of)
-        and (not limits.any_of or any(fits(other, value) for other in limits.any_of))
-        and (not limits.one_of or sum(fits(other, value) for other in limits.one_of) == 1)
+        all(fits(branch, value) for branch in limits.all_of)
+        and (not limits.any_of or any(fits(branch, value) for branch in limits.any_of))
+        and (not limits.one_of or sum(fits(branch, value) for branch in limits.one_of) == 1)
         and (limits.negated is None or not fits(limits.negated, value))
     )
 
@@ -97,7 +97,7 @@ def _problems(node: Node, value: Any) -> Iterator[Problem]:
 
 
 class _Result:
-    """Validation errors with their paths, and the count of passed checks by which upstream picks the best alternative."""
+    """Validation errors with their paths, and the count of passed checks, by which alternatives are ranked."""
 
     __slots__ = ("errors", "matches")
 
@@ -108,12 +108,12 @@ class _Result:
     def add(self, path: Path, problems: Iterable[Problem]) -> None:
         self.errors += [(path, problem) for problem in problems]
 
-    def merge(self, other: "_Result") -> None:
-        self.errors += other.errors
-        self.matches += other.matches
+    def merge(self, branch: "_Result") -> None:
+        self.errors += branch.errors
+        self.matches += branch.matches
 
     @property
-    def enough(self) -> bool:
+    def is_full(self) -> bool:
         return len(self.errors) >= MAX_ERRORS
 
 
@@ -127,9 +127,9 @@ def violations(node: Node, value: Any, old: CorrelatedObject | None = None, unde
 
 
 def _field_errors(errors: Iterable[tuple[Path, Problem]], under: str) -> Iterator[FieldError]:
-    for where, (reason, value, before, after) in errors:
-        path = str(where)
-        if reason == _LOGIC:
+    for location, (reason, value, before, after) in errors:
+        path = str(location)
+        if reason == _JUNCTOR:
             yield FieldError("FieldValueInvalid", under or "<nil>", "", quote(path) + after)
         else:
             field = f"{under}.{path}" if under and path else under or path or "<nil>"
@@ -137,123 +137,123 @@ def _field_errors(errors: Iterable[tuple[Path, Problem]], under: str) -> Iterato
 
 
 #: The reason of an ``anyOf``, ``allOf``, ``oneOf`` or ``not`` error; upstream gives such errors no field.
-_LOGIC: Final = ""
+_JUNCTOR: Final = ""
 
 
-def _logic(says: str) -> tuple[Problem]:
-    return (Problem(_LOGIC, "", "", f" must {says}"),)
+def _junctor_problem(requirement: str) -> tuple[Problem]:
+    return (Problem(_JUNCTOR, "", "", f" must {requirement}"),)
 
 
 def _validate(node: Node, value: Any, path: Path, old: CorrelatedObject | None) -> _Result:
     """Validate a value recursively, in upstream's order and counting matches as upstream does."""
-    found = _Result()
-    given = value
+    result = _Result()
+    original = value
     if type(value) is int and not -_INT64 <= value < _INT64:
         value = float(value)
-    wrong = _wrong_type(node, value)
-    found.add(path, wrong)
+    type_problems = _type_problems(node, value)
+    result.add(path, type_problems)
     if value is None:
-        found.matches = not wrong
-        found.add(path, node.limits.choice(None) if node.limits else ())
+        result.matches = not type_problems
+        result.add(path, node.limits.choice(None) if node.limits else ())
     else:
         formatted = node.limits is not None and node.limits.format_name != ""
-        found.matches = _CHECKS[type(value)] + (formatted and type(value) is str)
+        result.matches = _CHECKS[type(value)] + (formatted and type(value) is str)
         if node.types or formatted:
-            found.matches += 1 + (not wrong)
+            result.matches += 1 + (not type_problems)
         if node.limits is not None:
-            _validate_junctors(node, value, path, found)
+            _validate_junctors(node, value, path, result)
         if isinstance(value, list) and node.items is not None:
             for i, item in enumerate(value):
-                found.merge(_validate(node.items, item, path.item(i), old and old.item(i, item)))
-                if found.enough:
+                result.merge(_validate(node.items, item, path.item(i), old and old.item(i, item)))
+                if result.is_full:
                     break
-        found.add(path, _problems(node, value))
+        result.add(path, _problems(node, value))
         if isinstance(value, dict):
-            _validate_fields(node, value, path, old, found)
-    if found.errors and old is not None and old.same(given):
-        found.errors = []
-    return found
+            _validate_fields(node, value, path, old, result)
+    if result.errors and old is not None and old.same(original):
+        result.errors = []
+    return result
 
 
-def _wrong_type(node: Node, value: Any) -> tuple[Problem, ...]:
+def _type_problems(node: Node, value: Any) -> tuple[Problem, ...]:
     if value is None:
-        right = node.nullable or not node.types
+        is_allowed = node.nullable or not node.types
     else:
-        right = node.takes is None or type(value) in node.takes or _is_integral_float(node, value)
-    if right:
+        is_allowed = node.takes is None or type(value) in node.takes or _is_integral_float(node, value)
+    if is_allowed:
         return ()
     name = _TYPES[type(value)]
-    wanted = ",".join(node.types)
+    expected = ",".join(node.types)
     if node.limits is not None and node.limits.format_name and not isinstance(value, str | list | None):
         name = _FORMATS.get(type(value), "")
-        wanted = node.limits.format_name
-    return (mistyped(name, f"{wanted}: {quote(name)}"),)
+        expected = node.limits.format_name
+    return (mistyped(name, f"{expected}: {quote(name)}"),)
 
 
 def _validate_fields(
-    node: Node, value: dict[str, Any], path: Path, old: CorrelatedObject | None, found: _Result
+    node: Node, value: dict[str, Any], path: Path, old: CorrelatedObject | None, result: _Result
 ) -> None:
     for name, item in value.items():
         if name not in node.fields:
             if node.closed:
-                found.add(path, (Problem("FieldValueInvalid", name, "", f".{name} in body is a forbidden property"),))
+                result.add(path, (Problem("FieldValueInvalid", name, "", f".{name} in body is a forbidden property"),))
             elif node.extra is not None and node.extra is not FREE:
-                found.merge(_validate(node.extra, item, path.field(name), old and old.field(name, item)))
-        if found.enough:
+                result.merge(_validate(node.extra, item, path.field(name), old and old.field(name, item)))
+        if result.is_full:
             return
-    for name, below in node.fields.items():
+    for name, child in node.fields.items():
         if name in value:
-            found.merge(_validate(below, value[name], path.field(name), old and old.field(name, value[name])))
-            if found.enough:
+            result.merge(_validate(child, value[name], path.field(name), old and old.field(name, value[name])))
+            if result.is_full:
                 return
     for name in node.required:
         if name not in value:
-            found.add(path.field(name), (Problem("FieldValueRequired", "", ""),))
+            result.add(path.field(name), (Problem("FieldValueRequired", "", ""),))
 
 
-def _validate_junctors(node: Node, value: Any, path: Path, found: _Result) -> None:
+def _validate_junctors(node: Node, value: Any, path: Path, result: _Result) -> None:
     limits = node.limits
     assert limits is not None
     if limits.any_of:
-        best, right = _best(limits.any_of, value, path, 1)
-        if not right:
-            found.add(path, _logic("validate at least one schema (anyOf)"))
-        found.merge(best)
+        best, valid_count = _best_alternative(limits.any_of, value, path, 1)
+        if not valid_count:
+            result.add(path, _junctor_problem("validate at least one schema (anyOf)"))
+        result.merge(best)
     if limits.one_of:
-        best, right = _best(limits.one_of, value, path, len(limits.one_of))
-        if right != 1:
-            how = f"Found {right} valid alternatives" if right else "Found none valid"
-            found.add(path, _logic(f"validate one and only one schema (oneOf). {how}"))
-        if right < 2:
-            found.merge(best)
+        best, valid_count = _best_alternative(limits.one_of, value, path, len(limits.one_of))
+        if valid_count != 1:
+            outcome = f"Found {valid_count} valid alternatives" if valid_count else "Found none valid"
+            result.add(path, _junctor_problem(f"validate one and only one schema (oneOf). {outcome}"))
+        if valid_count < 2:
+            result.merge(best)
     if limits.all_of:
-        each = [_validate(other, value, path, None) for other in limits.all_of]
-        for other in each:
-            found.merge(other)
-        if any(other.errors for other in each):
-            none = "" if any(not other.errors for other in each) else ". None validated"
-            found.add(path, _logic(f"validate all the schemas (allOf){none}"))
+        results = [_validate(branch, value, path, None) for branch in limits.all_of]
+        for branch in results:
+            result.merge(branch)
+        if any(branch.errors for branch in results):
+            suffix = "" if any(not branch.errors for branch in results) else ". None validated"
+            result.add(path, _junctor_problem(f"validate all the schemas (allOf){suffix}"))
     if limits.negated is not None and fits(limits.negated, value):
-        found.add(path, _logic("not validate the schema (not)"))
+        result.add(path, _junctor_problem("not validate the schema (not)"))
 
 
-def _best(nodes: tuple[Node, ...], value: Any, path: Path, enough: int) -> tuple[_Result, int]:
+def _best_alternative(nodes: tuple[Node, ...], value: Any, path: Path, stop_at: int) -> tuple[_Result, int]:
     """Validate a value against the alternatives of an ``anyOf`` or ``oneOf``. Return ``(result, matches)``.
 
     ``result`` is that of the first alternative that matches or, if none does, of the one that passes the most
-    checks. ``matches`` counts the matching alternatives, and stops at ``enough``.
+    checks. ``matches`` counts the matching alternatives, and stops at ``stop_at``.
     """
     best: _Result | None = None
-    right = 0
+    valid_count = 0
     for node in nodes:
         candidate = _validate(node, value, path, None)
         if not candidate.errors:
-            if not right:
+            if not valid_count:
                 best = candidate
-            right += 1
-            if right == enough:
+            valid_count += 1
+            if valid_count == stop_at:
                 break
-        elif not right and (best is None or candidate.matches > best.matches):
+        elif not valid_count and (best is None or candidate.matches > best.matches):
             best = candidate
     assert best is not None
-    return best, right
+    return best, valid_count
