@@ -10,9 +10,9 @@ response. It is built at start, which needs Go and its module proxy, unless ``--
 The other rows show the servers alone. Their load generator is ``load.c`` (compiled at start; needs gcc and OpenSSL's
 headers), which sends JSON over TLS and HTTP/1.1, and decodes nothing.
 
-Each side holds 6,100 pods of 3 KB. The sides take turns within each row, and a ratio is the median of the turns' ratios.
-``us`` is the CPU time of API server + store per operation (per event for watches), which other load on the machine
-changes less than the rates.
+Each side holds 6,100 pods of 3 KB. The sides take turns within each row, and a ratio is the median of the turns'
+ratios. ``us`` is the CPU time of API server + store per operation (per event for watches), which other load on the
+machine changes less than the rates.
 """
 
 import argparse
@@ -98,9 +98,8 @@ class KubeApiServer(ApiServer):
 
     def command(self) -> list[str | Path]:
         # It reads a public key from an EC private key only in the traditional format, which ours is not in.
-        subprocess.run(
-            ["openssl", "ec", "-in", key := self.pki.signing_key(), "-out", key], check=True, capture_output=True
-        )
+        key = self.pki.signing_key()
+        subprocess.run(["openssl", "ec", "-in", key, "-out", key], check=True, capture_output=True)
         required = (
             "--service-account-issuer=https://kubernetes.default.svc", "--service-cluster-ip-range=10.96.0.0/16",
             "--endpoint-reconciler-type=none", "--advertise-address=127.0.0.1",
@@ -130,30 +129,31 @@ class Bench:
             "-seconds", 0 if once else self._seconds, "-pod", pod_file,
             "-pids", f"{pid_of(self._server)},{pid_of(self._server.store)}", workload,
         ]  # fmt: skip
-        done = subprocess.run(list(map(str, command)), capture_output=True, text=True, check=False)
-        if done.returncode:
-            raise SystemExit(f"clientgo {workload}: {done.stderr}")
-        found: dict[str, Any] = json.loads(done.stdout)
-        for name, seconds in zip(("server_us", "store_us", "client_us"), found.pop("cpu"), strict=True):
-            found[name] = seconds / found["count"] * 1e6
-        return found
+        finished = subprocess.run(list(map(str, command)), capture_output=True, text=True, check=False)
+        if finished.returncode:
+            raise SystemExit(f"clientgo {workload}: {finished.stderr}")
+        figures: dict[str, Any] = json.loads(finished.stdout)
+        for name, seconds in zip(("server_us", "store_us", "client_us"), figures.pop("cpu"), strict=True):
+            figures[name] = seconds / figures["count"] * 1e6
+        return figures
 
     def call(self, mode: str, *arguments: object) -> Figures:
+        """Run the load generator in one of its modes, and return its figures."""
         command = [self._load, mode, self._server.port, TOKEN, *arguments]
         environment = {**os.environ, "LOAD_PIDS": f"{pid_of(self._server)},{pid_of(self._server.store)}"}
-        done = subprocess.run(list(map(str, command)), capture_output=True, text=True, check=False, env=environment)
-        if mode == "watch" and re.search("a watch (ended with status 200|stopped delivering)", done.stderr):
+        finished = subprocess.run(list(map(str, command)), capture_output=True, text=True, check=False, env=environment)
+        if mode == "watch" and re.search("a watch (ended with status 200|stopped delivering)", finished.stderr):
             raise WatchClosed
-        if done.returncode:
-            raise SystemExit(f"{' '.join(map(str, arguments))}: {done.stderr}")
-        found: dict[str, Any] = json.loads(done.stdout)
-        cpu = found.pop("cpu")
-        if found["errors"]:
+        if finished.returncode:
+            raise SystemExit(f"{' '.join(map(str, arguments))}: {finished.stderr}")
+        figures: dict[str, Any] = json.loads(finished.stdout)
+        cpu = figures.pop("cpu")
+        if figures["errors"]:
             raise SystemExit(
-                f"{' '.join(map(str, arguments))}: {found['errors']:.0f} answers like {found['status']:.0f}"
+                f"{' '.join(map(str, arguments))}: {figures['errors']:.0f} answers like {figures['status']:.0f}"
             )
-        found["server_us"], found["store_us"] = (seconds / found["count"] * 1e6 for seconds in cpu)
-        return found
+        figures["server_us"], figures["store_us"] = (seconds / figures["count"] * 1e6 for seconds in cpu)
+        return figures
 
     def http(self, in_flight: int, method: str, path: str, body: str = "", media: str = "application/json") -> Figures:
         """Run an HTTP workload briefly to warm up, then measure it."""
@@ -162,7 +162,7 @@ class Bench:
         return self.call("http", in_flight, 0, self._seconds, *request)
 
     def watch(self, watchers: int, writers: int, events: int, rate: float = 0) -> Figures:
-        """Create ``events`` ConfigMaps, at most ``rate`` a second if that is set, and measure their delivery to the watchers.
+        """Create ``events`` ConfigMaps, at most ``rate`` a second if that is set, and measure their delivery.
 
         A run in which the server closes a watch is repeated, and counted in ``repeated``.
         """
@@ -170,12 +170,12 @@ class Bench:
         for repeated in range(_WATCH_ATTEMPTS):
             revision = self.get(f"{path}?limit=1")["metadata"]["resourceVersion"]
             try:
-                found = self.call("watch", watchers, writers, events, rate, path, revision)
+                figures = self.call("watch", watchers, writers, events, rate, path, revision)
             except WatchClosed:
-                found = {}
+                figures = {}
             self.call("http", 1, 1, 0, "DELETE", path)
-            if found:
-                return {**found, "repeated": repeated}
+            if figures:
+                return {**figures, "repeated": repeated}
         raise WatchClosed(f"{type(self._server).__name__} closed a watch in each of {_WATCH_ATTEMPTS} attempts")
 
     def fill(self, path: str, body: str, count: int, in_flight: int = 16) -> None:
@@ -184,8 +184,8 @@ class Bench:
     def get(self, path: str) -> Any:
         request = urllib.request.Request(f"{self._server.url}{path}", headers={"authorization": f"Bearer {TOKEN}"})
         context = ssl.create_default_context(cafile=str(self._server.pki.ca))
-        with urllib.request.urlopen(request, context=context) as answer:
-            return json.load(answer)
+        with urllib.request.urlopen(request, context=context) as response:
+            return json.load(response)
 
     # --- resource usage
 
@@ -222,8 +222,8 @@ def cpu_seconds(pid: int) -> float:
 
 def median(runs: list[Figures]) -> Figures:
     """Return each figure's median over the runs, and the total of ``repeated``."""
-    found = {name: statistics.median(run[name] for run in runs) for name in runs[0]}
-    return {**found, "repeated": sum(run.get("repeated", 0) for run in runs)}
+    figures = {name: statistics.median(run[name] for run in runs) for name in runs[0]}
+    return {**figures, "repeated": sum(run.get("repeated", 0) for run in runs)}
 
 
 def pod(name: str) -> str:
@@ -274,7 +274,7 @@ WORKLOADS: dict[str, Callable[[Bench], Figures]] = {
         for name, request in _CLIENT_REQUESTS.items()
         for n in (1, 32)
     },
-    **{name: methodcaller("http", 1, "GET", _PODS % where) for name, where in _LISTS.items()},
+    **{name: methodcaller("http", 1, "GET", _PODS % arguments) for name, arguments in _LISTS.items()},
     **{
         f"{name}, {n} in flight": methodcaller("http", n, *request)
         for name, request in _REQUESTS.items()
@@ -286,7 +286,7 @@ WORKLOADS: dict[str, Callable[[Bench], Figures]] = {
 }
 
 
-def fixed(bench: Bench, server: ApiServer) -> Iterator[tuple[str, float, str]]:
+def measure_footprint(bench: Bench, server: ApiServer) -> Iterator[tuple[str, float, str]]:
     """Measure memory and start-up time with 10,000 pods, and the cost of idle watches."""
     bench.call("http", 1, 1, 0, "DELETE", _PODS % ("bench", ""))
     bench.fill("/api/v1/namespaces/bench/pods", pod("more-{i}"), 10_000 - sum(PODS.values()))
@@ -309,17 +309,18 @@ def fixed(bench: Bench, server: ApiServer) -> Iterator[tuple[str, float, str]]:
         )
 
 
-def started(stack: ExitStack, side: str, load: Path, flags: argparse.Namespace) -> tuple[Bench, ApiServer]:
+def start_side(stack: ExitStack, side: str, load: Path, flags: argparse.Namespace) -> tuple[Bench, ApiServer]:
     """Start and fill one side: ``real``, or our API server on the named store. ``stack`` stops it."""
     folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="api-bench-")))
     store = Store(folder / "store", "etcd" if side == "real" else side)
     common = ("--disable-admission-plugins=ServiceAccount", "--authorization-mode=Node,RBAC")
-    kind, more = (KubeApiServer, ()) if side == "real" else (ApiServer, flags.flag)
-    server = kind(folder, store, Pki(folder / "pki"), *common, *more)
+    server_class = KubeApiServer if side == "real" else ApiServer
+    own_flags = () if side == "real" else flags.flag
+    server = server_class(folder, store, Pki(folder / "pki"), *common, *own_flags)
     for process in (store, server):
         stack.callback(process.stop)
         process.start()
-    say(flags, f"filling {side}")
+    progress(flags, f"filling {side}")
     bench = Bench(load, server, flags.seconds, flags.client)
     if flags.client:  # before the pods, because kube-apiserver delays a new kind's first creates
         bench.fill("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", json.dumps(_WIDGETS), 1)
@@ -332,36 +333,39 @@ def started(stack: ExitStack, side: str, load: Path, flags: argparse.Namespace) 
 
 
 def compare(benches: dict[str, Bench], workload: Callable[[Bench], Figures], runs: int) -> dict[str, Figures]:
-    """Run a workload on each side in turn. Return the medians by side, with the ``ratio`` of its rate to the real server's."""
+    """Run a workload on each side in turn. Return each side's medians, and its rate's ``ratio`` to the real one."""
     turns = [{side: workload(bench) for side, bench in benches.items()} for _ in range(runs)]
-    for turn in turns if "real" in benches else ():
-        for found in turn.values():
-            found["ratio"] = found["rate"] / turn["real"]["rate"]
+    if "real" in benches:
+        for turn in turns:
+            for figures in turn.values():
+                figures["ratio"] = figures["rate"] / turn["real"]["rate"]
     return {side: median([turn[side] for turn in turns]) for side in benches}
 
 
-def cell(side: str, found: Figures) -> str:
-    ratio = f" x{found['ratio']:5.2f}" if "ratio" in found and side != "real" else ""
-    closed = f" (closed a watch in {found['repeated']:.0f} runs, which were repeated)" if found.get("repeated") else ""
-    cpu = f"{found['server_us']:.0f} + {found['store_us']:.0f}"
-    if "client_us" in found:
-        cpu += f" (client {found['client_us']:.0f})"
-    return f"{side} {found['rate']:7.1f}/s{ratio}, p50 {found['p50']:6.2f} ms, {cpu:>12} us{closed}"
+def format_cell(side: str, figures: Figures) -> str:
+    ratio = f" x{figures['ratio']:5.2f}" if "ratio" in figures and side != "real" else ""
+    closed = (
+        f" (closed a watch in {figures['repeated']:.0f} runs, which were repeated)" if figures.get("repeated") else ""
+    )
+    cpu = f"{figures['server_us']:.0f} + {figures['store_us']:.0f}"
+    if "client_us" in figures:
+        cpu += f" (client {figures['client_us']:.0f})"
+    return f"{side} {figures['rate']:7.1f}/s{ratio}, p50 {figures['p50']:6.2f} ms, {cpu:>12} us{closed}"
 
 
-def say(flags: argparse.Namespace, text: str) -> None:
+def progress(flags: argparse.Namespace, text: str) -> None:
     if not flags.json:
         print(text, flush=True)
 
 
-def compiled(folder: Path) -> Path:
+def compile_load_generator(folder: Path) -> Path:
     program = folder / "load"
     source = Path(__file__).with_name("load.c")
     subprocess.run(["gcc", "-O2", "-o", str(program), str(source), "-lssl", "-lcrypto"], check=True)
     return program
 
 
-def built_client(folder: Path) -> Path:
+def build_client(folder: Path) -> Path:
     """Build ``clientgo`` in a copy of its source, which keeps ``go.sum`` out of the checkout."""
     source = shutil.copytree(Path(__file__).with_name("clientgo"), folder / "clientgo")
     for command in (["go", "mod", "tidy"], ["go", "build", "-o", "clientgo"]):
@@ -370,7 +374,8 @@ def built_client(folder: Path) -> Path:
     return source / "clientgo"
 
 
-def main() -> int:
+def parse_flags() -> argparse.Namespace:
+    """Parse the command line, and check that the programs that it needs are installed."""
     parser = argparse.ArgumentParser(prog="benchmarks.api", description=__doc__.partition("\n")[0])
     parser.add_argument("--store", nargs="*", choices=("etcd_raft", "etcd"), default=["etcd_raft"], help="our server's")
     parser.add_argument("--alone", action="store_true", help="do not run the real kube-apiserver")
@@ -382,40 +387,51 @@ def main() -> int:
     parser.add_argument("--no-client", action="store_true", help="leave out the rows that go through client-go")
     parser.add_argument("--json", action="store_true")
     flags = parser.parse_args()
-    workloads = {
-        name: workload
-        for name, workload in WORKLOADS.items()
-        if re.match(flags.only, name) and not (flags.no_client and name.startswith(_CLIENT_GO))
-    }
-    must_build = flags.client is None and any(name.startswith(_CLIENT_GO) for name in workloads)
-    if must_build and not shutil.which("go"):
+    if must_build_client(flags) and not shutil.which("go"):
         parser.error("the client-go rows need go on the PATH (conda-forge: go), or --client; or pass --no-client")
     if not flags.alone and not (shutil.which("kube-apiserver") and shutil.which("etcd")):
         parser.error(
             "kube-apiserver and etcd must be on the PATH (conda-forge: kubernetes-server, etcd), or pass --alone"
         )
+    return flags
+
+
+def selected_workloads(flags: argparse.Namespace) -> dict[str, Callable[[Bench], Figures]]:
+    return {
+        name: workload
+        for name, workload in WORKLOADS.items()
+        if re.match(flags.only, name) and not (flags.no_client and name.startswith(_CLIENT_GO))
+    }
+
+
+def must_build_client(flags: argparse.Namespace) -> bool:
+    return flags.client is None and any(name.startswith(_CLIENT_GO) for name in selected_workloads(flags))
+
+
+def main() -> int:
+    flags = parse_flags()
     sides = [*flags.store, *([] if flags.alone else ["real"])]
     results: dict[str, dict[str, Figures]] = {side: {} for side in sides}
     with ExitStack() as stack:
         programs = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="api-load-")))
-        load = compiled(programs)
-        if must_build:
-            flags.client = built_client(programs)
-        running = {side: started(stack, side, load, flags) for side in sides}
+        load = compile_load_generator(programs)
+        if must_build_client(flags):
+            flags.client = build_client(programs)
+        running = {side: start_side(stack, side, load, flags) for side in sides}
         benches = {side: bench for side, (bench, _) in running.items()}
-        for name, workload in workloads.items():
+        for name, workload in selected_workloads(flags).items():
             try:
                 row = compare(benches, workload, 1 if name == _FIRST_SYNC else flags.runs)
             except WatchClosed as error:
                 print(f"{name:40}not measured: {error}", file=sys.stderr)
                 continue
-            say(flags, f"{name:40}" + " | ".join(cell(side, found) for side, found in row.items()))
-            for side, found in row.items():
-                results[side][name] = found
+            progress(flags, f"{name:40}" + " | ".join(format_cell(side, figures) for side, figures in row.items()))
+            for side, figures in row.items():
+                results[side][name] = figures
         for side in () if flags.only else flags.store:
-            for name, value, unit in fixed(*running[side]):
+            for name, value, unit in measure_footprint(*running[side]):
                 results[side][name] = {"value": value}
-                say(flags, f"{side}: {name}: {value:.2f} {unit}")
+                progress(flags, f"{side}: {name}: {value:.2f} {unit}")
     if flags.json:
         print(json.dumps(results, indent=2))
     return 0

@@ -21,6 +21,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import NamedTuple
 
 from benchmarks import features
 from minik8s.cluster.processes import pidfile
@@ -87,7 +88,10 @@ kind: Pod
 metadata: {name: eats}
 spec:
   containers:
-    - {name: c, image: mk8s.local/host, command: [python3, -c, "bytearray(1 << 28)"], resources: {limits: {memory: 32Mi}}}
+    - name: c
+      image: mk8s.local/host
+      command: [python3, -c, "bytearray(1 << 28)"]
+      resources: {limits: {memory: 32Mi}}
 ---
 apiVersion: v1
 kind: Pod
@@ -95,7 +99,8 @@ metadata: {name: keeps}
 spec:
   terminationGracePeriodSeconds: 0
   volumes: [{name: data, persistentVolumeClaim: {claimName: data}}]
-  containers: [{name: c, image: mk8s.local/host, command: [sleep, infinity], volumeMounts: [{name: data, mountPath: /data}]}]
+  containers:
+    - {name: c, image: mk8s.local/host, command: [sleep, infinity], volumeMounts: [{name: data, mountPath: /data}]}
 ---
 apiVersion: batch/v1
 kind: Job
@@ -118,8 +123,15 @@ metadata: {name: one}
 """
 
 
+class Size(NamedTuple):
+    """A process's memory and open descriptors, or a directory's size and file count."""
+
+    kib: int
+    files: int
+
+
 @contextmanager
-def cut_off(cluster: Cluster, *arguments: str) -> Iterator[None]:
+def interrupted_kubectl(cluster: Cluster, *arguments: str) -> Iterator[None]:
     """Run a kubectl command in the background, and kill it when the block ends."""
     command = ["kubectl", f"--namespace={cluster.namespace}", *arguments]
     running = subprocess.Popen(command, env=cluster.environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
@@ -130,7 +142,7 @@ def cut_off(cluster: Cluster, *arguments: str) -> Iterator[None]:
         running.wait()
 
 
-def live_and_die(cluster: Cluster, number: int) -> None:
+def run_round(cluster: Cluster, number: int) -> None:
     """Run one round: create the objects in a new namespace, use them, and delete them."""
 
     def numbered(text: str) -> str:
@@ -145,9 +157,9 @@ def live_and_die(cluster: Cluster, number: int) -> None:
         cluster.wait_for("pod/keeps", "Ready")
         cluster.wait_for("job/once", "Complete")
         with (
-            cut_off(cluster, "logs", "--follow", web),
-            cut_off(cluster, "exec", "keeps", "--", "sleep", "60"),
-            cut_off(cluster, "get", "pods", "--watch"),
+            interrupted_kubectl(cluster, "logs", "--follow", web),
+            interrupted_kubectl(cluster, "exec", "keeps", "--", "sleep", "60"),
+            interrupted_kubectl(cluster, "get", "pods", "--watch"),
         ):
             for change in (("scale", web, "--replicas=3"), ("rollout", "restart", web)):
                 cluster.kubectl(*change)
@@ -155,15 +167,18 @@ def live_and_die(cluster: Cluster, number: int) -> None:
         cluster.kubectl("delete", "customresourcedefinition", kind)
 
 
-def look(cluster: Cluster) -> dict[str, tuple[int, int]]:
-    """Measure each process's memory (KiB) and descriptors, and the size and file count of the cluster's directory."""
-    found = {}
+def take_sample(cluster: Cluster) -> dict[str, Size]:
+    """Measure the size of each process, and of the cluster's directory under the name ``folder``."""
+    sample = {}
     for name in cluster.home.processes_recorded():
         record = pidfile.load(cluster.home.run / f"{name}.pid")
         if record is not None and record.alive:
-            found[name] = memory(record.pid) >> 10, len(os.listdir(f"/proc/{record.pid}/fd"))
-    sizes = [size for folder, _, files in os.walk(cluster.home.path) for size in _sizes(Path(folder), files)]
-    return {**found, "folder": (sum(sizes) >> 10, len(sizes))}
+            sample[name] = Size(memory(record.pid) >> 10, len(os.listdir(f"/proc/{record.pid}/fd")))
+    file_sizes: list[int] = []
+    for folder, _, files in os.walk(cluster.home.path):
+        file_sizes += _sizes(Path(folder), files)
+    sample["folder"] = Size(sum(file_sizes) >> 10, len(file_sizes))
+    return sample
 
 
 def _sizes(folder: Path, files: list[str]) -> Iterator[int]:
@@ -181,12 +196,10 @@ def settle(load_seconds: float, minutes: int) -> None:
         idle = memories(cluster)
 
         def report(when: str) -> None:
-            now = memories(cluster)
-            each = " ".join(f"{name} {size >> 10}" for name, size in now.items())
-            print(
-                f"{when:>12}: {sum(now.values()) >> 10} MiB, {sum(now.values()) / sum(idle.values()):.2f} of idle; {each}",
-                flush=True,
-            )
+            sizes = memories(cluster)
+            total = sum(sizes.values())
+            parts = " ".join(f"{name} {size >> 10}" for name, size in sizes.items())
+            print(f"{when:>12}: {total >> 10} MiB, {total / sum(idle.values()):.2f} of idle; {parts}", flush=True)
 
         report("idle")
         features.use_features(cluster)
@@ -194,7 +207,7 @@ def settle(load_seconds: float, minutes: int) -> None:
         end = time.monotonic() + load_seconds
         rounds = 0
         while time.monotonic() < end:
-            live_and_die(cluster, rounds)
+            run_round(cluster, rounds)
             rounds += 1
         report(f"{rounds} rounds")
         for minute in range(1, minutes + 1):
@@ -204,7 +217,7 @@ def settle(load_seconds: float, minutes: int) -> None:
 
 def memories(cluster: Cluster) -> dict[str, int]:
     """Return each process's memory (PSS) in KiB."""
-    return {name: size for name, (size, _) in look(cluster).items() if name != "folder"}
+    return {name: size.kib for name, size in take_sample(cluster).items() if name != "folder"}
 
 
 def main() -> None:
@@ -226,18 +239,18 @@ def measure_growth(seconds: float) -> None:
         began = time.monotonic()
         rounds = 0
         while (now := time.monotonic() - began) < seconds:
-            live_and_die(cluster, rounds)
+            run_round(cluster, rounds)
             rounds += 1
-            samples.append((now / 3600, look(cluster)))
+            samples.append((now / 3600, take_sample(cluster)))
             time.sleep(max(0.0, began + now + ROUND_SECONDS - time.monotonic()))
-    late = [(at, found) for at, found in samples if at > seconds / 7200]
+    half_time = seconds / 3600 / 2
+    second_half = {hours: sample for hours, sample in samples if hours > half_time}
     print(f"{rounds:4} rounds{'KiB':>14}{'an hour':>10}{'files':>8}{'an hour':>10}")
-    for name in late[-1][1]:
-        at, found = zip(*((at, found[name]) for at, found in late if name in found), strict=True)
-        print(f"{name:<16}", end="")
-        for values, width in zip(zip(*found, strict=True), (9, 8), strict=True):
-            print(f"{values[-1]:{width}}{statistics.linear_regression(at, values).slope:+10.0f}", end="")
-        print()
+    for name, last in second_half[max(second_half)].items():
+        sizes = {hours: sample[name] for hours, sample in second_half.items() if name in sample}
+        kib_growth = statistics.linear_regression(list(sizes), [size.kib for size in sizes.values()]).slope
+        file_growth = statistics.linear_regression(list(sizes), [size.files for size in sizes.values()]).slope
+        print(f"{name:<16}{last.kib:9}{kib_growth:+10.0f}{last.files:8}{file_growth:+10.0f}")
 
 
 if __name__ == "__main__":

@@ -45,8 +45,8 @@ _NICEGUI = """
 import sys
 from nicegui import app, ui
 port, pods = map(int, sys.argv[1:])
-rows = [{"name": f"app-{n}-5d8f7c9b6d-x2x7k", "namespace": "default", "status": "Running", "ready": "1/1", "restarts": 0,
-         "cpu": "1m", "memory": "10 MiB", "node": "hollow-1", "age": "5m"} for n in range(pods)]
+rows = [{"name": f"app-{n}-5d8f7c9b6d-x2x7k", "namespace": "default", "status": "Running", "ready": "1/1",
+         "restarts": 0, "cpu": "1m", "memory": "10 MiB", "node": "hollow-1", "age": "5m"} for n in range(pods)]
 tables = []
 @ui.page("/")
 def page():
@@ -65,26 +65,28 @@ def _deployment(name: str, replicas: int) -> dict[str, Any]:
     return {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name}, "spec": spec}
 
 
-def _report(what: str, rounds: int, measure: Callable[[], float]) -> None:
+def _report(label: str, rounds: int, measure: Callable[[], float]) -> None:
     times = [measure() for _ in range(rounds)]
-    print(f"{what:<28}{statistics.median(times):6.0f} ms ({max(times):.0f})", flush=True)
+    print(f"{label:<28}{statistics.median(times):6.0f} ms ({max(times):.0f})", flush=True)
 
 
-def _load(browser: Browser, address: str, route: str, text: str) -> float:
+def _time_load(browser: Browser, address: str, route: str, text: str) -> float:
+    """Return the milliseconds from the navigation to ``route`` until the page shows ``text``."""
     browser.driver.get("about:blank")
     browser.driver.execute_cdp_cmd("Network.clearBrowserCache", {})
     browser.driver.get(f"{address}?{text}#/{route}")
     return float(browser.run("return loaded.then((time) => time - performance.timeOrigin)"))
 
 
-def _change(browser: Browser, test: str, act: Callable[[], object]) -> float:
+def _time_change(browser: Browser, test: str, act: Callable[[], object]) -> float:
+    """Return the milliseconds from calling ``act`` until the JavaScript expression ``test`` is true."""
     browser.run(f"window.changed = seen(() => {test})")
     began = time.time()
     act()
     return float(browser.run("return changed")) - 1000 * began
 
 
-def _dashboard(browser: Browser, pods: int, rounds: int) -> None:
+def _measure_dashboard(browser: Browser, pods: int, rounds: int) -> None:
     with Cluster(nodes=0, hollow_nodes=pods // 100 + 1) as cluster:
         sizes = [min(_REPLICAS, pods - first) for first in range(0, pods, _REPLICAS)]
         cluster.apply(*(_deployment(f"app-{number}", size) for number, size in enumerate(sizes)))
@@ -93,17 +95,17 @@ def _dashboard(browser: Browser, pods: int, rounds: int) -> None:
             for number in range(len(sizes)):
                 cluster.wait_for(
                     f"deployment/app-{number}",
-                    lambda d: d["status"]["readyReplicas"] == d["spec"]["replicas"],
+                    lambda deployment: deployment["status"]["readyReplicas"] == deployment["spec"]["replicas"],
                     timeout=300,
                 )
 
         def delete_one() -> float:
             settle()
             name = browser.run("return document.querySelector('tr:has(.badge.ok) a').textContent")
-            gone = f"""!document.querySelector('tr:has(a[href$="/{name}"]) .badge.ok')"""
+            is_gone = f"""!document.querySelector('tr:has(a[href$="/{name}"]) .badge.ok')"""
             path = f"/api/v1/namespaces/default/pods/{name}"
             client.get(path)  # opens the connection
-            return _change(browser, gone, lambda: client.delete(path).raise_for_status())
+            return _time_change(browser, is_gone, lambda: client.delete(path).raise_for_status())
 
         settle()
         tls = cluster.client.tls
@@ -112,9 +114,9 @@ def _dashboard(browser: Browser, pods: int, rounds: int) -> None:
             serving(cluster.environment) as address,
             httpx.Client(base_url=cluster.url, verify=tls(), trust_env=False) as client,
         ):
-            _report("load: overview", rounds, lambda: _load(browser, address, "", f"{pods:,} / {pods:,}"))
-            _report("load: map", rounds, lambda: _load(browser, address, "map", f"{len(sizes)} applications"))
-            _report("load: pods", rounds, lambda: _load(browser, address, "list/pods", f"of {pods:,}"))
+            _report("load: overview", rounds, lambda: _time_load(browser, address, "", f"{pods:,} / {pods:,}"))
+            _report("load: map", rounds, lambda: _time_load(browser, address, "map", f"{len(sizes)} applications"))
+            _report("load: pods", rounds, lambda: _time_load(browser, address, "list/pods", f"of {pods:,}"))
             print(f"{'files of the page':<28}{browser.run(_BYTES) / 1e3:6.0f} kB")
             _report("change: pods", 4 * rounds, delete_one)
             children = Path(f"/proc/self/task/{os.getpid()}/children").read_text().split()
@@ -123,7 +125,7 @@ def _dashboard(browser: Browser, pods: int, rounds: int) -> None:
             browser.driver.get("about:blank")
 
 
-def _nicegui(browser: Browser, pods: int, rounds: int) -> None:
+def _measure_nicegui(browser: Browser, pods: int, rounds: int) -> None:
     port = free_port()
     with (
         subprocess.Popen([sys.executable, "-c", _NICEGUI, str(port), str(pods)]) as server,
@@ -132,12 +134,14 @@ def _nicegui(browser: Browser, pods: int, rounds: int) -> None:
 
         def change_one() -> float:
             word = f"Changed{time.time_ns()}"
-            shown = f"document.querySelector('tbody').textContent.includes('{word}')"
-            return _change(browser, shown, lambda: client.get("/change", params={"to": word}).raise_for_status())
+            is_shown = f"document.querySelector('tbody').textContent.includes('{word}')"
+            return _time_change(
+                browser, is_shown, lambda: client.get("/change", params={"to": word}).raise_for_status()
+            )
 
         try:
             eventually(lambda: client.get("/"), "NiceGUI answers", ignoring=(httpx.TransportError,))
-            _report("NiceGUI load: pods", rounds, lambda: _load(browser, f"{client.base_url}/", "", f"of {pods}"))
+            _report("NiceGUI load: pods", rounds, lambda: _time_load(browser, f"{client.base_url}/", "", f"of {pods}"))
             print(f"{'NiceGUI files of the page':<28}{browser.run(_BYTES) / 1e3:6.0f} kB")
             _report("NiceGUI change: pods", 4 * rounds, change_one)
             print(f"{'NiceGUI peak memory':<28}{peak_memory(server.pid) / 2**20:6.0f} MiB")
@@ -155,9 +159,9 @@ def main() -> None:
     options = parser.parse_args()
     with Browser() as browser:
         browser.driver.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": _OBSERVER})
-        _dashboard(browser, options.pods, options.rounds)
+        _measure_dashboard(browser, options.pods, options.rounds)
         if options.nicegui:
-            _nicegui(browser, options.pods, options.rounds)
+            _measure_nicegui(browser, options.pods, options.rounds)
 
 
 if __name__ == "__main__":

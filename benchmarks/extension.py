@@ -30,8 +30,8 @@ def definition(number: int, fields: int, rules: int = 0) -> dict[str, Any]:
     properties = {
         f"f{i}": {"type": "string", "description": f"Field {i}, with a few words about it."} for i in range(fields)
     }
-    ruled = [{"rule": f"self.f{i % 10}.size() < {i + 2}"} for i in range(rules)]
-    spec = {"type": "object", "properties": properties, "x-kubernetes-validations": ruled}
+    validations = [{"rule": f"self.f{i % 10}.size() < {i + 2}"} for i in range(rules)]
+    spec = {"type": "object", "properties": properties, "x-kubernetes-validations": validations}
     schema = {"openAPIV3Schema": {"type": "object", "properties": {"spec": spec}}}
     group = f"g{number % GROUPS}.example.com"
     plural = f"things{number}"
@@ -86,13 +86,13 @@ async def run(server: ApiServer, count: int, fields: int) -> None:
     context = ssl.create_default_context(cafile=str(server.pki.ca))
     headers = {"authorization": f"Bearer {TOKEN}"}
     async with httpx.AsyncClient(base_url=server.url, verify=context, headers=headers, timeout=60) as client:
-        for number, what in enumerate(("first", "second", "third"), 10_000):
-            print(f"{what} kind used after {await first_use(client, number, fields):.3f} s")
+        for number, label in enumerate(("first", "second", "third"), 10_000):
+            print(f"{label} kind used after {await first_use(client, number, fields):.3f} s")
         cost = Cost(server)
-        gate = asyncio.Semaphore(8)
+        semaphore = asyncio.Semaphore(8)
 
         async def define(number: int) -> None:
-            async with gate:
+            async with semaphore:
                 (await client.post(DEFINITIONS, json=definition(number, fields))).raise_for_status()
 
         await asyncio.gather(*map(define, range(count)))
@@ -101,15 +101,15 @@ async def run(server: ApiServer, count: int, fields: int) -> None:
         print(f"{count} definitions of {fields} fields: {cost}")
         await first_use(client, count, fields, RULES)
         maps = "/api/v1/namespaces/default/configmaps"
-        for what, where, made in (
+        for label, url, build in (
             ("ConfigMaps", maps, lambda name: {"metadata": {"name": name}, "data": {f"f{i}": "x" for i in range(10)}}),
             ("custom resources", path(0), lambda name: thing(0, name)),
             (f"custom resources with {RULES} rules", path(count), lambda name: thing(count, name)),
         ):
             cost = Cost(server)
             for number in range(WRITES):
-                (await client.post(where, json=made(f"n{number}"))).raise_for_status()
-            print(f"{WRITES} {what}: {cost}")
+                (await client.post(url, json=build(f"n{number}"))).raise_for_status()
+            print(f"{WRITES} {label}: {cost}")
 
 
 def main() -> None:
@@ -117,14 +117,14 @@ def main() -> None:
     parser.add_argument("--definitions", type=int, default=200)
     parser.add_argument("--fields", type=int, default=200)
     parser.add_argument("--store", choices=("etcd", "etcd_raft"), default="etcd_raft")
-    given = parser.parse_args()
+    flags = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder:
-        store = Store(Path(folder) / "store", given.store)
+        store = Store(Path(folder) / "store", flags.store)
         server = ApiServer(Path(folder), store, Pki(Path(folder) / "pki"), "--disable-admission-plugins=ServiceAccount")
         try:
             store.start()
             server.start()
-            asyncio.run(run(server, given.definitions, given.fields))
+            asyncio.run(run(server, flags.definitions, flags.fields))
             server.stop()
             began = time.perf_counter()
             server.start()

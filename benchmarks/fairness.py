@@ -21,7 +21,7 @@ from pathlib import Path
 
 import httpx
 
-from benchmarks.api import CONFIG_MAP, compiled, pid_of, pod
+from benchmarks.api import CONFIG_MAP, compile_load_generator, pid_of, pod
 from tests.apiserver.harness import TOKEN, ApiServer, Pki, Store
 
 PODS = "/api/v1/namespaces/noisy/pods"
@@ -39,8 +39,8 @@ def account(client: httpx.Client, namespace: str, name: str) -> str:
     """Create a service account and return a token for it."""
     path = f"/api/v1/namespaces/{namespace}/serviceaccounts"
     client.post(path, json={"metadata": {"name": name}}).raise_for_status()
-    answer = client.post(f"{path}/{name}/token", json={}).raise_for_status()
-    token: str = answer.json()["status"]["token"]
+    response = client.post(f"{path}/{name}/token", json={}).raise_for_status()
+    token: str = response.json()["status"]["token"]
     return token
 
 
@@ -53,14 +53,15 @@ class Load:
 
     def run(self, token: str, connections: int, seconds: float, *request: str, count: int = 0) -> dict[str, float]:
         command = [*self._command, token, str(connections), str(count), str(seconds), *request]
-        done = subprocess.run(command, capture_output=True, check=True, env=self._environment)
-        found: dict[str, float] = json.loads(done.stdout)
-        if found["errors"]:
-            raise SystemExit(f"{request[:2]}: {found['errors']:.0f} answers like {found['status']:.0f}")
-        return found
+        finished = subprocess.run(command, capture_output=True, check=True, env=self._environment)
+        figures: dict[str, float] = json.loads(finished.stdout)
+        if figures["errors"]:
+            raise SystemExit(f"{request[:2]}: {figures['errors']:.0f} answers like {figures['status']:.0f}")
+        return figures
 
     @contextmanager
-    def beside(self, token: str, connections: int, request: Sequence[str]) -> Iterator[None]:
+    def flooding(self, token: str, connections: int, request: Sequence[str]) -> Iterator[None]:
+        """Send ``request`` on many connections while the block runs. An empty request means no load."""
         if not request:
             yield
             return
@@ -74,8 +75,8 @@ class Load:
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="benchmarks.fairness", description=__doc__.partition("\n")[0])
-    parser.add_argument("--seconds", type=float, default=5.0, help="how long each of the others asks")
-    parser.add_argument("--connections", type=int, default=64, help="of the one who floods")
+    parser.add_argument("--seconds", type=float, default=5.0, help="how long each other client is measured")
+    parser.add_argument("--connections", type=int, default=64, help="connections of the flooding tenant")
     flags = parser.parse_args()
     folder = Path(tempfile.mkdtemp(prefix="fairness-"))
     store = Store(folder / "store", "etcd_raft")
@@ -83,7 +84,7 @@ def main() -> int:
     try:
         store.start()
         server.start()
-        measure(Load(compiled(folder), server), server, flags)
+        measure(Load(compile_load_generator(folder), server), server, flags)
     finally:
         server.stop()
         store.stop()
@@ -92,9 +93,9 @@ def main() -> int:
 
 
 def measure(load: Load, server: ApiServer, flags: argparse.Namespace) -> None:
-    trust = ssl.create_default_context(cafile=str(server.pki.ca))
+    tls = ssl.create_default_context(cafile=str(server.pki.ca))
     headers = {"authorization": f"Bearer {TOKEN}"}
-    with httpx.Client(base_url=server.url, verify=trust, headers=headers, timeout=60, trust_env=False) as admin:
+    with httpx.Client(base_url=server.url, verify=tls, headers=headers, timeout=60, trust_env=False) as admin:
         for name in ("noisy", "quiet"):
             admin.post("/api/v1/namespaces", json={"metadata": {"name": name}}).raise_for_status()
         admin.post(LEASES, json={"metadata": {"name": "leader"}, "spec": {"holderIdentity": "me"}}).raise_for_status()
@@ -114,10 +115,10 @@ def measure(load: Load, server: ApiServer, flags: argparse.Namespace) -> None:
     }
     print(f"{'beside':24}{'who':24}{'p50 ms':>9}{'p99 ms':>9}")
     for name, flood in FLOODS.items():
-        with load.beside(noisy, flags.connections, flood):
-            for who, (token, *request) in others.items():
-                found = load.run(token, 1, flags.seconds, *request)
-                print(f"{name:24}{who:24}{found['p50']:9.2f}{found['p99']:9.2f}", flush=True)
+        with load.flooding(noisy, flags.connections, flood):
+            for client_name, (token, *request) in others.items():
+                figures = load.run(token, 1, flags.seconds, *request)
+                print(f"{name:24}{client_name:24}{figures['p50']:9.2f}{figures['p99']:9.2f}", flush=True)
 
 
 if __name__ == "__main__":

@@ -35,11 +35,11 @@ CLUSTERS = ("default", "east", "west")
 
 def mk8s(*arguments: str) -> None:
     """Run a command, and exit with its output if it fails."""
-    done = subprocess.run(
+    finished = subprocess.run(
         [sys.executable, "-m", "minik8s", *arguments], cwd=ROOT, capture_output=True, text=True, check=False
     )
-    if done.returncode:
-        sys.exit(f"mk8s {' '.join(arguments)} failed:\n{done.stdout}{done.stderr}")
+    if finished.returncode:
+        sys.exit(f"mk8s {' '.join(arguments)} failed:\n{finished.stdout}{finished.stderr}")
 
 
 def signal_all(home: Home, number: int) -> None:
@@ -50,22 +50,28 @@ def signal_all(home: Home, number: int) -> None:
         record.kill(number)
 
 
-async def seconds_until(**wanted: int) -> float:
+async def seconds_until(**pod_counts: int) -> float:
     """Return how long it takes until each named member has exactly that many pods, all of them Ready."""
 
-    async def holds(client: Client, count: int) -> bool:
+    async def has_ready_pods(client: Client, count: int) -> bool:
         pods = (await client.resource("v1", "pods").list("default"))["items"]
         return len(pods) == count and all(meta.condition_is_true(pod, "Ready") for pod in pods)
 
     began = time.monotonic()
-    clients = {name: Client(Config.load(str(Home(name).kubeconfig))) for name in wanted}
+    clients = {name: Client(Config.load(str(Home(name).kubeconfig))) for name in pod_counts}
     try:
         async with asyncio.timeout(120):
-            while not all(await asyncio.gather(*(holds(clients[name], count) for name, count in wanted.items()))):
+            while not all(
+                await asyncio.gather(*(has_ready_pods(clients[name], count) for name, count in pod_counts.items()))
+            ):
                 await asyncio.sleep(0.05)
         return time.monotonic() - began
     finally:
         await asyncio.gather(*(client.close() for client in clients.values()))
+
+
+def report(label: str, failover: float, recovery: float) -> None:
+    print(f"{label}: replicas back after {failover:.1f} s, surplus gone after {recovery:.1f} s", flush=True)
 
 
 def measure(runs: int, hang: bool) -> None:
@@ -76,21 +82,20 @@ def measure(runs: int, hang: bool) -> None:
         mk8s("federation", "join", name)
     mk8s("apply", "-f", "examples/10-federation.yaml")
     asyncio.run(seconds_until(east=4, west=2))
-    moved = []
-    settled = []
+    failover_times = []
+    recovery_times = []
     for run in range(runs):
         signal_all(Home("east"), signal.SIGSTOP if hang else signal.SIGKILL)
         try:
-            moved.append(asyncio.run(seconds_until(west=6)))
+            failover_times.append(asyncio.run(seconds_until(west=6)))
         finally:
-            signal_all(Home("east"), signal.SIGCONT) if hang else mk8s("up", "--name", "east")
-        settled.append(asyncio.run(seconds_until(east=4, west=2)))
-        print(
-            f"run {run + 1}: replicas back after {moved[-1]:.1f} s, surplus gone after {settled[-1]:.1f} s", flush=True
-        )
-    print(
-        f"median: replicas back after {statistics.median(moved):.1f} s, surplus gone after {statistics.median(settled):.1f} s"
-    )
+            if hang:
+                signal_all(Home("east"), signal.SIGCONT)
+            else:
+                mk8s("up", "--name", "east")
+        recovery_times.append(asyncio.run(seconds_until(east=4, west=2)))
+        report(f"run {run + 1}", failover_times[-1], recovery_times[-1])
+    report("median", statistics.median(failover_times), statistics.median(recovery_times))
     if record := pidfile.load(Home("default").run / "federation.pid"):
         print(f"memory of the add-on (PSS): {memory(record.pid) / 2**20:.1f} MiB")
 

@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
-"""Measures the README's first command in a fresh clone with empty caches, beside ``pip install`` of another fresh clone.
+"""Measures the README's first command in a fresh clone with empty caches, beside ``pip install`` of another clone.
 
     python3 benchmarks/first_command.py [--runs 3] [--revision HEAD] [--no-pip]
 
-The first time runs from the start of ``./mk8s up -f examples/01-hello.yaml`` until it has ended and the page has been read. The
-second is ``pip install`` alone, into an environment that exists already. CPU seconds are those of the command and the
-processes that it waited for, so not the cluster's. Both depend on the package index. It needs only the standard library.
+The first time runs from the start of ``./mk8s up -f examples/01-hello.yaml`` until it has ended and the page has been
+read. The second is ``pip install`` alone, into an environment that exists already. CPU seconds are those of the command
+and the processes that it waited for, so not the cluster's. Both depend on the package index. This script needs only the
+standard library.
 """
 
 import argparse

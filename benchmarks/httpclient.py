@@ -2,8 +2,8 @@
 
     python -m benchmarks.httpclient [--runs 5]
 
-Each run is a fresh process on uvloop, against a canned plain-HTTP server in another process. It sends sequential GETs with 2 KB
-responses on one connection, then reads a watch of 2 KB events that arrive one at a time. The stream
+Each run is a fresh process on uvloop, against a canned plain-HTTP server in another process. It sends sequential GETs
+with 2 KB responses on one connection, then reads a watch of 2 KB events that arrive one at a time. The stream
 transport, and httpx a second time, open a connection for each GET. JSON is not parsed. All times are the
 client's CPU time, which other load on the machine hardly affects.
 """
@@ -12,6 +12,7 @@ import argparse
 import asyncio
 import json
 import multiprocessing
+import os
 import socket
 import statistics
 import subprocess
@@ -44,7 +45,8 @@ def _serve(listener: socket.socket) -> None:
 
 
 def _resident_mib() -> float:
-    return int(Path("/proc/self/statm").read_text().split()[1]) / 256
+    pages = int(Path("/proc/self/statm").read_text().split()[1])
+    return pages * os.sysconf("SC_PAGE_SIZE") / 2**20
 
 
 def _client(name: str, url: str) -> tuple[Any, Any, Any]:
@@ -52,11 +54,11 @@ def _client(name: str, url: str) -> tuple[Any, Any, Any]:
     if name == "kubeclient":
         from minik8s.kubeclient.http import HttpClient
 
-        lean = HttpClient(url, None)
+        own_client = HttpClient(url, None)
         return (
-            lambda: lean.request("GET", "/", timeout=30),
-            lambda: lean.stream("/watch", timeout=30, read_timeout=30),
-            lean.close,
+            lambda: own_client.request("GET", "/", timeout=30),
+            lambda: own_client.stream("/watch", timeout=30, read_timeout=30),
+            own_client.close,
         )
     if name == "httpstream":
         from minik8s.componentbase.net import httpstream
@@ -74,14 +76,14 @@ def _client(name: str, url: str) -> tuple[Any, Any, Any]:
     import httpx
 
     limits = httpx.Limits(max_keepalive_connections=0 if name == "httpx-new" else 20)
-    general = httpx.AsyncClient(base_url=url, trust_env=False, verify=False, timeout=30, limits=limits)
+    httpx_client = httpx.AsyncClient(base_url=url, trust_env=False, verify=False, timeout=30, limits=limits)
 
     async def watch() -> Any:
-        async with general.stream("GET", "/watch") as response:
+        async with httpx_client.stream("GET", "/watch") as response:
             async for chunk in response.aiter_raw():
                 yield chunk
 
-    return lambda: general.get("/"), watch, general.aclose
+    return lambda: httpx_client.get("/"), watch, httpx_client.aclose
 
 
 async def _measure(name: str, url: str) -> dict[str, float]:
@@ -119,7 +121,9 @@ def main() -> None:
         for name in ("kubeclient", "httpx", "httpstream", "httpx-new"):
             command = [sys.executable, "-m", "benchmarks.httpclient", "--client", name, url]
             runs = [json.loads(subprocess.check_output(command)) for _ in range(options.runs)]
-            print(f"{name:11}", ", ".join(f"{statistics.median(r[key] for r in runs):.1f} {key}" for key in runs[0]))
+            print(
+                f"{name:11}", ", ".join(f"{statistics.median(run[key] for run in runs):.1f} {key}" for key in runs[0])
+            )
 
 
 if __name__ == "__main__":

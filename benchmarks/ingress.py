@@ -22,7 +22,7 @@ from pathlib import Path
 from tests.ports import free_port
 
 INGRESSES = 1000
-_ANSWER = b"HTTP/1.1 200 OK\r\ncontent-type: text/plain\r\ncontent-length: 1000\r\n\r\n" + b"x" * 1000
+_RESPONSE = b"HTTP/1.1 200 OK\r\ncontent-type: text/plain\r\ncontent-length: 1000\r\n\r\n" + b"x" * 1000
 _NGINX = """
 daemon off; worker_processes 1; pid {folder}/pid; error_log {folder}/errors;
 events {{}}
@@ -46,7 +46,7 @@ class _Endpoint(asyncio.Protocol):
         self._transport = transport
 
     def data_received(self, data: bytes) -> None:
-        self._transport.write(_ANSWER)  # type: ignore[attr-defined]
+        self._transport.write(_RESPONSE)  # type: ignore[attr-defined]
 
 
 async def _serve_endpoint(port: int) -> None:
@@ -73,11 +73,11 @@ async def _serve_proxy(port: int, endpoint: int, ingresses: int) -> None:
     else:
         fixed = Backend()
         fixed.endpoints = (("127.0.0.1", endpoint),)
-    front = ProxyState()
+    state = ProxyState()
     await asyncio.get_running_loop().create_server(
-        lambda: ClientProtocol(front, find if ingresses else lambda *_: fixed, "http", 80), "127.0.0.1", port
+        lambda: ClientProtocol(state, find if ingresses else lambda *_: fixed, "http", 80), "127.0.0.1", port
     )
-    await front.sweep()
+    await state.sweep()
 
 
 @contextmanager
@@ -98,15 +98,16 @@ def _cpu(pid: int) -> float:
 
 
 def _measure(name: str, pid: int, port: int, seconds: int, connections: int) -> None:
-    ask = ["wrk", "-t1", f"-c{connections}", "-H", "Host: h7.example", f"http://127.0.0.1:{port}/"]
+    wrk = ["wrk", "-t1", f"-c{connections}", "-H", "Host: h7.example", f"http://127.0.0.1:{port}/"]
     time.sleep(1)
-    subprocess.run([*ask, "-d1"], capture_output=True, check=True)
+    subprocess.run([*wrk, "-d1"], capture_output=True, check=True)
     began = _cpu(pid)
-    said = subprocess.run([*ask, f"-d{seconds}", "--latency"], capture_output=True, text=True, check=True).stdout
-    spent = _cpu(pid) - began
-    [count], [p99] = re.findall(r"(\d+) requests in", said), re.findall(r"99%\s+(\S+)", said)
-    wrong = "  (some failed)" if "Non-2xx" in said else ""
-    print(f"{name:24}{int(count) / seconds:9,.0f}/s  p99 {p99:>8}  {1e6 * spent / int(count):5.0f} us/request{wrong}")
+    output = subprocess.run([*wrk, f"-d{seconds}", "--latency"], capture_output=True, text=True, check=True).stdout
+    cpu = _cpu(pid) - began
+    [count] = re.findall(r"(\d+) requests in", output)
+    [p99] = re.findall(r"99%\s+(\S+)", output)
+    note = "  (some failed)" if "Non-2xx" in output else ""
+    print(f"{name:24}{int(count) / seconds:9,.0f}/s  p99 {p99:>8}  {1e6 * cpu / int(count):5.0f} us/request{note}")
 
 
 def main() -> None:

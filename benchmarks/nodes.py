@@ -32,6 +32,7 @@ from minik8s.testing import Cluster
 NODE = "node-1"
 OTHER = "node-2"
 DNS = "10.96.0.10"
+_FULL_SYNC_METRIC = "kubeproxy_sync_full_proxy_rules_duration_seconds"
 
 
 def pod(name: str, *command: str, node: str = NODE, claim: str = "") -> dict[str, Any]:
@@ -43,40 +44,45 @@ def pod(name: str, *command: str, node: str = NODE, claim: str = "") -> dict[str
     return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec | {"containers": [container]}}
 
 
-async def running(client: Client, made: dict[str, Any]) -> float:
+async def time_to_running(client: Client, manifest: dict[str, Any]) -> float:
     """Create a pod and return the seconds until the API server reports it Running."""
     pods = client.resource("v1", "pods")
     began = time.monotonic()
-    version = (await pods.create(made, "default"))["metadata"]["resourceVersion"]
-    only = f"metadata.name={made['metadata']['name']}"
-    async for event in pods.watch("default", resource_version=version, field_selector=only):
+    version = (await pods.create(manifest, "default"))["metadata"]["resourceVersion"]
+    selector = f"metadata.name={manifest['metadata']['name']}"
+    async for event in pods.watch("default", resource_version=version, field_selector=selector):
         status = event.object.get("status", {})
-        assert status.get("phase") != "Failed", f"{only}: {status.get('reason')}: {status.get('message')}"
+        assert status.get("phase") != "Failed", f"{selector}: {status.get('reason')}: {status.get('message')}"
         if status.get("phase") == "Running":
             return time.monotonic() - began
     raise AssertionError("the watch has ended")
 
 
-def tell(what: str, taken: list[float]) -> None:
-    worst = sorted(taken)[int(len(taken) * 0.99)]
-    print(f"{what:42}{statistics.median(taken) * 1000:8.0f} ms   p99 {worst * 1000:.0f} ms, {len(taken)} times")
+def report(label: str, durations: list[float]) -> None:
+    p99 = sorted(durations)[int(len(durations) * 0.99)]
+    print(f"{label:42}{statistics.median(durations) * 1000:8.0f} ms   p99 {p99 * 1000:.0f} ms, {len(durations)} times")
 
 
 async def pods(cluster: Cluster, client: Client) -> None:
     """Measure the start-up latency of pods created one at a time."""
-    tell("pod: create to Running", [await running(client, pod(f"one-{number}")) for number in range(50)])
+    report("pod: create to Running", [await time_to_running(client, pod(f"one-{number}")) for number in range(50)])
     await client.resource("v1", "pods").delete_collection("default")
 
 
 async def claims(cluster: Cluster, client: Client) -> None:
     """Measure the start-up latency of pods whose volume must first be provisioned."""
-    taken = []
+    durations = []
     for number in range(10):
         claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}}
-        made = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": f"c{number}"}, "spec": claim}
-        await client.resource("v1", "persistentvolumeclaims").create(made, "default")
-        taken.append(await running(client, pod(f"with-{number}", claim=f"c{number}")))
-    tell("claim and its pod: create to Running", taken)
+        manifest = {
+            "apiVersion": "v1",
+            "kind": "PersistentVolumeClaim",
+            "metadata": {"name": f"c{number}"},
+            "spec": claim,
+        }
+        await client.resource("v1", "persistentvolumeclaims").create(manifest, "default")
+        durations.append(await time_to_running(client, pod(f"with-{number}", claim=f"c{number}")))
+    report("claim and its pod: create to Running", durations)
     await client.resource("v1", "pods").delete_collection("default")
     await client.resource("v1", "persistentvolumeclaims").delete_collection("default")
 
@@ -84,7 +90,7 @@ async def claims(cluster: Cluster, client: Client) -> None:
 async def crowd(cluster: Cluster, client: Client) -> None:
     """Measure starting 100 pods at once, and the kubelet's idle cost with them."""
     began = time.monotonic()
-    await asyncio.gather(*(running(client, pod(f"many-{number}")) for number in range(100)))
+    await asyncio.gather(*(time_to_running(client, pod(f"many-{number}")) for number in range(100)))
     print(f"{'100 pods: create to Running':42}{time.monotonic() - began:8.1f} s")
     record = pidfile.load(cluster.home.run / f"kubelet-{NODE}.pid")
     assert record
@@ -104,17 +110,17 @@ def _cpu(pid: int) -> float:
 
 async def services(cluster: Cluster, client: Client) -> None:
     """Measure how fast an endpoint change takes effect among 1,000 Services of ten endpoints each."""
-    plural = client.resource("v1", "services")
+    service_api = client.resource("v1", "services")
     slices = client.resource("discovery.k8s.io/v1", "endpointslices")
     # Addresses in a node's own range, so that early connections stay inside the cluster.
     network = ipaddress.ip_network((await client.resource("v1", "nodes").get(OTHER))["spec"]["podCIDR"])
     unused = [str(network[-back]) for back in range(2, 12)]
 
-    async def make(number: int) -> str:
+    async def create_service(number: int) -> str:
         name = f"s{number}"
-        made = await plural.create({"metadata": {"name": name}, "spec": {"ports": [{"port": 80}]}}, "default")
+        created = await service_api.create({"metadata": {"name": name}, "spec": {"ports": [{"port": 80}]}}, "default")
         await slices.create(endpoints(name, unused), "default")
-        return str(made["spec"]["clusterIP"])
+        return str(created["spec"]["clusterIP"])
 
     def endpoints(name: str, addresses: list[str]) -> dict[str, Any]:
         meta = {"name": name, "labels": {"kubernetes.io/service-name": name}}
@@ -125,8 +131,8 @@ async def services(cluster: Cluster, client: Client) -> None:
             "endpoints": [{"addresses": [ip], "conditions": {"ready": True}} for ip in addresses],
         }
 
-    ips = [await make(number) for number in range(1000)]
-    taken = []
+    ips = [await create_service(number) for number in range(1000)]
+    durations = []
     kubelet = _address(cluster, OTHER)
     for number in range(5):
         await asyncio.sleep(2)
@@ -134,16 +140,18 @@ async def services(cluster: Cluster, client: Client) -> None:
         changed = endpoints(f"s{number}", [kubelet])
         changed["metadata"]["namespace"] = "default"
         await slices.update(changed)
-        with ThreadPoolExecutor(1) as own:  # a thread of the loop's own pool would stay in the node's network namespace
-            await asyncio.wrap_future(own.submit(_reached, cluster, ips[number]))
-        taken.append(time.monotonic() - began)
-    tell("Service of 1,000: changed to reached", taken)
-    print(f"{'proxy that starts: 1,000 Services written':42}{await asyncio.to_thread(_written, cluster):8.1f} s")
-    for resource in (plural, slices):
+        # A thread of the loop's own pool would stay in the node's network namespace.
+        with ThreadPoolExecutor(1) as executor:
+            await asyncio.wrap_future(executor.submit(_wait_until_reachable, cluster, ips[number]))
+        durations.append(time.monotonic() - began)
+    report("Service of 1,000: changed to reached", durations)
+    first_sync = await asyncio.to_thread(_first_sync_seconds, cluster)
+    print(f"{'proxy that starts: 1,000 Services written':42}{first_sync:8.1f} s")
+    for resource in (service_api, slices):
         await asyncio.gather(*(resource.delete(f"s{number}", "default") for number in range(1000)))
 
 
-def _written(cluster: Cluster) -> float:
+def _first_sync_seconds(cluster: Cluster) -> float:
     """Restart the node's proxy and return the seconds that its first rule sync took."""
     record = pidfile.load(cluster.home.run / f"proxy-{NODE}.pid")
     assert record
@@ -151,18 +159,16 @@ def _written(cluster: Cluster) -> float:
     while True:
         time.sleep(1)
         with contextlib.suppress(subprocess.CalledProcessError):  # the server is not listening yet
-            said = _inside(cluster, NODE, "curl", "--silent", "http://127.0.0.1:10249/metrics")
-            count, total = (
-                float(
-                    re.findall(rf"^kubeproxy_sync_full_proxy_rules_duration_seconds_{name} (.*)", said, re.MULTILINE)[0]
-                )
-                for name in ("count", "sum")
-            )
-            if count:
-                return total / count
+            output = _run_on_node(cluster, NODE, "curl", "--silent", "http://127.0.0.1:10249/metrics")
+            if count := _metric(output, f"{_FULL_SYNC_METRIC}_count"):
+                return _metric(output, f"{_FULL_SYNC_METRIC}_sum") / count
 
 
-def _reached(cluster: Cluster, ip: str) -> None:
+def _metric(text: str, name: str) -> float:
+    return float(re.findall(rf"^{name} (.*)", text, re.MULTILINE)[0])
+
+
+def _wait_until_reachable(cluster: Cluster, ip: str) -> None:
     import socket
 
     netns.enter(f"/run/netns/{_namespace(cluster, NODE)}")  # this thread ends with the measurement
@@ -184,9 +190,9 @@ def _address(cluster: Cluster, node: str) -> str:
     return cluster.own.spec.node_address(node)
 
 
-def _inside(cluster: Cluster, node: str, *command: str) -> str:
-    entered = ["ip", "netns", "exec", _namespace(cluster, node), *command]
-    return subprocess.run(entered, capture_output=True, text=True, check=True).stdout
+def _run_on_node(cluster: Cluster, node: str, *command: str) -> str:
+    in_namespace = ["ip", "netns", "exec", _namespace(cluster, node), *command]
+    return subprocess.run(in_namespace, capture_output=True, text=True, check=True).stdout
 
 
 async def dns(cluster: Cluster, client: Client) -> None:
@@ -195,36 +201,39 @@ async def dns(cluster: Cluster, client: Client) -> None:
         names.write("kubernetes.default.svc.cluster.local A\nkube-dns.kube-system.svc.cluster.local A\n")
         names.flush()
         limit: list[str] = []
-        for what in ("as many as it can", "half of that"):
-            ask = ["dnsperf", "-s", DNS, "-d", names.name, "-l", "5", "-c", "4", *limit]
-            said = await asyncio.to_thread(_inside, cluster, NODE, *ask)
-            rate = float(re.findall(r"Queries per second:\s+([\d.]+)", said)[0])
-            latency = re.findall(r"Average Latency \(s\):\s+(.*)", said)[0]
-            print(f"{f'DNS, {what}':42}{rate:8.0f} a second; latency {latency} s")
+        for label in ("as many as it can", "half of that"):
+            dnsperf = ["dnsperf", "-s", DNS, "-d", names.name, "-l", "5", "-c", "4", *limit]
+            output = await asyncio.to_thread(_run_on_node, cluster, NODE, *dnsperf)
+            rate = float(re.findall(r"Queries per second:\s+([\d.]+)", output)[0])
+            latency = re.findall(r"Average Latency \(s\):\s+(.*)", output)[0]
+            print(f"{f'DNS, {label}':42}{rate:8.0f} a second; latency {latency} s")
             limit = ["-Q", str(int(rate / 2))]
 
 
 async def link(cluster: Cluster, client: Client) -> None:
     """Measure throughput between pods on two nodes, and between the nodes themselves."""
-    await running(client, pod("server", "iperf3", "--server", node=OTHER))
-    await running(client, pod("client"))
-    there = (await client.resource("v1", "pods").get("server", "default"))["status"]["podIP"]
-    between, bare = await asyncio.to_thread(_rates, cluster, there)
-    print(f"{'pod to pod across nodes':42}{between:8.1f} Gbit/s, {between / bare:.2f} of the bare link")
+    await time_to_running(client, pod("server", "iperf3", "--server", node=OTHER))
+    await time_to_running(client, pod("client"))
+    server_ip = (await client.resource("v1", "pods").get("server", "default"))["status"]["podIP"]
+    pod_to_pod, node_to_node = await asyncio.to_thread(_rates, cluster, server_ip)
+    print(f"{'pod to pod across nodes':42}{pod_to_pod:8.1f} Gbit/s, {pod_to_pod / node_to_node:.2f} of the bare link")
     await client.resource("v1", "pods").delete_collection("default")
 
 
-def _rates(cluster: Cluster, there: str) -> tuple[float, float]:
+def _rates(cluster: Cluster, server_ip: str) -> tuple[float, float]:
     """Return the Gbit/s to a pod on the other node, and to that node."""
-    say = ("--json", "--time", "5")
-    between = cluster.kubectl("exec", "client", "--", "iperf3", "--client", there, *say)
+    iperf_flags = ("--json", "--time", "5")
+    pod_to_pod = cluster.kubectl("exec", "client", "--", "iperf3", "--client", server_ip, *iperf_flags)
     port = ("--port", "5999")
     server = ["ip", "netns", "exec", _namespace(cluster, OTHER), "iperf3", "--server", "--one-off", *port]
     with subprocess.Popen(server, stdout=subprocess.DEVNULL):
         time.sleep(1)
-        bare = _inside(cluster, NODE, "iperf3", "--client", _address(cluster, OTHER), *port, *say)
-    first, second = (json.loads(said)["end"]["sum_received"]["bits_per_second"] / 1e9 for said in (between, bare))
-    return first, second
+        node_to_node = _run_on_node(cluster, NODE, "iperf3", "--client", _address(cluster, OTHER), *port, *iperf_flags)
+    return _gbits(pod_to_pod), _gbits(node_to_node)
+
+
+def _gbits(iperf_output: str) -> float:
+    return float(json.loads(iperf_output)["end"]["sum_received"]["bits_per_second"]) / 1e9
 
 
 ALL: dict[str, Callable[[Cluster, Client], Awaitable[None]]] = {

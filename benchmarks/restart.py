@@ -65,16 +65,15 @@ def copies(owner: Object, pod: Object, nodes: list[Object], count: int) -> Itera
     for first in range(0, count, SET_SIZE):
         name = f"set-{first // SET_SIZE}".encode()
         uid = str(uuid.uuid4()).encode()
-        one, text = (
-            orjson.dumps(o).replace(b"model", name).replace(meta.uid(owner).encode(), uid) for o in (owner, pod)
-        )
-        replica_set = orjson.loads(one)
+        owner_uid = meta.uid(owner).encode()
+        replica_set = orjson.loads(orjson.dumps(owner).replace(b"model", name).replace(owner_uid, uid))
+        pod_json = orjson.dumps(pod).replace(b"model", name).replace(owner_uid, uid)
         replica_set["spec"]["replicas"] = min(SET_SIZE, count - first)
         yield replica_set
-        token = pod["spec"]["volumes"][0]["name"].encode()
+        token_volume = pod["spec"]["volumes"][0]["name"].encode()
         for number in range(first, min(first + SET_SIZE, count)):
             node = nodes[number % len(nodes)]
-            copy = orjson.loads(text.replace(token, b"kube-api-access-%d" % number))
+            copy = orjson.loads(pod_json.replace(token_volume, b"kube-api-access-%d" % number))
             address = str(ipaddress.ip_network(node["spec"]["podCIDR"])[2 + number // len(nodes)])
             host = node["status"]["addresses"][0]["address"]
             copy["metadata"].update(name=f"{name.decode()}-{number}", uid=str(uuid.uuid4()))
@@ -137,21 +136,24 @@ class Steps:
             await asyncio.sleep(0.1)
 
     @contextlib.asynccontextmanager
-    async def step(self, what: str) -> AsyncIterator[None]:
+    async def step(self, label: str) -> AsyncIterator[None]:
         """Print the time that a block takes, the slowest probe meanwhile, and the CPU time of each busy process."""
         before = cpu_seconds(self._cluster)
-        old = pids(self._cluster)
+        old_pids = pids(self._cluster)
         began = time.monotonic()
         self._slowest = 0.0
         yield
-        now = pids(self._cluster)
-        used = {n: s - (before[n] if old.get(n) == now[n] else 0) for n, s in cpu_seconds(self._cluster).items()}
+        new_pids = pids(self._cluster)
+        used = cpu_seconds(self._cluster)
+        for name in used:
+            if old_pids.get(name) == new_pids[name]:  # a restarted process began at zero
+                used[name] -= before[name]
         busy = ", ".join(f"{name} {seconds:.2f}" for name, seconds in used.items() if seconds >= 0.05)
         print(
-            f"{what}: {time.monotonic() - began:.2f} s, slowest probe {self._slowest:.2f} s; CPU s: {busy}", flush=True
+            f"{label}: {time.monotonic() - began:.2f} s, slowest probe {self._slowest:.2f} s; CPU s: {busy}", flush=True
         )
 
-    async def quiet(self) -> None:
+    async def wait_until_quiet(self) -> None:
         """Wait until no pod changes, and the scheduler and controllers use less than a tenth of a core each."""
         pods = self._client.resource("v1", "pods", metadata_only=True)
         while True:
@@ -177,8 +179,8 @@ class Steps:
         """Run all steps."""
         async with self.step("the scheduler, controllers and kubelets start"):
             await asyncio.sleep(5)
-            await self.quiet()
-        for what, params in (
+            await self.wait_until_quiet()
+        for label, params in (
             ("list of one node", {"fieldSelector": "spec.nodeName=hollow-1"}),
             ("list of unscheduled pods", {"fieldSelector": "spec.nodeName="}),
             ("the same again", {"fieldSelector": "spec.nodeName="}),
@@ -186,7 +188,7 @@ class Steps:
             ("the same again", {"labelSelector": "app=set-0"}),
             ("list of all pods", {}),
         ):
-            async with self.step(what):
+            async with self.step(label):
                 await self.list_pods(**params)
         async with self.step("at rest"):
             await asyncio.sleep(REST_SECONDS)

@@ -20,6 +20,7 @@ import math
 import os
 import time
 from collections import defaultdict
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -69,41 +70,46 @@ def usage(cluster: Cluster) -> Usage:
     return Usage(time.monotonic(), dict(cpu), dict(pss))
 
 
-def say(label: str, text: str) -> None:
+def growth(before: Mapping[str, float], after: Mapping[str, float], *, per: float) -> dict[str, float]:
+    """Return each process's increase between two readings, divided by ``per``."""
+    return {name: (value - before.get(name, 0)) / per for name, value in after.items()}
+
+
+def show(label: str, text: str) -> None:
     """Print one result at once."""
     print(f"  {label:<30}{text}", flush=True)
 
 
-def say_each(label: str, values: dict[str, float], digits: int) -> None:
+def show_by_process(label: str, values: dict[str, float], digits: int) -> None:
     """Print the total of a figure, and each process's part."""
     parts = ", ".join(f"{name} {value:.{digits}f}" for name, value in values.items() if name != "other")
-    say(label, f"{sum(values.values()):.{digits}f}  ({parts})")
+    show(label, f"{sum(values.values()):.{digits}f}  ({parts})")
 
 
-def say_cost(unit: str, count: int, before: Usage, after: Usage) -> None:
+def show_cost(unit: str, count: int, before: Usage, after: Usage) -> None:
     """Print the CPU time and memory that each of ``count`` nodes or pods added, and the memory in all."""
-    say_each(f"CPU ms per {unit}", {n: (cpu - before.cpu.get(n, 0)) * 1000 / count for n, cpu in after.cpu.items()}, 2)
-    say_each(f"KB per {unit}", {n: (pss - before.pss.get(n, 0)) / 1000 / count for n, pss in after.pss.items()}, 1)
-    say_each("PSS, MiB", {name: pss / 2**20 for name, pss in after.pss.items()}, 0)
+    show_by_process(f"CPU ms per {unit}", growth(before.cpu, after.cpu, per=count / 1000), 2)
+    show_by_process(f"KB per {unit}", growth(before.pss, after.pss, per=count * 1000), 1)
+    show_by_process("PSS, MiB", {name: pss / 2**20 for name, pss in after.pss.items()}, 0)
 
 
-def say_rest(before: Usage, after: Usage) -> None:
+def show_rest(before: Usage, after: Usage) -> None:
     """Print the cores that were in use between two readings."""
     seconds = after.time - before.time
-    say_each("cores at rest", {n: (cpu - before.cpu.get(n, 0)) / seconds for n, cpu in after.cpu.items()}, 3)
+    show_by_process("cores at rest", growth(before.cpu, after.cpu, per=seconds), 3)
 
 
-def judge(label: str, seconds: float, slo: float, note: str = "") -> bool:
+def check_slo(label: str, seconds: float, slo: float, note: str = "") -> bool:
     """Print a p99 against its SLO, and return whether it is met."""
     met = seconds <= slo
-    say(label, f"{seconds:.3f} s  {'meets' if met else 'MISSES'} the SLO of {slo:g} s  {note}")
+    show(label, f"{seconds:.3f} s  {'meets' if met else 'MISSES'} the SLO of {slo:g} s  {note}")
     return met
 
 
 # --- the scenarios
 
 
-def creations(name: str, pods: int, rate: float | None) -> list[Step]:
+def fill_steps(name: str, pods: int, rate: float | None) -> list[Step]:
     """Return the steps that fill the cluster with about ``pods`` pods."""
     size = min(1000, pods)
     shares = {"saturation": (size, 1)} if name == "density" else {"big": (250, 4), "medium": (30, 4), "small": (5, 2)}
@@ -118,7 +124,7 @@ def creations(name: str, pods: int, rate: float | None) -> list[Step]:
 
 
 def scenario_of(name: str, nodes: int, fill: list[Step], options: argparse.Namespace) -> Scenario:
-    """Return the whole scenario: the ``fill`` steps, a pause, a rest, the latency pods, and for ``load`` some changes."""
+    """Return the scenario: the ``fill`` steps, a pause, a rest, the latency pods, and for ``load`` some changes."""
     latency = {"create": {"name": "latency", "count": options.latency_pods, "rate": 5}}
     changes = [{"scale": {"name": "medium", "replicas": 36}}, {"roll": {"name": "latency"}}] if name == "load" else []
     steps = [*fill, {"wait": f"{options.rest / 2}s"}, {"wait": f"{options.rest}s"}, latency, *changes]
@@ -128,54 +134,57 @@ def scenario_of(name: str, nodes: int, fill: list[Step], options: argparse.Names
 
 async def measure(cluster: Cluster, client: Client, name: str, nodes: int, options: argparse.Namespace) -> bool:
     """Run one scenario, print what it cost, and return whether the SLOs were met."""
-    fill = creations(name, nodes * options.pods_per_node, options.rate)
+    fill = fill_steps(name, nodes * options.pods_per_node, options.rate)
     pods = sum(step["create"]["count"] * step["create"]["replicas"] for step in fill)
     readings = [usage(cluster)]
     progress = Progress()
-    shown = time.monotonic()
+    last_shown = time.monotonic()
 
-    def advanced(what: str, done: int, total: int) -> None:
-        nonlocal shown
-        if time.monotonic() - shown > 30:
-            shown = time.monotonic()
-            progress.done(f"{done}/{total} {what}, {sum(usage(cluster).pss.values()) >> 20} MiB")
+    def show_progress(activity: str, done: int, total: int) -> None:
+        nonlocal last_shown
+        if time.monotonic() - last_shown > 30:
+            last_shown = time.monotonic()
+            progress.done(f"{done}/{total} {activity}, {sum(usage(cluster).pss.values()) >> 20} MiB")
 
     def finished(step: StepResult) -> None:
         readings.append(usage(cluster))
         if not step.title.startswith("wait"):
-            say("step", f"{step.title}: {step.error or report.seconds(step.ended - step.began)}")
-        if len(readings) - 1 == len(fill) and not step.error:
+            show("step", f"{step.title}: {step.error or report.seconds(step.ended - step.began)}")
+        steps_after_fill = len(readings) - 1 - len(fill)
+        if steps_after_fill == 0 and not step.error:
             took = readings[-1].time - readings[0].time
-            say(f"{pods} pods Running", f"{took:.1f} s, {pods / took:.0f} a second")
-        elif len(readings) - 1 == len(fill) + 1:  # the pause lets events and statuses catch up
-            say_cost("pod", pods, readings[0], readings[-1])
-        elif len(readings) - 1 == len(fill) + 2:
-            say_rest(*readings[-2:])
+            show(f"{pods} pods Running", f"{took:.1f} s, {pods / took:.0f} a second")
+        elif steps_after_fill == 1:  # the pause lets events and statuses catch up
+            show_cost("pod", pods, readings[0], readings[-1])
+        elif steps_after_fill == 2:
+            show_rest(*readings[-2:])
 
-    run = Run(client, scenario_of(name, nodes, fill, options), on_progress=advanced, on_step=finished)
+    run = Run(client, scenario_of(name, nodes, fill, options), on_progress=show_progress, on_step=finished)
     try:
         result = await run.execute(keep=True)
     finally:
         if options.reports and run.result.steps:
             (options.reports / f"{name}-{nodes}.html").write_text(report.render(run.result), encoding="utf-8")
-    say_each("PSS at the end, MiB", {name: pss / 2**20 for name, pss in readings[-1].pss.items()}, 0)
-    say("most nodes not Ready", str(max(sample.nodes_unready for sample in result.samples[1:])))
+    show_by_process("PSS at the end, MiB", {name: pss / 2**20 for name, pss in readings[-1].pss.items()}, 0)
+    show("most nodes not Ready", str(max(sample.nodes_unready for sample in result.samples[1:])))
     met = [
-        judge("pod start p99", percentile(result.steps[len(fill) + 2].during(result.pod_starts), 99), POD_START_SLO),
-        judge("single calls p99, client", percentile([one.seconds for one in result.calls], 99), CALL_SLO),
-        judge("lists p99, client", percentile([one.seconds for one in result.lists], 99), LIST_SLO),
-        *await judge_server(client),
+        check_slo(
+            "pod start p99", percentile(result.steps[len(fill) + 2].during(result.pod_starts), 99), POD_START_SLO
+        ),
+        check_slo("single calls p99, client", percentile([call.seconds for call in result.calls], 99), CALL_SLO),
+        check_slo("lists p99, client", percentile([call.seconds for call in result.lists], 99), LIST_SLO),
+        *await check_server_slos(client),
     ]
     return all(met)
 
 
-async def judge_server(client: Client) -> list[bool]:
+async def check_server_slos(client: Client) -> list[bool]:
     """Judge the slowest verb and resource by the API server's histograms, and one list of all pods."""
     began = time.monotonic()
     size = 0
     async for chunk in client.stream("/api/v1/pods", read_timeout=300):
         size += len(chunk)
-    everything = time.monotonic() - began
+    full_list_seconds = time.monotonic() - began
     buckets = defaultdict[tuple[str, str], dict[float, float]](lambda: defaultdict(float))
     for family in text_string_to_metric_families((await client.request("GET", "/metrics")).content.decode()):
         for sample in family.samples:
@@ -191,10 +200,12 @@ async def judge_server(client: Client) -> list[bool]:
             lists.append((bound, f"{verb} {resource}"))
         elif verb in ("GET", "POST", "PUT", "PATCH", "APPLY", "DELETE") and counts[math.inf] >= MIN_CALLS:
             calls.append((bound, f"{verb} {resource}"))
+    call_p99, slowest_call = max(calls)
+    list_p99, slowest_list = max(lists)
     return [
-        judge("single calls p99, server", max(calls)[0], CALL_SLO, f"(bucket bound; {max(calls)[1]})"),
-        judge("lists p99, server", max(lists)[0], LIST_SLO, f"(bucket bound; {max(lists)[1]})"),
-        judge("one list of all pods", everything, LIST_SLO, f"({size / 1e6:.0f} MB)"),
+        check_slo("single calls p99, server", call_p99, CALL_SLO, f"(bucket bound; {slowest_call})"),
+        check_slo("lists p99, server", list_p99, LIST_SLO, f"(bucket bound; {slowest_list})"),
+        check_slo("one list of all pods", full_list_seconds, LIST_SLO, f"({size / 1e6:.0f} MB)"),
     ]
 
 
@@ -227,9 +238,9 @@ async def measure_watchers(cluster: Cluster, client: Client) -> None:
                 tasks.append(asyncio.create_task(watch(index)))
                 while not seen[index]:
                     await asyncio.sleep(0.002)
-            say("KB per watcher", f"{(usage(cluster).pss['apiserver'] - before) / 1000 / WATCHERS:.0f}")
+            show("KB per watcher", f"{(usage(cluster).pss['apiserver'] - before) / 1000 / WATCHERS:.0f}")
             extra = await write("watched", WATCHERS) - alone
-        say("CPU us per watcher and event", f"{extra * 1e6 / WATCHERS / WATCHED_WRITES:.0f}")
+        show("CPU us per watcher and event", f"{extra * 1e6 / WATCHERS / WATCHED_WRITES:.0f}")
     finally:
         for task in tasks:
             task.cancel()
@@ -246,30 +257,30 @@ async def exercise(cluster: Cluster, name: str, nodes: int, options: argparse.Na
             await measure_watchers(cluster, client)
             return True
         passed = name == "nodes" or await measure(cluster, client, name, nodes, options)
-        say("restarts", str(scale_kills.restarts(cluster) or "none"))
+        show("restarts", str(scale_kills.restarts(cluster) or "none"))
         if options.kill:
-            problems = await scale_kills.kill_during_churn(cluster, client, say)
-            say("lost or doubled", "; ".join(problems) or "nothing")
+            problems = await scale_kills.kill_during_churn(cluster, client, show)
+            show("lost or doubled", "; ".join(problems) or "nothing")
             passed = passed and not problems
         return passed
 
 
 def benchmark(name: str, nodes: int, empty: Usage, options: argparse.Namespace) -> bool:
-    """Run one scenario in a new cluster. ``empty`` is the usage of a cluster that has just started with one hollow node."""
+    """Run one scenario in a new cluster. ``empty`` is the usage of a fresh cluster with one hollow node."""
     print(f"{name}, {nodes} nodes", flush=True)
     began = time.monotonic()
     settings = {"hollow": {"node-lease-duration-seconds": str(options.lease_duration or "")}}
     with Cluster(nodes=0, hollow_nodes=nodes, settings=settings) as cluster:
-        say("nodes Ready", f"{time.monotonic() - began:.1f} s after the start of mk8s up")
+        show("nodes Ready", f"{time.monotonic() - began:.1f} s after the start of mk8s up")
         time.sleep(options.rest / 2)
         registered = usage(cluster)
-        say_cost("node", nodes, empty, registered)
+        show_cost("node", nodes, empty, registered)
         time.sleep(options.rest)
-        say_rest(registered, usage(cluster))
+        show_rest(registered, usage(cluster))
         try:
             return uvloop.run(exercise(cluster, name, nodes, options))
         except ScenarioError as error:
-            say("FAILED", f"{error}; restarts: {scale_kills.restarts(cluster) or 'none'}")
+            show("FAILED", f"{error}; restarts: {scale_kills.restarts(cluster) or 'none'}")
             return False
 
 

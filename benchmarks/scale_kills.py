@@ -1,4 +1,4 @@
-"""Kills each control-plane process, and a process of hollow nodes, during churn, and looks for anything lost or doubled.
+"""Kills each control-plane process and a hollow kubelet during churn, and looks for anything lost or doubled.
 
 It is the ``--kill`` part of :mod:`benchmarks.scale`; the test suite runs it at 200 nodes.
 """
@@ -75,7 +75,7 @@ class Ledger:
         stored = {
             meta.name(item) for item in (await self._maps.list(self._namespace, label_selector="ledger"))["items"]
         }
-        return _described(
+        return _describe_problems(
             {
                 "acknowledged writes were lost": [name for name in self.acknowledged if name not in stored],
                 "watch events were lost": [name for name in self.acknowledged if name not in self._seen],
@@ -85,8 +85,8 @@ class Ledger:
         )
 
 
-def _described(found: dict[str, list[str]]) -> list[str]:
-    return [f"{len(names)} {what}, such as {names[0]}" for what, names in found.items() if names]
+def _describe_problems(affected: dict[str, list[str]]) -> list[str]:
+    return [f"{len(names)} {problem}, such as {names[0]}" for problem, names in affected.items() if names]
 
 
 def restarts(cluster: Cluster) -> Counter[str]:
@@ -112,7 +112,7 @@ def _placement(pod: Object) -> Placement:
 
 
 async def _pod_problems(client: Client, before: dict[str, Placement], namespace: str) -> list[str]:
-    """Compare all pods with those from ``before`` the kills, and the churned workloads in ``namespace`` with their replicas."""
+    """Compare all pods with those ``before`` the kills, and check the replicas of the workloads in ``namespace``."""
     after = {}
     addresses = Counter[str]()
     sizes = Counter[str]()
@@ -125,7 +125,7 @@ async def _pod_problems(client: Client, before: dict[str, Placement], namespace:
         if any(container["restartCount"] for container in pod["status"].get("containerStatuses") or ()):
             restarted.append(meta.name(pod))
     names = [*(f"web-{number + 1}" for number in range(WORKLOADS)), "db-1"]
-    return _described(
+    return _describe_problems(
         {
             "pods outside the churn were lost or changed": [uid for uid in before if after.get(uid) != before[uid]],
             "pods appeared outside the churn": ["?"] * (len(after.keys() - before.keys()) - sizes.total()),
@@ -147,24 +147,27 @@ def _scenario() -> Scenario:
     return Scenario.model_validate({"kind": "Scenario", "name": "kills", "timeout": f"{TIMEOUT}s", "steps": steps})
 
 
-async def kill_during_churn(cluster: Cluster, client: Client, say: Callable[[str, str], None]) -> list[str]:
-    """Kill each of :data:`VICTIMS` in turn with SIGKILL, and return what was lost or doubled. Raises ScenarioError if the
-    cluster does not recover. ``say(label, text)`` gets the time that each recovery took.
+async def kill_during_churn(cluster: Cluster, client: Client, report: Callable[[str, str], None]) -> list[str]:
+    """Kill each of :data:`VICTIMS` in turn with SIGKILL, and return what was lost or doubled.
+
+    ``report(label, text)`` gets the time that each recovery took. Raises ScenarioError if the cluster does not recover.
     """
     before = {meta.uid(pod): _placement(pod) async for pod in _pods(client)}
     restarted = restarts(cluster)
     killed: dict[int, str] = {}  # by step number
 
-    def advanced(what: str, done: int, total: int) -> None:
+    def advanced(activity: str, done: int, total: int) -> None:
         number = len(run.result.steps)
-        due = done >= KILL_AT if what == "pods deleted" else what == "pods gone"  # the latter on a very slow machine
+        due = (
+            done >= KILL_AT if activity == "pods deleted" else activity == "pods gone"
+        )  # the latter on a very slow machine
         if due and number not in killed:
             killed[number] = VICTIMS[len(killed)]
             cluster.kill(killed[number])
 
     def finished(step: StepResult) -> None:
         if victim := killed.get(len(run.result.steps)):
-            say(
+            report(
                 f"kill {victim}",
                 step.error or f"churn of {CHURN_SECONDS} s settled after {step.ended - step.began:.1f} s",
             )
@@ -181,8 +184,8 @@ async def kill_during_churn(cluster: Cluster, client: Client, say: Callable[[str
         writing.cancel()
         watching.cancel()
         await asyncio.gather(writing, watching, return_exceptions=True)
-    if (more := restarts(cluster) - restarted) != Counter(VICTIMS):
-        problems.append(f"each victim should have restarted once and nothing else, but: {dict(more)}")
+    if (new_restarts := restarts(cluster) - restarted) != Counter(VICTIMS):
+        problems.append(f"each victim should have restarted once and nothing else, but: {dict(new_restarts)}")
     if unready := max(sample.nodes_unready for sample in result.samples):
         problems.append(f"{unready} nodes were marked as not Ready")
     return problems

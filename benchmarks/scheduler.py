@@ -1,9 +1,9 @@
-"""How fast the scheduler's pure core decides: no API server, no sockets.
+"""Measures how fast the scheduler's pure core decides, without an API server or sockets.
 
     python benchmarks/scheduler.py [--nodes 100,1000] [--pods 1000]
 
-Prints decisions a second of CPU and microseconds a decision, as the median of several runs, for replicas of one plain workload,
-for pods that belong to a Service (default spreading), for pods that all differ, and for hard constraints.
+Prints the median decisions per CPU second and microseconds per decision: for replicas of one plain workload, for pods
+that belong to a Service (default spreading), for pods that all differ, and for hard constraints.
 """
 
 import argparse
@@ -52,17 +52,17 @@ class OneService:
         return from_set({"app": "web"})
 
 
-def differing(number: int) -> Object:
+def unique_pod(number: int) -> Object:
     return pod(number, tolerations=[{"key": f"k{number}", "operator": "Exists"}])
 
 
-def spread(number: int) -> Object:
+def zone_spread_pod(number: int) -> Object:
     selector = {"matchLabels": {"app": "web"}}
     constraint = {"maxSkew": 1, "topologyKey": "topology.kubernetes.io/zone", "whenUnsatisfiable": "DoNotSchedule"}
     return pod(number, topologySpreadConstraints=[{**constraint, "labelSelector": selector}])
 
 
-def repelling(number: int) -> Object:
+def anti_affinity_pod(number: int) -> Object:
     term = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "none"}}}
     return pod(number, affinity={"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}})
 
@@ -70,19 +70,19 @@ def repelling(number: int) -> Object:
 WORKLOADS: dict[str, tuple[Callable[[int], Object], Any]] = {
     "replicas": (pod, None),
     "replicas of a Service": (pod, OneService()),
-    "all different": (differing, None),
-    "zone spread, hard": (spread, None),
-    "anti-affinity": (repelling, None),
+    "all different": (unique_pod, None),
+    "zone spread, hard": (zone_spread_pod, None),
+    "anti-affinity": (anti_affinity_pod, None),
 }
 
 
-def run(nodes: int, pods: int, make: Callable[[int], Object], selectors: Any) -> float:
-    """Seconds of CPU to place ``pods`` pods, parsing included."""
+def run(nodes: int, pods: int, make_pod: Callable[[int], Object], selectors: Any) -> float:
+    """Return the CPU seconds that it takes to parse and place ``pods`` pods."""
     cache = Cache()
     for number in range(nodes):
         cache.set_node(node(number))
     algorithm = Algorithm(cache, default_plugins(selectors), Nominator(), rng=random.Random(1))
-    objects = [make(number) for number in range(pods)]
+    objects = [make_pod(number) for number in range(pods)]
     start = time.process_time()
     for obj in objects:
         info = PodInfo(obj)
@@ -97,11 +97,11 @@ def main() -> None:
     parser.add_argument("--runs", type=int, default=5)
     options = parser.parse_args()
     for nodes in map(int, options.nodes.split(",")):
-        for name, (make, selectors) in WORKLOADS.items():
-            seconds = statistics.median(run(nodes, options.pods, make, selectors) for _ in range(options.runs))
+        for name, (make_pod, selectors) in WORKLOADS.items():
+            seconds = statistics.median(run(nodes, options.pods, make_pod, selectors) for _ in range(options.runs))
             rate = options.pods / seconds
-            each = seconds / options.pods * 1e6
-            print(f"{nodes:5d} nodes  {name:22s} {rate:8.0f} pods/s  {each:7.0f} us a pod")
+            microseconds = seconds / options.pods * 1e6
+            print(f"{nodes:5d} nodes  {name:22s} {rate:8.0f} pods/s  {microseconds:7.0f} us a pod")
 
 
 if __name__ == "__main__":

@@ -35,12 +35,12 @@ times: defaultdict[str, list[tuple[float, float]]] = defaultdict(list)
 
 
 @contextlib.contextmanager
-def timed(what: str) -> Iterator[None]:
+def timed(label: str) -> Iterator[None]:
     """Record the wall-clock and CPU seconds of the block."""
     wall = time.perf_counter()
     cpu = time.process_time()
     yield
-    times[what].append((time.perf_counter() - wall, time.process_time() - cpu))
+    times[label].append((time.perf_counter() - wall, time.process_time() - cpu))
 
 
 def main() -> None:
@@ -66,9 +66,9 @@ def main() -> None:
                 cluster.sleep(3600)
         with timed("one seed of the example"):
             simulate(loader.load(ROOT / "examples/10-simulation.yaml"), seed)
-    for what, samples in times.items():
+    for label, samples in times.items():
         wall, cpu = (statistics.median(column) for column in zip(*samples, strict=True))
-        print(f"{what:30} {wall:6.2f} s wall {cpu:6.2f} s CPU")
+        print(f"{label:30} {wall:6.2f} s wall {cpu:6.2f} s CPU")
 
 
 if __name__ == "__main__":

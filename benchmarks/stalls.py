@@ -78,9 +78,11 @@ async def report(urls: list[str], keys: int) -> None:
                     slow.append(f"{sent - began:.1f}")
             running.result()
             times.sort()
+            p50 = times[len(times) // 2]
+            p99 = times[len(times) * 99 // 100]
+            when = f" (at {', '.join(slow[:8])} s)" if slow else ""
             print(
-                f"  {name:17}{time.monotonic() - began:5.1f} s, {len(times):6} writes, p50 {times[len(times) // 2]:6.1f} ms, "
-                f"p99 {times[len(times) * 99 // 100]:6.1f} ms, longest {times[-1]:7.1f} ms, "
-                f"{len(slow)} over {_LIMIT_MS} ms" + (f" (at {', '.join(slow[:8])} s)" if slow else ""),
+                f"  {name:17}{time.monotonic() - began:5.1f} s, {len(times):6} writes, p50 {p50:6.1f} ms, "
+                f"p99 {p99:6.1f} ms, longest {times[-1]:7.1f} ms, {len(slow)} over {_LIMIT_MS} ms{when}",
                 flush=True,
             )

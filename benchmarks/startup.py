@@ -79,12 +79,12 @@ async def watch_stages(home: Home, began: float, up: "subprocess.Popen[str]") ->
 
 
 def processes(home: Home) -> dict[str, int]:
-    found = {}
+    pids = {}
     for name in home.processes_recorded():
         record = pidfile.load(home.run / f"{name}.pid")
         if record and record.alive:
-            found[name] = record.pid
-    return found
+            pids[name] = record.pid
+    return pids
 
 
 def cpu_seconds(pid: int) -> float:
@@ -148,17 +148,17 @@ def main() -> int:
         if not options.json:
             line = "  ".join(f"{stage} {runs[-1]['times'][stage]:.2f}" for stage in STAGES)
             print(f"run {number + 1}: {line}", file=sys.stderr, flush=True)
-    found = summary(runs)
+    results = summary(runs)
     if options.json:
-        print(json.dumps(found, indent=2))
+        print(json.dumps(results, indent=2))
         return 0
-    print(f"medians of {found['runs']} runs")
+    print(f"medians of {results['runs']} runs")
     for stage in STAGES:
-        print(f"  command -> {stage:<34} {found['seconds'][stage]:6.2f} s")
+        print(f"  command -> {stage:<34} {results['seconds'][stage]:6.2f} s")
     print(f"  {'':<20} {'PSS MB':>8} {'idle CPU %':>11}")
-    for name, size in sorted(found["pss_mb"].items()):
-        print(f"  {name:<20} {size:8.1f} {found['idle_cpu_percent'][name]:11.2f}")
-    print(f"  {'sum':<20} {found['pss_sum_mb']:8.1f} {found['idle_cpu_sum_percent']:11.2f}")
+    for name, size in sorted(results["pss_mb"].items()):
+        print(f"  {name:<20} {size:8.1f} {results['idle_cpu_percent'][name]:11.2f}")
+    print(f"  {'sum':<20} {results['pss_sum_mb']:8.1f} {results['idle_cpu_sum_percent']:11.2f}")
     return 0
 
 

@@ -22,6 +22,7 @@ import tempfile
 import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -50,11 +51,11 @@ class Cluster:
 
     def __post_init__(self) -> None:
         sockets = [socket.socket() for _ in range(2 * self.size)]
-        for s in sockets:
-            s.bind(("127.0.0.1", 0))
-        ports = [s.getsockname()[1] for s in sockets]
-        for s in sockets:
-            s.close()
+        for listener in sockets:
+            listener.bind(("127.0.0.1", 0))
+        ports = [listener.getsockname()[1] for listener in sockets]
+        for listener in sockets:
+            listener.close()
         self.urls = [f"http://127.0.0.1:{port}" for port in ports[: self.size]]
         self.peers = [f"http://127.0.0.1:{port}" for port in ports[self.size :]]
         self.processes = [None] * self.size
@@ -228,11 +229,16 @@ class Table:
     def show(self, row: str) -> None:
         medians: dict[str, float] = {}
         for kind, rounds in self.rows[row].items():
-            middle = {name: statistics.median(r[name] for r in rounds) for name in rounds[0]}
-            first = next(iter(middle))
-            medians[kind] = middle[first]
-            spread = f"({min(r[first] for r in rounds):.4g} to {max(r[first] for r in rounds):.4g})"
-            print(f"  {row:28} {kind:5} " + "  ".join(f"{n} {v:8.4g}" for n, v in middle.items()) + f"  {spread}")
+            figures = {name: statistics.median(one_round[name] for one_round in rounds) for name in rounds[0]}
+            first = next(iter(figures))
+            medians[kind] = figures[first]
+            samples = [one_round[first] for one_round in rounds]
+            spread = f"({min(samples):.4g} to {max(samples):.4g})"
+            print(
+                f"  {row:28} {kind:5} "
+                + "  ".join(f"{figure} {value:8.4g}" for figure, value in figures.items())
+                + f"  {spread}"
+            )
         if len(medians) == 2 and all(medians.values()):
             print(f"  {'':28} ours/etcd {medians['ours'] / medians['etcd']:.2f}", flush=True)
 
@@ -250,6 +256,7 @@ async def ready(cluster: Cluster) -> float:
 
 
 async def rates(table: Table, clusters: list[Cluster], flags: argparse.Namespace) -> None:
+    """Measure the throughput and latency of each call, and the fan-out of watches."""
     loaders = {c.kind: [await Loader.start(c.urls) for _ in range(flags.loaders)] for c in clusters}
     for cluster in clusters:
         async with EtcdClient(cluster.urls) as client:
@@ -266,7 +273,7 @@ async def rates(table: Table, clusters: list[Cluster], flags: argparse.Namespace
                     loader.run(job="calls", name=name, in_flight=in_flight // len(used), seconds=flags.seconds)
                     for loader in used
                 ]
-                times = sorted(t for part in await asyncio.gather(*jobs) for t in part)
+                times = sorted(chain.from_iterable(await asyncio.gather(*jobs)))
                 took = time.monotonic() - begin
                 cpu = cluster.cpu_seconds() - cpu
                 figures = {
@@ -401,8 +408,9 @@ def main() -> int:
             runner.run(load(flags.load.split(",")))
             return 0
         if flags.stalls:
-            for kind, binary in {"ours": None, **({"etcd": flags.etcd} if flags.etcd else {})}.items():
-                runner.run(measure_stalls(kind, binary, flags.keys))
+            runner.run(measure_stalls("ours", None, flags.keys))
+            if flags.etcd:
+                runner.run(measure_stalls("etcd", flags.etcd, flags.keys))
             return 0
         for size in flags.members:
             runner.run(measure(size, flags))

@@ -16,19 +16,20 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--objects", type=int, default=1000, help="number of objects in the restored snapshot")
     options = parser.parse_args()
-    taken = defaultdict[str, list[float]](list)
+    durations = defaultdict[str, list[float]](list)
     for _ in range(options.rounds):
-        measure_round(options.objects, taken)
-    for what, seconds in taken.items():
-        print(f"{what:24}{statistics.median(seconds) * 1000:8.0f} ms   (slowest {max(seconds) * 1000:.0f})")
+        measure_round(options.objects, durations)
+    for label, seconds in durations.items():
+        print(f"{label:24}{statistics.median(seconds) * 1000:8.0f} ms   (slowest {max(seconds) * 1000:.0f})")
 
 
-def measure_round(count: int, taken: dict[str, list[float]]) -> None:
+def measure_round(count: int, durations: dict[str, list[float]]) -> None:
+    """Take one cluster through its life, and add the seconds of each step to ``durations``."""
     began = time.monotonic()
 
-    def lap(what: str) -> None:
+    def lap(label: str) -> None:
         nonlocal began
-        taken[what].append(time.monotonic() - began)
+        durations[label].append(time.monotonic() - began)
         began = time.monotonic()
 
     cluster = Cluster()
@@ -36,13 +37,13 @@ def measure_round(count: int, taken: dict[str, list[float]]) -> None:
     for _ in range(10):
         with cluster.fresh_namespace():
             lap("namespace")
-    before = cluster.snapshot()
+    empty = cluster.snapshot()
     objects = [{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": f"c{n}"}} for n in range(count)]
     cluster.apply(*objects)
     began = time.monotonic()
     full = cluster.snapshot()
     lap("snapshot")
-    cluster.restore(before)
+    cluster.restore(empty)
     lap(f"restore, {count} go")
     cluster.restore(full)
     lap(f"restore, {count} come")

@@ -16,7 +16,7 @@ import statistics
 import tempfile
 from pathlib import Path
 
-from benchmarks.api import CONFIG_MAP, Bench, Figures, compiled, pod
+from benchmarks.api import CONFIG_MAP, Bench, Figures, compile_load_generator, pod
 from tests.apiserver.harness import ApiServer, Pki, Store
 
 STATES = {
@@ -40,8 +40,8 @@ def run_round(bench: Bench, request: tuple[str, ...], seconds: float, number: in
     for name in random.Random(number).sample(list(STATES), len(STATES)):
         bench.call("http", 1, 1, 0, "PUT", "/debug/tracing", json.dumps(STATES[name]), "application/json")
         bench.call("http", IN_FLIGHT, 0, 0.25, *request)  # warms up, and lets the last state's spans be written
-        found = bench.call("http", IN_FLIGHT, 0, seconds, *request)
-        results[name] = {"cpu": found["server_us"] + found["store_us"], "rate": found["rate"]}
+        figures = bench.call("http", IN_FLIGHT, 0, seconds, *request)
+        results[name] = {"cpu": figures["server_us"] + figures["store_us"], "rate": figures["rate"]}
     return results
 
 
@@ -50,8 +50,8 @@ def report(workload: str, rounds: list[dict[str, Figures]]) -> None:
     for state in STATES:
         line = f"{workload:17}{state:8}"
         for figure in ("cpu", "rate"):
-            value = statistics.median(each[state][figure] for each in rounds)
-            ratio = statistics.median(each[state][figure] / each["off"][figure] for each in rounds)
+            value = statistics.median(by_state[state][figure] for by_state in rounds)
+            ratio = statistics.median(by_state[state][figure] / by_state["off"][figure] for by_state in rounds)
             line += f"{value:12.1f}{ratio - 1:+9.1%}"
         print(line, flush=True)
 
@@ -69,7 +69,7 @@ def main() -> None:
         try:
             store.start()
             server.start()
-            bench = Bench(compiled(folder), server, flags.seconds)
+            bench = Bench(compile_load_generator(folder), server, flags.seconds)
             bench.fill(PODS, pod("pod-{i}"), 1, 1)
             bench.fill(MAPS, CONFIG_MAP % "m{i}", IN_FLIGHT)
             print(f"{'':25}{'CPU us/op':>12}{'':9}{'requests/s':>12}")

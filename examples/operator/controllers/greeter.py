@@ -68,10 +68,10 @@ def deployment(name: str, text: str, replicas: int) -> dict[str, Any]:
     }
 
 
-def ensure(made: dict[str, Any], namespace: str, owner: kopf.Body) -> None:
+def ensure(manifest: dict[str, Any], namespace: str, owner: kopf.Body) -> None:
     """Create or update a Deployment in one idempotent write. The garbage collector deletes it with its owner."""
-    kopf.adopt(made, owner=owner)
-    lightkube.Client(field_manager="greeters").apply(from_dict(made), namespace=namespace, force=True)
+    kopf.adopt(manifest, owner=owner)
+    lightkube.Client(field_manager="greeters").apply(from_dict(manifest), namespace=namespace, force=True)
 
 
 def retrying(write: Callable[[], object]) -> None:

@@ -21,11 +21,13 @@ def operator(cluster: Any) -> Iterator[None]:
         environment.setenv("WEBHOOK_AUTHORITY", str(webhook.authority))
         if cluster.own:
             # On a cluster that the tests started, build the image directly on the nodes, based on the host's programs.
-            where = {"base": "mk8s.local/host", "to": "/voice"}
-            cluster.build_image(PROJECT / "image", "greeter-voice:test", cmd="/voice/say", **where)
+            layout = {"base": "mk8s.local/host", "to": "/voice"}
+            cluster.build_image(PROJECT / "image", "greeter-voice:test", cmd="/voice/say", **layout)
             environment.setenv("GREETER_IMAGE", "greeter-voice:test")
         with KopfRunner(["run", "--standalone", "--all-namespaces", "-m", "controllers.greeter"]):
-            cluster.wait_for("validatingwebhookconfiguration/greeters.example.com", lambda found: found["webhooks"])
+            cluster.wait_for(
+                "validatingwebhookconfiguration/greeters.example.com", lambda configuration: configuration["webhooks"]
+            )
             yield
 
 
@@ -35,7 +37,7 @@ def greeter(operator: None, cluster: Any, namespace: str) -> Any:
 
     def make(name: str = "hello", **spec: Any) -> Any:
         meta = {"name": name}
-        [made] = cluster.apply({"apiVersion": "example.com/v1", "kind": "Greeter", "metadata": meta, "spec": spec})
-        return made
+        [stored] = cluster.apply({"apiVersion": "example.com/v1", "kind": "Greeter", "metadata": meta, "spec": spec})
+        return stored
 
     return make

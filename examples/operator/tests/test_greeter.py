@@ -5,7 +5,7 @@ import pytest
 
 def test_greeter_pod_logs_its_text(cluster, greeter):
     greeter(text="Good morning")
-    cluster.wait_for("greeter/hello", lambda found: found["status"]["ready"] == 1)
+    cluster.wait_for("greeter/hello", lambda obj: obj["status"]["ready"] == 1)
     cluster.wait_until(lambda: cluster.logs("deployment/hello") == "Good morning\n")
 
 
@@ -13,7 +13,7 @@ def test_changing_the_text_rolls_out_new_pods(cluster, greeter, kubectl):
     greeter(text="before")
     cluster.wait_for("deployment/hello", "Available")
     greeter(text="after")
-    cluster.wait_for("deployment/hello", lambda found: "after" in str(found["spec"]))
+    cluster.wait_for("deployment/hello", lambda obj: "after" in str(obj["spec"]))
     kubectl("rollout", "status", "deployment/hello")
     cluster.wait_until(lambda: cluster.logs("deployment/hello") == "after\n")
 
@@ -24,9 +24,9 @@ def test_replicas_default_to_one(greeter):
 
 def test_changing_replicas_scales_the_deployment(cluster, greeter):
     greeter(text="x", replicas=0)
-    cluster.wait_for("deployment/hello", lambda found: found["spec"]["replicas"] == 0)
+    cluster.wait_for("deployment/hello", lambda obj: obj["spec"]["replicas"] == 0)
     greeter(text="x", replicas=2)
-    cluster.wait_for("deployment/hello", lambda found: found["spec"]["replicas"] == 2)
+    cluster.wait_for("deployment/hello", lambda obj: obj["spec"]["replicas"] == 2)
 
 
 def test_webhook_rejects_uppercase_text(greeter):
