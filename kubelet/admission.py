@@ -18,77 +18,75 @@ def check_predicates(pod: Object, node: Object, others: Iterable[Object]) -> Rej
     message)`` of the first predicate that fails, or None if the pod can run.
     """
     others = list(others)
-    for predicate in (
-        _os,
-        _groups,
-        _affinity,
-        _taints,
-        lambda p, n: _ports(p, others),
-        lambda p, n: _resources(p, n, others),
-    ):
-        refusal = predicate(pod, node)
-        if refusal is not None:
-            return refusal
-    return None
+    return (
+        _check_os(pod)
+        or _check_groups_policy(pod, node)
+        or _check_affinity(pod, node)
+        or _check_taints(pod, node)
+        or _check_ports(pod, others)
+        or _check_resources(pod, node, others)
+    )
 
 
-def _os(pod: Object, node: Object) -> Rejection | None:
+def _check_os(pod: Object) -> Rejection | None:
     """Reject pods for another OS. The restricted Pod Security level relaxes its checks for Windows pods, so running one
     would bypass it.
     """
-    if ((pod["spec"].get("os") or {}).get("name") or "linux") == "linux":
+    os_name = (pod["spec"].get("os") or {}).get("name") or "linux"
+    if os_name == "linux":
         return None
     return "PodOSNotSupported", "Failed to admit pod as the OS field doesn't match node OS"
 
 
-def _groups(pod: Object, node: Object) -> Rejection | None:
+def _check_groups_policy(pod: Object, node: Object) -> Rejection | None:
     """Reject ``supplementalGroupsPolicy: Strict`` if the runtime cannot omit the groups from the image's
     ``/etc/group``.
     """
-    strict = (pod["spec"].get("securityContext") or {}).get("supplementalGroupsPolicy", "Merge") != "Merge"
-    if not strict or ((node.get("status") or {}).get("features") or {}).get("supplementalGroupsPolicy"):
+    policy = (pod["spec"].get("securityContext") or {}).get("supplementalGroupsPolicy", "Merge")
+    features = (node.get("status") or {}).get("features") or {}
+    if policy == "Merge" or features.get("supplementalGroupsPolicy"):
         return None
-    why = "SupplementalGroupsPolicy=Strict is not supported in this node"
-    return "SupplementalGroupsPolicyNotSupported", why
+    message = "SupplementalGroupsPolicy=Strict is not supported in this node"
+    return "SupplementalGroupsPolicyNotSupported", message
 
 
-def _predicate(name: str, why: str) -> Rejection:
-    return name, f"Predicate {name} failed: {why}"
+def _predicate_failed(name: str, detail: str) -> Rejection:
+    return name, f"Predicate {name} failed: {detail}"
 
 
-def _affinity(pod: Object, node: Object) -> Rejection | None:
+def _check_affinity(pod: Object, node: Object) -> Rejection | None:
     if nodeaffinity.matches(pod["spec"], node):
         return None
-    return _predicate("NodeAffinity", "node(s) didn't match Pod's node affinity/selector")
+    return _predicate_failed("NodeAffinity", "node(s) didn't match Pod's node affinity/selector")
 
 
-def _taints(pod: Object, node: Object) -> Rejection | None:
+def _check_taints(pod: Object, node: Object) -> Rejection | None:
     tolerations = pod["spec"].get("tolerations") or []
     for taint in node["spec"].get("taints") or []:
         if taint["effect"] == "NoExecute" and not matching(tolerations, taint):
-            return _predicate("TaintToleration", "node(s) had taints that the pod didn't tolerate")
+            return _predicate_failed("TaintToleration", "node(s) had taints that the pod didn't tolerate")
     return None
 
 
 def _host_ports(pod: Object) -> set[HostPort]:
     host_network = spec.is_host_network(pod)
-    found = set()
+    ports = set()
     for container in spec.containers(pod):
         for port in container.get("ports") or []:
             number = port.get("hostPort") or (port["containerPort"] if host_network else 0)
             if number:
-                found.add((port.get("hostIP") or "0.0.0.0", port.get("protocol") or "TCP", number))
-    return found
+                ports.add((port.get("hostIP") or "0.0.0.0", port.get("protocol") or "TCP", number))
+    return ports
 
 
-def _ports(pod: Object, others: list[Object]) -> Rejection | None:
+def _check_ports(pod: Object, others: list[Object]) -> Rejection | None:
     wanted = _host_ports(pod)
     if wanted and any(conflict(wanted, _host_ports(other)) for other in others):
-        return _predicate("NodePorts", "node(s) didn't have free ports for the requested pod ports")
+        return _predicate_failed("NodePorts", "node(s) didn't have free ports for the requested pod ports")
     return None
 
 
-def _resources(pod: Object, node: Object, others: list[Object]) -> Rejection | None:
+def _check_resources(pod: Object, node: Object, others: list[Object]) -> Rejection | None:
     return insufficient(pod, (node.get("status") or {}).get("allocatable") or {}, others)
 
 

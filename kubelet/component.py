@@ -1,8 +1,8 @@
 """Builds the kubelet's managers in dependency order and runs them. Upstream: ``pkg/kubelet/kubelet.go``.
 
-Start-up waits for events, never for a fixed time. The server listens and the runtime adopts its containers first; then the node
-registers. Pods are synced once the informers and the first relist are complete, and the pod network is configured when the Node
-gets a podCIDR. Static pods need only the runtime, so they run while the API server is down.
+Start-up waits for events, never for a fixed time. The server listens and the runtime adopts its containers first;
+then the node registers. Pods are synced once the informers and the first relist are complete, and the pod network is
+configured when the Node gets a podCIDR. Static pods need only the runtime, so they run while the API server is down.
 """
 
 import asyncio
@@ -80,9 +80,10 @@ log = logging.getLogger(__name__)
 
 _RUNTIME_RETRY = Backoff(0.2, cap=5.0)
 _CIDR_RETRY = Backoff(0.2, cap=30.0)
+_PLEG_STALE_SECONDS = 180
 
 
-def _sees_machine() -> bool:
+def _shares_runtime_filesystem() -> bool:
     """Return whether the kubelet has the runtime's file system. Under Compose it runs in a container of its own."""
     return not os.environ.get("MK8S_HOST_IMAGE")
 
@@ -91,8 +92,9 @@ class Kubelet:
     """The node agent. ``runtime`` must not be started yet; ``root`` says whether this kubelet may mount file systems.
     With ``secrets_in_memory``, secret volumes are tmpfs mounts if the runtime can see them.
 
-    Each manager receives only objects that were built before it. ``NodeState`` and ``PodWorkers`` come first because most managers
-    report through them. The parts that depend on the runtime's version and features are built once it has started.
+    Each manager receives only objects that were built before it. ``NodeState`` and ``PodWorkers`` come first because
+    most managers report through them. The parts that depend on the runtime's version and features are built once it
+    has started.
     """
 
     def __init__(
@@ -145,7 +147,7 @@ class Kubelet:
         self._mirrors = MirrorPodController(client, self.pods, self.static, statuses, self.node_state.get_node)
 
     def _build_observers(self) -> None:
-        """Build the managers that wake a pod's worker when its containers, probe results or referenced objects change."""
+        """Build the managers that wake a pod's worker when its containers, probe results or references change."""
         self.cache = PLEG(self.runtime, self.layout, self.options.node_ips, self.workers.wake)
         self.results = ResultsManager(self.workers.wake)
         self.prober = ProbeManager(self.runtime, self.results, self._record_container_event)
@@ -155,7 +157,7 @@ class Kubelet:
         client = self.client
         layout = self.layout
         state = self.node_state
-        host = NodeFiles(self.options.node_mounts, layout, sees_machine=_sees_machine())
+        host = NodeFiles(self.options.node_mounts, layout, sees_machine=_shares_runtime_filesystem())
         tokens = TokenManager(client)
         self.csi = CSIPlugin(
             client,
@@ -235,10 +237,10 @@ class Kubelet:
             allocatable=status.allocatable(self.machine, options.max_pods),
             pids_limit=max(options.pod_max_pids, 0),
             seccomp_default=options.seccomp_default,
-            cpus=self.cpus.of if self.cpus is not None else None,
+            cpus=self.cpus.cpuset_for if self.cpus is not None else None,
             cdi_devices=self.devices.cdi_devices,
         )
-        if not options.runtime_endpoint.startswith("native") and _sees_machine():
+        if not options.runtime_endpoint.startswith("native") and _shares_runtime_filesystem():
             settings.limit_propagation = partial(_propagation.limit, self.layout)
         return settings
 
@@ -349,8 +351,10 @@ class Kubelet:
         dispatcher.follow(self.static)
         await self.registration.update_runtime_status()
         loops = [self.cache.run(), self.evictions.run(self.workers), shutdown_server.run(self.layout.shutdown_socket)]
-        loops += [] if self.cpus is None else [self.cpus.run()]
-        loops += [] if self.shutdown is None else [self.shutdown.run(self.workers)]
+        if self.cpus is not None:
+            loops.append(self.cpus.run())
+        if self.shutdown is not None:
+            loops.append(self.shutdown.run(self.workers))
         await first_failure(*loops, *self.static.loops(), self._run_with_api_server(dispatcher, housekeeping))
 
     async def _run_with_api_server(self, dispatcher: PodDispatcher, housekeeping: Housekeeping) -> None:
@@ -393,6 +397,7 @@ class Kubelet:
         return self._check_node_fit(pod, others) or (self.cpus.admit(pod) if self.cpus is not None else None)
 
     def _check_node_fit(self, pod: Object, others: list[Object]) -> admission.Rejection | None:
+        """Run the admission checks in order. A critical pod that lacks resources preempts others instead."""
         node = self.nodes.get(self.options.node_name) or self.node_state.node  # the node informer may lag behind
         rejection = self.shutdown.admit() if self.shutdown is not None else None
         rejection = rejection or self.evictions.admit(pod) or self.options.sysctls.refuse(pod)
@@ -407,12 +412,9 @@ class Kubelet:
 
     def _node_updated(self, old: Object, new: Object) -> None:
         """Ignore other nodes' heartbeats: a route sync reads every Node."""
-        addresses = [(node.get("status") or {}).get("addresses") for node in (old, new)]
-        if (
-            new["metadata"]["name"] == self.options.node_name
-            or old["spec"] != new["spec"]
-            or addresses[0] != addresses[1]
-        ):
+        old_addresses, new_addresses = [(node.get("status") or {}).get("addresses") for node in (old, new)]
+        is_this_node = new["metadata"]["name"] == self.options.node_name
+        if is_this_node or old["spec"] != new["spec"] or old_addresses != new_addresses:
             self._node_changed(new)
 
     def _node_changed(self, node: Object) -> None:
@@ -441,9 +443,9 @@ class Kubelet:
         errors = self.shutdown.problems() if self.shutdown is not None else []
         if not self.cache.relisted:
             return errors
-        silent = asyncio.get_running_loop().time() - self.cache.relisted
-        if silent > 180:
-            errors.append(f"PLEG is not healthy: pleg was last seen active {silent:.0f}s ago; threshold is 3m0s")
+        age = asyncio.get_running_loop().time() - self.cache.relisted
+        if age > _PLEG_STALE_SECONDS:
+            errors.append(f"PLEG is not healthy: pleg was last seen active {age:.0f}s ago; threshold is 3m0s")
         return errors
 
     @property
@@ -472,18 +474,18 @@ class _RouteSyncer:
         self._node_name = node_name
         self._cluster_cidr = cluster_cidr
         self._task: asyncio.Task[None] | None = None
-        self._again = False
+        self._dirty = False
 
     def nodes_changed(self, nodes: Informer) -> None:
-        self._again = True
+        self._dirty = True
         if self._task is None or self._task.done():
             self._task = asyncio.create_task(self._sync(nodes), name="routes")
 
     async def _sync(self, nodes: Informer) -> None:
         from minik8s.kubelet.network import routes
 
-        while self._again:
-            self._again = False
+        while self._dirty:
+            self._dirty = False
             try:
                 await routes.sync(nodes.list(), node_name=self._node_name, cluster_cidr=self._cluster_cidr)
             except OSError as error:
@@ -508,6 +510,7 @@ async def run(options: Options, world: World = MACHINE) -> int:
     if options.runtime_endpoint.startswith("native"):
         images = loopback_registry.around(images, options.machine_registries)
     async with Client(config, user_agent=f"kubelet/{BUILD}") as client:
-        may_mount = (has_root() or netns.can_configure()) and _sees_machine()  # the second: in a rootless cluster
+        is_privileged = has_root() or netns.can_configure()  # a rootless cluster is so in its user namespace
+        may_mount = is_privileged and _shares_runtime_filesystem()
         await Kubelet(options, client, runtime, images, root=has_root(), secrets_in_memory=may_mount).run()
     return 0

@@ -15,19 +15,21 @@ def _text(value: Any) -> str:
     return str(value).lower() if isinstance(value, bool) else str(value)
 
 
-def _list(value: Any, write: Callable[[Any], str] = _text) -> str:
+def _list(value: Any, format_value: Callable[[Any], str] = _text) -> str:
     if not isinstance(value, list):
         raise ValueError("want a list")
-    return ",".join(map(write, value))
+    return ",".join(map(format_value, value))
 
 
-def _map(between: str) -> Callable[[Any], str]:
-    def write(value: Any) -> str:
+def _map(separator: str) -> Callable[[Any], str]:
+    """Return a formatter that writes a mapping as comma-separated ``key<separator>value`` pairs."""
+
+    def format_value(value: Any) -> str:
         if not isinstance(value, dict):
             raise ValueError("want a mapping")
-        return ",".join(f"{key}{between}{_text(one)}" for key, one in value.items())
+        return ",".join(f"{key}{separator}{_text(item)}" for key, item in value.items())
 
-    return write
+    return format_value
 
 
 def _taint(taint: Any) -> str:
@@ -43,9 +45,12 @@ def _period(value: Any) -> str:
 
 
 def _headers(value: Any) -> str:
-    if not isinstance(value, dict) or not all(isinstance(given, list) for given in value.values()):
+    if not isinstance(value, dict) or not all(isinstance(values, list) for values in value.values()):
         raise ValueError("want a list for each header")
-    return ",".join(f"{name}:{_text(one)}" for name, given in value.items() for one in given)
+    headers = []
+    for name, values in value.items():
+        headers += [f"{name}:{_text(item)}" for item in values]
+    return ",".join(headers)
 
 
 #: Field -> its flag, and the function that formats its value.
@@ -105,17 +110,18 @@ def flags(document: Mapping[str, Any]) -> dict[str, str]:
 
 
 def _group_flags(group: str, fields: Mapping[str, Any]) -> dict[str, str]:
-    found: dict[str, str] = {}
+    """Translate the fields under the dotted prefix ``group``, descending into nested groups."""
+    arguments: dict[str, str] = {}
     for key, value in fields.items():
         path = f"{group}{key}"
         if path in _GROUPS and isinstance(value, dict):
-            found |= _group_flags(f"{path}.", value)
+            arguments |= _group_flags(f"{path}.", value)
         elif path not in _FLAGS:
             raise ValueError(f"{path} is not supported")
         elif not (path in _ZERO_IS_DEFAULT and value == "0s"):
-            flag, write = _FLAGS[path]
+            flag, format_value = _FLAGS[path]
             try:
-                found[flag] = write(value)
+                arguments[flag] = format_value(value)
             except ValueError as error:
                 raise ValueError(f"{path}: {error}") from None
-    return found
+    return arguments

@@ -18,28 +18,29 @@ _SYSTEM = Path("/sys/kernel/mm/hugepages")
 
 def reserved(folder: Path = _SYSTEM) -> dict[str, int]:
     """Return the preallocated bytes by resource name, for each page size that the kernel supports."""
-    found = {}
-    for each in sorted(folder.glob("hugepages-*kB")):
-        size = int(each.name.removeprefix("hugepages-").removesuffix("kB")) * 1024
-        found[f"{RESOURCE}{binary(size)}"] = size * int((each / "nr_hugepages").read_text())
-    return found
+    amounts = {}
+    for pool in sorted(folder.glob("hugepages-*kB")):
+        size = int(pool.name.removeprefix("hugepages-").removesuffix("kB")) * 1024
+        amounts[f"{RESOURCE}{binary(size)}"] = size * int((pool / "nr_hugepages").read_text())
+    return amounts
 
 
 def binary(amount: int) -> str:
+    """Format a number of bytes as a binary quantity, such as ``2Mi``."""
     return str(quantity.Quantity(amount, format=quantity.BINARY_SI))
 
 
-def limits(asked: Mapping[str, str], allocatable: Mapping[str, str]) -> dict[str, int]:
-    """Convert a container's resource limits ``asked`` to CRI huge page limits: page size (such as ``2MB``) -> bytes.
+def limits(container_limits: Mapping[str, str], allocatable: Mapping[str, str]) -> dict[str, int]:
+    """Convert a container's resource limits to CRI huge page limits: page size (such as ``2MB``) -> bytes.
 
     There is one entry for each page size that the node has in ``allocatable``; it is 0 if the container has no limit
     for that size.
     """
-    there = {name for name, amount in allocatable.items() if name.startswith(RESOURCE) and quantity.value(amount)}
-    return {_unit(name): quantity.value(asked.get(name, "0")) for name in sorted(there)}
+    available = {name for name, amount in allocatable.items() if name.startswith(RESOURCE) and quantity.value(amount)}
+    return {_cri_page_size(name): quantity.value(container_limits.get(name, "0")) for name in sorted(available)}
 
 
-def _unit(resource: str) -> str:
+def _cri_page_size(resource: str) -> str:
     return resource.removeprefix(RESOURCE).replace("i", "B")
 
 
@@ -51,7 +52,7 @@ def page_size(medium: str, pod: Object) -> int:
     """Return the page size in bytes for a volume's medium. Raises ValueError unless the pod requests exactly one
     matching size.
     """
-    sizes = set(_sizes(pod))
+    sizes = set(_requested_page_sizes(pod))
     if medium != MEDIUM:
         sizes &= {quantity.value(medium.removeprefix(f"{MEDIUM}-"))}
     if len(sizes) > 1:
@@ -63,8 +64,8 @@ def page_size(medium: str, pod: Object) -> int:
     return sizes.pop()
 
 
-def _sizes(pod: Object) -> Iterator[int]:
-    for one in (pod["spec"], *spec.containers(pod), *spec.init_containers(pod)):
-        for name in (one.get("resources") or {}).get("requests") or ():
+def _requested_page_sizes(pod: Object) -> Iterator[int]:
+    for holder in (pod["spec"], *spec.containers(pod), *spec.init_containers(pod)):
+        for name in (holder.get("resources") or {}).get("requests") or ():
             if name.startswith(RESOURCE):
                 yield quantity.value(name.removeprefix(RESOURCE))

@@ -15,7 +15,7 @@ _STANDARD = ("plugins", "plugins_registry", "device-plugins", "pod-resources")
 
 
 class Layout:
-    """The paths under ``root``. With ``on_disk`` false, as on a hollow node, they are only names: nothing is read or written."""
+    """The paths under ``root``. Without ``on_disk``, as on a hollow node, nothing is read or written."""
 
     def __init__(self, root: str, *, on_disk: bool = True) -> None:
         self.on_disk = on_disk
@@ -70,8 +70,8 @@ class Layout:
         """
         if not self.on_disk:
             return {}
-        about = pod["metadata"]
-        folder = self.pod_logs(about["namespace"], about["name"], about["uid"]) / container
+        meta = pod["metadata"]
+        folder = self.pod_logs(meta["namespace"], meta["name"], meta["uid"]) / container
         return {int(path.stem): path for path in folder.glob("*.log") if path.stem.isdecimal()}
 
 

@@ -23,8 +23,8 @@ def _node_name(text: str) -> str:
     import socket
 
     name = (text or socket.gethostname()).lower()
-    if wrong := names.dns1123_subdomain(name):
-        raise ValueError(f"{name!r}: {wrong[0]}")
+    if errors := names.dns1123_subdomain(name):
+        raise ValueError(f"{name!r}: {errors[0]}")
     return name
 
 
@@ -33,14 +33,14 @@ def _addresses(text: str) -> list[str]:
 
 
 def _labels(text: str) -> dict[str, str]:
-    found = {}
+    labels = {}
     for part in parts(text):
         key, equals, value = part.partition("=")
-        wrong = names.qualified_name(key) or names.label_value(value)
-        if not equals or wrong:
-            raise ValueError(f"{part!r}: {wrong[0] if wrong else 'want key=value'}")
-        found[key] = value
-    return found
+        errors = names.qualified_name(key) or names.label_value(value)
+        if not equals or errors:
+            raise ValueError(f"{part!r}: {errors[0] if errors else 'want key=value'}")
+        labels[key] = value
+    return labels
 
 
 def _taints(text: str) -> list[dict[str, Any]]:
@@ -57,23 +57,23 @@ def _taint(text: str) -> dict[str, Any]:
 
 def _capacity(text: str) -> dict[str, int]:
     """Parse ``cpu=4,memory=8Gi`` into whole CPUs and bytes."""
-    found = {}
+    capacity = {}
     for part in parts(text):
         name, _, amount = part.partition("=")
         if name not in ("cpu", "memory") or quantity.value(amount) < 1:
             raise ValueError(f"{part!r}: want cpu=4 or memory=8Gi")
-        found[name] = quantity.value(amount)
-    return found
+        capacity[name] = quantity.value(amount)
+    return capacity
 
 
 def _mounts(text: str) -> list[NodeMount]:
-    found = []
+    mounts = []
     for part in parts(text):
         match = _MOUNT.fullmatch(part)
         if not match:
             raise ValueError(f"{part!r}: want /path/of/the/node=/path/of/the/machine, followed by :ro if read-only")
-        found.append(NodeMount(posixpath.normpath(match[1]), match[2], bool(match[3])))
-    return found
+        mounts.append(NodeMount(posixpath.normpath(match[1]), match[2], bool(match[3])))
+    return mounts
 
 
 def _sysctls(text: str) -> Allowlist:
@@ -81,31 +81,31 @@ def _sysctls(text: str) -> Allowlist:
 
 
 def _headers(text: str) -> list[tuple[str, str]]:
-    found = []
+    headers = []
     for part in parts(text):
         name, colon, value = part.partition(":")
         if not colon or names.http_header_name(name.strip()):
             raise ValueError(f"{part!r}: want Name:value")
-        found.append((name.strip(), value.strip()))
-    return found
+        headers.append((name.strip(), value.strip()))
+    return headers
 
 
-def _graces(text: str) -> dict[str, float]:
-    return {signal: duration(amount) for signal, amount in _pairs(text)}
+def _grace_periods(text: str) -> dict[str, float]:
+    return {signal: duration(amount) for signal, amount in _signal_pairs(text)}
 
 
 def _amounts(text: str) -> dict[str, str]:
-    return {signal: _checked(amount) for signal, amount in _pairs(text)}
+    return {signal: _quantity_or_percentage(amount) for signal, amount in _signal_pairs(text)}
 
 
-def _pairs(text: str) -> list[tuple[str, str]]:
-    found = []
+def _signal_pairs(text: str) -> list[tuple[str, str]]:
+    pairs = []
     for part in parts(text):
         signal, equals, amount = part.partition("=")
         if not equals:
             raise ValueError(f"{part!r}: want signal=amount")
-        found.append((_signal(signal), amount))
-    return found
+        pairs.append((_signal(signal), amount))
+    return pairs
 
 
 def _signal(name: str) -> str:
@@ -114,7 +114,7 @@ def _signal(name: str) -> str:
     return name
 
 
-def _checked(amount: str) -> str:
+def _quantity_or_percentage(amount: str) -> str:
     if amount.endswith("%"):
         if not 0 <= float(amount[:-1]) <= 100:
             raise ValueError(f"{amount!r}: want 0% to 100%")
@@ -124,23 +124,23 @@ def _checked(amount: str) -> str:
 
 
 def _by_priority(text: str) -> dict[int, int]:
-    found = {}
+    periods = {}
     for part in parts(text):
         priority, equals, seconds = part.partition("=")
         if not equals or int(seconds) < 0:
             raise ValueError(f"{part!r}: want priority=seconds")
-        found[int(priority)] = int(seconds)
-    return found
+        periods[int(priority)] = int(seconds)
+    return periods
 
 
 def _thresholds(text: str) -> dict[str, str]:
-    found = {}
+    thresholds = {}
     for part in parts(text):
         signal, less, amount = part.partition("<")
         if not less:
             raise ValueError(f"{part!r}: want signal<amount")
-        found[_signal(signal)] = _checked(amount)
-    return found
+        thresholds[_signal(signal)] = _quantity_or_percentage(amount)
+    return thresholds
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -227,7 +227,7 @@ class Options(Connecting, Logging):
         "", "thresholds below which pods are evicted after a grace period", read=_thresholds
     )
     eviction_soft_grace_period: dict[str, float] = flag(
-        "", "grace periods of the soft thresholds: memory.available=1m30s,...", read=_graces
+        "", "grace periods of the soft thresholds: memory.available=1m30s,...", read=_grace_periods
     )
     eviction_max_pod_grace_period: int = flag(
         0, "maximum termination grace, in seconds, for soft evictions", sign="any"
@@ -299,11 +299,11 @@ class Options(Connecting, Logging):
 
 
 def read(argv: Sequence[str] | None = None) -> Options:
-    about = "The node agent: runs the pods that are bound to this node."
-    return parse(Options, argv, "kubelet", about, kinds={"KubeletConfiguration": _configured})
+    description = "The node agent: runs the pods that are bound to this node."
+    return parse(Options, argv, "kubelet", description, kinds={"KubeletConfiguration": _config_file_flags})
 
 
-def _configured(document: dict[str, Any]) -> dict[str, str]:
+def _config_file_flags(document: dict[str, Any]) -> dict[str, str]:
     from minik8s.kubelet.configuration import flags
 
     return flags(document)

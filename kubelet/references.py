@@ -20,18 +20,19 @@ _PLURALS = {"ConfigMap": "configmaps", "Secret": "secrets"}
 
 
 def references_of(pod: Object) -> set[Reference]:
+    """Return the ConfigMaps and Secrets that a pod uses for image pulls, environment variables and volumes."""
     namespace = pod["metadata"]["namespace"]
-    return {(kind, namespace, name) for kind, name in _named(pod) if name}
+    return {(kind, namespace, name) for kind, name in _kinds_and_names(pod) if name}
 
 
-def _named(pod: Object) -> Iterator[tuple[str, str]]:
+def _kinds_and_names(pod: Object) -> Iterator[tuple[str, str]]:
     for secret in pod["spec"].get("imagePullSecrets") or []:
         yield "Secret", secret.get("name", "")
     for container in spec.every_container(pod):
         for source in container.get("envFrom") or []:
-            yield from _pair(source, "configMapRef", "secretRef")
+            yield from _source_references(source, "configMapRef", "secretRef")
         for entry in container.get("env") or []:
-            yield from _pair(entry.get("valueFrom") or {}, "configMapKeyRef", "secretKeyRef")
+            yield from _source_references(entry.get("valueFrom") or {}, "configMapKeyRef", "secretKeyRef")
     for volume in pod["spec"].get("volumes") or []:
         if "configMap" in volume:
             yield "ConfigMap", volume["configMap"].get("name", "")
@@ -39,10 +40,11 @@ def _named(pod: Object) -> Iterator[tuple[str, str]]:
             yield "Secret", volume["secret"].get("secretName", "")
         elif "projected" in volume:
             for source in volume["projected"].get("sources") or []:
-                yield from _pair(source, "configMap", "secret")
+                yield from _source_references(source, "configMap", "secret")
 
 
-def _pair(source: Object, config_map: str, secret: str) -> Iterator[tuple[str, str]]:
+def _source_references(source: Object, config_map: str, secret: str) -> Iterator[tuple[str, str]]:
+    """Yield the kind and name that ``source`` holds under the keys ``config_map`` and ``secret``."""
     if source.get(config_map):
         yield "ConfigMap", source[config_map].get("name", "")
     if source.get(secret):
@@ -50,6 +52,8 @@ def _pair(source: Object, config_map: str, secret: str) -> Iterator[tuple[str, s
 
 
 class _Watched:
+    """A running informer for one object, and the UIDs of the pods that use it."""
+
     def __init__(self, informer: Informer) -> None:
         self.informer = informer
         self.task = asyncio.create_task(informer.run(), name=f"watch {informer.resource.plural}")
@@ -57,46 +61,46 @@ class _Watched:
 
 
 class ReferenceManager:
-    """Caches referenced ConfigMaps and Secrets, and calls ``on_change(uid)`` for each pod that refers to a changed one."""
+    """Caches referenced ConfigMaps and Secrets. When one changes, calls ``on_change(uid)`` for each pod using it."""
 
     def __init__(self, client: Client, on_change: Callable[[str], None]) -> None:
         self._client = client
         self._on_change = on_change
         self._watched: dict[Reference, _Watched] = {}
-        self._of_pod: dict[str, set[Reference]] = {}
+        self._references_by_uid: dict[str, set[Reference]] = {}
 
     def register(self, pod: Object) -> None:
         """Watch the objects that a pod refers to. Call again after each change of the pod."""
         uid = pod["metadata"]["uid"]
         wanted = references_of(pod)
-        before = self._of_pod.get(uid, set())
-        self._of_pod[uid] = wanted
+        before = self._references_by_uid.get(uid, set())
+        self._references_by_uid[uid] = wanted
         for reference in sorted(wanted - before):
             self._watch(reference).users.add(uid)
         for reference in before - wanted:
-            self._leave(reference, uid)
+            self._release(reference, uid)
 
     def unregister(self, uid: str) -> None:
-        for reference in self._of_pod.pop(uid, ()):
-            self._leave(reference, uid)
+        for reference in self._references_by_uid.pop(uid, ()):
+            self._release(reference, uid)
 
     def _watch(self, reference: Reference) -> _Watched:
         if reference not in self._watched:
             kind, namespace, name = reference
             resource = self._client.resource("v1", _PLURALS[kind])
             informer = Informer(resource, namespace=namespace, field_selector=f"metadata.name={name}")
-            informer.on_any(lambda _obj: self._changed(reference))
+            informer.on_any(lambda _obj: self._notify_users(reference))
             self._watched[reference] = _Watched(informer)
         return self._watched[reference]
 
-    def _leave(self, reference: Reference, uid: str) -> None:
+    def _release(self, reference: Reference, uid: str) -> None:
         watched = self._watched[reference]
         watched.users.discard(uid)
         if not watched.users:
             watched.task.cancel()
             del self._watched[reference]
 
-    def _changed(self, reference: Reference) -> None:
+    def _notify_users(self, reference: Reference) -> None:
         watched = self._watched.get(reference)
         if watched is not None and watched.informer.has_synced:
             for uid in sorted(watched.users):
@@ -104,7 +108,7 @@ class ReferenceManager:
 
     async def wait_synced(self, pod: Object) -> None:
         """Wait until the watches of all objects that the pod refers to have synced."""
-        for reference in sorted(self._of_pod.get(pod["metadata"]["uid"], ())):
+        for reference in sorted(self._references_by_uid.get(pod["metadata"]["uid"], ())):
             watched = self._watched.get(reference)
             if watched is not None:
                 await watched.informer.wait_synced()

@@ -34,12 +34,14 @@ _PREFIXES = {"kernel.shm": "ipc", "kernel.msg": "ipc", "fs.mqueue.": "ipc", "net
 _SEGMENT = r"[a-z0-9](?:[-_a-z0-9]*[a-z0-9])?"
 _PATTERN = re.compile(rf"(?:{_SEGMENT}[./])*(?:[a-z0-9][-_a-z0-9]*)?[a-z0-9*]")
 _PATH = re.compile(r"[\w-][\w.-]*(?:/[\w-][\w.-]*)+", re.ASCII)
+_SWAP_SEPARATORS = str.maketrans("./", "/.")
+_MAX_NAME_LENGTH = 253
 
 
 def dotted(name: str) -> str:
     """Normalize a sysctl name to its dot-separated spelling."""
     first = re.search(r"[./]", name)
-    return name.translate({46: "/", 47: "."}) if first and first[0] == "/" else name
+    return name.translate(_SWAP_SEPARATORS) if first and first[0] == "/" else name
 
 
 def namespace(name: str) -> str:
@@ -56,29 +58,29 @@ class Allowlist:
         """Build the allowlist. Raises ValueError for a malformed pattern or one that is not namespaced."""
         numbers = re.match(r"(\d+)\.(\d+)", release or os.uname().release)
         kernel = (int(numbers[1]), int(numbers[2])) if numbers else (0, 0)
-        self._names = {name for name, since in SAFE.items() if kernel >= since}
-        self._beginnings: list[str] = []
+        self._names = {name for name, min_kernel in SAFE.items() if kernel >= min_kernel}
+        self._prefixes: list[str] = []
         for pattern in unsafe:
-            if len(pattern) > 253 or not _PATTERN.fullmatch(pattern):
+            if len(pattern) > _MAX_NAME_LENGTH or not _PATTERN.fullmatch(pattern):
                 raise ValueError(f"sysctl {pattern!r} is neither a name nor a prefix followed by *")
             name = dotted(pattern)
             if not namespace(name.removesuffix("*")):
                 raise ValueError(f"the sysctl {pattern!r} is not known to be namespaced")
             if name.endswith("*"):
-                self._beginnings.append(name[:-1])
+                self._prefixes.append(name[:-1])
             else:
                 self._names.add(name)
 
     def refuse(self, pod: Object) -> tuple[str, str] | None:
         """Return ``(reason, message)`` if the pod sets a forbidden sysctl, else None."""
         spec = pod["spec"]
-        shared = {"net": spec.get("hostNetwork"), "ipc": spec.get("hostIPC")}
+        shared_with_host = {"net": spec.get("hostNetwork"), "ipc": spec.get("hostIPC")}
         for entry in (spec.get("securityContext") or {}).get("sysctls") or []:
             name = dotted(entry["name"])
-            if name not in self._names and not name.startswith(tuple(self._beginnings)):
+            if name not in self._names and not name.startswith(tuple(self._prefixes)):
                 return FORBIDDEN, f'forbidden sysctl: "{name}" not allowlisted'
             kind = namespace(name)
-            if shared[kind]:
+            if shared_with_host[kind]:
                 return FORBIDDEN, f'forbidden sysctl: "{name}" not allowed with host {kind} enabled'
         return None
 
@@ -90,14 +92,14 @@ def namespaced_paths(sysctls: Mapping[str, str], namespaces: Iterable[str]) -> d
     Raises ValueError for an invalid name or one that would affect other pods. Runtimes call this to repeat the
     kubelet's admission check, as runc does.
     """
-    found = {}
-    for given, value in sysctls.items():
-        name = dotted(given)
-        path = name.translate({46: "/", 47: "."})
+    values_by_path = {}
+    for original, value in sysctls.items():
+        name = dotted(original)
+        path = name.translate(_SWAP_SEPARATORS)
         kind = namespace(name)
         if not kind or not _PATH.fullmatch(path):
-            raise ValueError(f'sysctl "{given}" is not in a separate kernel namespace')
+            raise ValueError(f'sysctl "{original}" is not in a separate kernel namespace')
         if kind not in namespaces:
-            raise ValueError(f'sysctl "{given}" is not allowed in the host\'s {kind} namespace')
-        found[path] = value
-    return found
+            raise ValueError(f'sysctl "{original}" is not allowed in the host\'s {kind} namespace')
+        values_by_path[path] = value
+    return values_by_path

@@ -46,10 +46,12 @@ class Threshold:
         return SIGNALS[self.signal][1]
 
     def least(self, room: Observations) -> int:
+        """Return the smallest available amount at which the threshold is not met."""
         return units(self.amount, room.capacity[self.signal])
 
 
 def units(amount: str, capacity: int) -> int:
+    """Resolve a quantity, or a percentage of ``capacity``, to a number."""
     return int(float(amount[:-1]) * capacity / 100) if amount.endswith("%") else quantity.value(amount)
 
 
@@ -61,22 +63,26 @@ class PressureTracker:
     def __init__(self, thresholds: list[Threshold], transition: float) -> None:
         self._thresholds = thresholds
         self._transition = transition
-        self._since: dict[Threshold, float] = {}
-        self._last: dict[str, float] = {}
+        self._met_since: dict[Threshold, float] = {}
+        self._condition_last_met: dict[str, float] = {}
         self.conditions: set[str] = set()
 
     def synchronize(self, room: Observations, now: float) -> list[Threshold]:
         """Update ``conditions`` and return the thresholds that call for an eviction now, memory first."""
         met = [t for t in self._thresholds if self._is_met(t, room)]
-        self._since = {t: self._since.get(t, now) for t in met}
-        self._last |= {t.condition: now for t in met}
-        self.conditions = {c for c, last in self._last.items() if last == now or now - last < self._transition}
-        due = [t for t in met if now - self._since[t] >= (t.grace or 0)]
+        self._met_since = {t: self._met_since.get(t, now) for t in met}
+        self._condition_last_met |= {t.condition: now for t in met}
+        self.conditions = {
+            condition
+            for condition, last_met in self._condition_last_met.items()
+            if last_met == now or now - last_met < self._transition
+        }
+        due = [t for t in met if now - self._met_since[t] >= (t.grace or 0)]
         return sorted(due, key=lambda t: t.resource != "memory")
 
     def _is_met(self, threshold: Threshold, room: Observations) -> bool:
         capacity = room.capacity.get(threshold.signal)
         if not capacity:  # not measured, or unlimited
             return False
-        more = units(threshold.reclaim, capacity) if threshold in self._since else 0
-        return room.available[threshold.signal] < threshold.least(room) + more
+        reclaim_margin = units(threshold.reclaim, capacity) if threshold in self._met_since else 0
+        return room.available[threshold.signal] < threshold.least(room) + reclaim_margin

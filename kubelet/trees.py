@@ -4,7 +4,7 @@ import os
 import secrets
 from pathlib import Path
 
-_FOLDER = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
+_OPEN_DIRECTORY = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 
 
 def remove(path: Path) -> None:
@@ -16,29 +16,30 @@ def remove(path: Path) -> None:
     """
     while os.path.lexists(path):
         try:
-            _remove(path, user=os.geteuid() != 0)
+            _remove(path, unprivileged=os.geteuid() != 0)
         except FileNotFoundError:  # a concurrent removal
             continue
 
 
-def _remove(path: Path, *, user: bool) -> None:
-    if user:
+def _remove(path: Path, *, unprivileged: bool) -> None:
+    """Flatten and remove the tree. A directory whose name starts with a random prefix was moved and can be emptied."""
+    if unprivileged:
         os.chmod(path, 0o700)
-    top = os.open(path, _FOLDER)
-    ours = secrets.token_hex(8)
+    top = os.open(path, _OPEN_DIRECTORY)
+    moved_prefix = secrets.token_hex(8)
     moved = 0
     try:
-        while names := _unlink_files(top, user=user):
-            for name in names:
-                if not name.startswith(ours):
+        while subdirectories := _unlink_files(top, unprivileged=unprivileged):
+            for name in subdirectories:
+                if not name.startswith(moved_prefix):
                     moved += 1
-                    os.rename(name, f"{ours}.{moved}", src_dir_fd=top, dst_dir_fd=top)
+                    os.rename(name, f"{moved_prefix}.{moved}", src_dir_fd=top, dst_dir_fd=top)
                     continue
-                folder = os.open(name, _FOLDER, dir_fd=top)
+                folder = os.open(name, _OPEN_DIRECTORY, dir_fd=top)
                 try:
-                    for inner in _unlink_files(folder, user=user):
+                    for child in _unlink_files(folder, unprivileged=unprivileged):
                         moved += 1
-                        os.rename(inner, f"{ours}.{moved}", src_dir_fd=folder, dst_dir_fd=top)
+                        os.rename(child, f"{moved_prefix}.{moved}", src_dir_fd=folder, dst_dir_fd=top)
                 finally:
                     os.close(folder)
                 os.rmdir(name, dir_fd=top)
@@ -47,13 +48,13 @@ def _remove(path: Path, *, user: bool) -> None:
     os.rmdir(path)
 
 
-def _unlink_files(folder: int, *, user: bool) -> list[str]:
+def _unlink_files(folder: int, *, unprivileged: bool) -> list[str]:
     """Unlink a directory's files and return the names of its subdirectories, made accessible if we are not root."""
     with os.scandir(folder) as entries:
-        found = [(entry.name, entry.is_dir(follow_symlinks=False)) for entry in entries]
-    for name, is_folder in found:
+        listing = [(entry.name, entry.is_dir(follow_symlinks=False)) for entry in entries]
+    for name, is_folder in listing:
         if not is_folder:
             os.unlink(name, dir_fd=folder)
-        elif user:  # overlayfs leaves a mode 000 directory in its work directory
+        elif unprivileged:  # overlayfs leaves a mode 000 directory in its work directory
             os.chmod(name, 0o700, dir_fd=folder)
-    return [name for name, is_folder in found if is_folder]
+    return [name for name, is_folder in listing if is_folder]

@@ -56,7 +56,8 @@ def _await_listener(path: Path, seconds: float = _LISTENER_SECONDS) -> None:
                 return
         if time.monotonic() >= deadline:
             raise RuntimeServiceError(
-                f"nothing listens on {path} after {seconds:g} s: see `mk8s status`, and the log of the node's containerd"
+                f"nothing listens on {path} after {seconds:g} s: "
+                "see `mk8s status`, and the log of the node's containerd"
             )
         time.sleep(0.1)
 
@@ -99,7 +100,7 @@ def _share_mounts(root: Path) -> None:
 
 
 def _enter_mount_namespace(private: Path) -> None:
-    """Enter a new mount namespace, with the fixed directories and the kernel tunables replaced by those in ``private``."""
+    """Enter a new mount namespace, in which files in ``private`` replace the fixed directories and kernel tunables."""
     replacements: dict[Path, Path] = {}
     for directory in map(Path, _FIXED_DIRECTORIES):
         replacements[directory] = private / directory.name
@@ -118,10 +119,10 @@ def _enter_mount_namespace(private: Path) -> None:
 
 def _mount_point(path: Path) -> str:
     """Return the mount point of the mount that holds ``path``. Unlike ``os.path.ismount``, this knows bind mounts."""
-    found = Path(os.path.realpath(path))
-    while found != found.parent and _mount_id(found.parent) == _mount_id(found):
-        found = found.parent
-    return str(found)
+    current = Path(os.path.realpath(path))
+    while current != current.parent and _mount_id(current.parent) == _mount_id(current):
+        current = current.parent
+    return str(current)
 
 
 def _mount_id(path: Path) -> str:

@@ -1,4 +1,4 @@
-"""Pod and container helpers that the rest of the kubelet builds on: spec accessors, labels, environment, DNS, resources.
+"""Pod and container helpers for the rest of the kubelet: spec accessors, labels, environment, DNS and resources.
 
 Upstream: ``pkg/kubelet/container``.
 """

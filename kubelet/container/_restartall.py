@@ -1,4 +1,4 @@
-"""The restart rule ``RestartAllContainers``: one container's exit starts the pod over, in its sandbox and on its volumes.
+"""The restart rule ``RestartAllContainers``: one container's exit restarts the pod, keeping its sandbox and volumes.
 
 The kubelet reports the condition ``AllContainersRestarting``, removes every container, and then finds a pod in which
 nothing has run. The containers that caused the restart are removed last, so a restarted kubelet can finish it.
@@ -18,20 +18,22 @@ MESSAGE = "The container is removed because RestartAllContainers in place"
 
 def causes(pod: Object, observed: ObservedPod) -> list[ContainerStatus]:
     """Return the containers whose latest exit restarts the whole pod."""
-    found = []
+    triggers = []
     for container in (*spec.init_containers(pod), *spec.containers(pod)):
         latest = observed.container(container["name"]) if container.get("restartPolicyRules") else None
         if latest is not None and latest.state is ContainerState.EXITED:
             rule = restarts.matching_rule(container, latest.exit_code) or {}
             if rule.get("action") == restarts.RESTART_ALL:
-                found.append(latest)
-    return found
+                triggers.append(latest)
+    return triggers
 
 
 def removal_order(pod: Object, observed: ObservedPod) -> list[ContainerStatus]:
     """Return the containers to remove, or none if no restart is due. Ephemeral containers stay."""
-    last = causes(pod, observed)
-    if not last:
+    triggers = causes(pod, observed)
+    if not triggers:
         return []
     ephemeral = {container["name"] for container in spec.ephemeral_containers(pod)}
-    return [c for c in observed.containers if c not in last and labels.container_name(c) not in ephemeral] + last
+    return [
+        c for c in observed.containers if c not in triggers and labels.container_name(c) not in ephemeral
+    ] + triggers

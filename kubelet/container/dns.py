@@ -50,22 +50,25 @@ def kernel_hostname(pod: Object, cluster_domain: str, node_name: str) -> str:
     if spec.is_host_network(pod):
         return node_name
     name = hostname(pod)
-    its_domain = domain(pod, cluster_domain)
-    if pod["spec"].get("setHostnameAsFQDN") and its_domain:
-        return f"{name}.{its_domain}"
+    pod_domain = domain(pod, cluster_domain)
+    if pod["spec"].get("setHostnameAsFQDN") and pod_domain:
+        return f"{name}.{pod_domain}"
     return name
 
 
 def hosts_file(pod: Object, ips: list[str], cluster_domain: str) -> str:
+    """Return the text of the pod's /etc/hosts: the fixed entries, its own addresses and its ``hostAliases``."""
     text = _HOSTS
     name = hostname(pod)
-    its_domain = domain(pod, cluster_domain)
+    pod_domain = domain(pod, cluster_domain)
     for ip in ips:
-        text += f"{ip}\t{name}.{its_domain}\t{name}\n" if its_domain else f"{ip}\t{name}\n"
+        text += f"{ip}\t{name}.{pod_domain}\t{name}\n" if pod_domain else f"{ip}\t{name}\n"
     aliases = pod["spec"].get("hostAliases") or []
     if aliases:
         text += "\n# Entries added by HostAliases.\n"
-        text += "".join(f"{a['ip']}\t{chr(9).join(a.get('hostnames') or [])}\n" for a in aliases)
+        for alias in aliases:
+            hostnames = "\t".join(alias.get("hostnames") or [])
+            text += f"{alias['ip']}\t{hostnames}\n"
     return text
 
 
@@ -84,22 +87,22 @@ def write_hosts(path: Path, text: str) -> None:
 
 def host_dns(path: str) -> DNSConfig:
     """Parse the host's resolv.conf. An empty ``path`` gives an empty configuration."""
-    found = DNSConfig()
+    config = DNSConfig()
     try:
         lines = Path(path).read_text().splitlines() if path else []
     except OSError:
-        return found
+        return config
     for line in lines:
         words = line.split()
         if len(words) < 2 or words[0].startswith(("#", ";")):
             continue
         if words[0] == "nameserver":
-            found.servers.append(words[1])
+            config.servers.append(words[1])
         elif words[0] in ("search", "domain"):
-            found.searches = [word for word in words[1:] if word != "."]  # systemd-resolved writes "search ."
+            config.searches = [word for word in words[1:] if word != "."]  # systemd-resolved writes "search ."
         elif words[0] == "options":
-            found.options = words[1:]
-    return found
+            config.options = words[1:]
+    return config
 
 
 def pod_dns(pod: Object, cluster: ClusterDns) -> DNSConfig:
@@ -109,17 +112,17 @@ def pod_dns(pod: Object, cluster: ClusterDns) -> DNSConfig:
     policy = pod["spec"].get("dnsPolicy") or "ClusterFirst"
     cluster_first = policy == "ClusterFirstWithHostNet" or (policy == "ClusterFirst" and not spec.is_host_network(pod))
     if policy == "None":
-        found = DNSConfig()
+        config = DNSConfig()
     elif cluster_first and cluster.servers:
         host = host_dns(cluster.resolv_conf)
         namespace = pod["metadata"]["namespace"]
         searches = [f"{namespace}.svc.{cluster.domain}", f"svc.{cluster.domain}", cluster.domain, *host.searches]
-        found = DNSConfig(list(cluster.servers), list(dict.fromkeys(searches)), ["ndots:5"])
+        config = DNSConfig(list(cluster.servers), list(dict.fromkeys(searches)), ["ndots:5"])
     else:
-        found = host_dns(cluster.resolv_conf)
+        config = host_dns(cluster.resolv_conf)
         if cluster.servers and not spec.is_host_network(pod):
-            found.servers = _reachable(found.servers, cluster)
-    return _merge_dns_config(found, pod["spec"].get("dnsConfig") or {})
+            config.servers = _reachable(config.servers, cluster)
+    return _merge_dns_config(config, pod["spec"].get("dnsConfig") or {})
 
 
 def _reachable(servers: list[str], cluster: ClusterDns) -> list[str]:
@@ -131,20 +134,21 @@ def _reachable(servers: list[str], cluster: ClusterDns) -> list[str]:
     """
     if not cluster.resolv_conf:  # --resolv-conf="" disables it
         return servers
-    found = [server for server in servers if not resolvconf.is_loopback(server)]
-    if not found and resolvconf.STUB in servers:
-        behind = resolvconf.nameservers(resolvconf.BEHIND_STUB)
-        found = [server for server in behind if not resolvconf.is_loopback(server) and ":" not in server]
-    return found or list(cluster.servers)
+    reachable = [server for server in servers if not resolvconf.is_loopback(server)]
+    if not reachable and resolvconf.STUB in servers:
+        upstreams = resolvconf.nameservers(resolvconf.BEHIND_STUB)
+        reachable = [server for server in upstreams if not resolvconf.is_loopback(server) and ":" not in server]
+    return reachable or list(cluster.servers)
 
 
-def _merge_dns_config(base: DNSConfig, own: Object) -> DNSConfig:
+def _merge_dns_config(base: DNSConfig, dns_config: Object) -> DNSConfig:
+    """Append the pod's ``dnsConfig`` to ``base``. An option replaces the one of the same name."""
     options = {o.partition(":")[0]: o for o in base.options}
-    for option in own.get("options") or []:
+    for option in dns_config.get("options") or []:
         value = option.get("value")
         options[option["name"]] = f"{option['name']}:{value}" if value is not None else option["name"]
     return DNSConfig(
-        list(dict.fromkeys([*base.servers, *(own.get("nameservers") or [])])),
-        list(dict.fromkeys([*base.searches, *(own.get("searches") or [])])),
+        list(dict.fromkeys([*base.servers, *(dns_config.get("nameservers") or [])])),
+        list(dict.fromkeys([*base.searches, *(dns_config.get("searches") or [])])),
         list(options.values()),
     )

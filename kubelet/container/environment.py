@@ -18,50 +18,52 @@ from minik8s.kubelet.container.resources import limits, requests
 
 Lookup = Callable[[str, str], Object | None]  # (kind, name) in the pod's namespace
 _NOT_TEXT = re.compile("[\0\udc80-\udcff]")
+_GO_ESCAPES = {'"': '"', "\\": "\\", "\n": "n", "\r": "r", "\t": "t", "\a": "a", "\b": "b", "\f": "f", "\v": "v"}
 
 
 def service_variables(services: Iterable[Object]) -> dict[str, str]:
     """Return the Docker-link style variables of Services, such as ``REDIS_SERVICE_HOST`` and
     ``REDIS_PORT_6379_TCP_ADDR``.
     """
-    found: dict[str, str] = {}
+    variables: dict[str, str] = {}
     for service in services:
         ip = service["spec"].get("clusterIP")
         ports = service["spec"].get("ports") or []
         if not ip or ip == "None" or not ports:
             continue
         prefix = service["metadata"]["name"].upper().replace("-", "_")
-        found[f"{prefix}_SERVICE_HOST"] = ip
-        found[f"{prefix}_SERVICE_PORT"] = str(ports[0]["port"])
+        variables[f"{prefix}_SERVICE_HOST"] = ip
+        variables[f"{prefix}_SERVICE_PORT"] = str(ports[0]["port"])
         for port in ports:
             if port.get("name"):
-                found[f"{prefix}_SERVICE_PORT_{port['name'].upper().replace('-', '_')}"] = str(port["port"])
-        for i, port in enumerate(ports):
+                variables[f"{prefix}_SERVICE_PORT_{port['name'].upper().replace('-', '_')}"] = str(port["port"])
+        for index, port in enumerate(ports):
             protocol = port.get("protocol") or "TCP"
             number = port["port"]
-            url = f"{protocol.lower()}://{f'[{ip}]' if ':' in ip else ip}:{number}"
-            if i == 0:
-                found[f"{prefix}_PORT"] = url
+            host = f"[{ip}]" if ":" in ip else ip
+            url = f"{protocol.lower()}://{host}:{number}"
+            if index == 0:
+                variables[f"{prefix}_PORT"] = url
             base = f"{prefix}_PORT_{number}_{protocol}"
-            found[base] = url
-            found[f"{base}_PROTO"] = protocol.lower()
-            found[f"{base}_PORT"] = str(number)
-            found[f"{base}_ADDR"] = ip
-    return found
+            variables[base] = url
+            variables[f"{base}_PROTO"] = protocol.lower()
+            variables[f"{base}_PORT"] = str(number)
+            variables[f"{base}_ADDR"] = ip
+    return variables
 
 
 def visible_services(pod: Object, services: Iterable[Object]) -> list[Object]:
     """Return the ``kubernetes`` Service, plus those of the pod's namespace unless enableServiceLinks is false."""
     links = pod["spec"].get("enableServiceLinks", True)
     namespace = pod["metadata"]["namespace"]
-    found: dict[str, Object] = {}
+    by_name: dict[str, Object] = {}
     for service in services:
         meta = service["metadata"]
         if meta["namespace"] == "default" and meta["name"] == "kubernetes":
-            found.setdefault("kubernetes", service)
+            by_name.setdefault("kubernetes", service)
         if links and meta["namespace"] == namespace:
-            found[meta["name"]] = service
-    return [found[name] for name in sorted(found)]
+            by_name[meta["name"]] = service
+    return [by_name[name] for name in sorted(by_name)]
 
 
 def environment(
@@ -83,12 +85,12 @@ def environment(
     ``from_file(reference)`` returns the value of a ``fileKeyRef``, or None if the key is missing.
     """
     from_services = service_variables(visible_services(pod, services))
-    result: dict[str, str] = {}
-    room = SizeBudget()
+    variables: dict[str, str] = {}
+    budget = SizeBudget()
     for source in container.get("envFrom") or []:
-        _add_source(source, result, lookup, skipped, room)
+        _add_source(source, variables, lookup, skipped, budget)
     # $(VAR) can refer to earlier variables, including those of Services.
-    known = ChainMap(result, from_services)
+    known = ChainMap(variables, from_services)
     for entry in container.get("env") or []:
         name = entry["name"]
         if entry.get("valueFrom"):
@@ -97,19 +99,24 @@ def environment(
             else:
                 value = _value_from(pod, container, entry["valueFrom"], lookup, pod_ips, host_ips, allocatable)
             if value is not None:
-                result[name] = room.take(value)
+                variables[name] = budget.take(value)
         else:
-            result[name] = room.take(expand(entry.get("value") or "", known))
-    for name, value in result.items():
+            variables[name] = budget.take(expand(entry.get("value") or "", known))
+    for name, value in variables.items():
         # A runtime would refuse it too, and may quote the value, which is often a Secret's.
         if _NOT_TEXT.search(value):
             raise config_error(f"environment variable {name} holds a NUL byte or invalid UTF-8; mount it as a volume")
-    return {**from_services, **result}
+    return {**from_services, **variables}
 
 
 def _add_source(
-    source: Object, result: dict[str, str], lookup: Lookup, skipped: Callable[[str, list[str]], None], room: SizeBudget
+    source: Object,
+    variables: dict[str, str],
+    lookup: Lookup,
+    skipped: Callable[[str, list[str]], None],
+    budget: SizeBudget,
 ) -> None:
+    """Add the keys of one ``envFrom`` entry to ``variables``."""
     prefix = source.get("prefix") or ""
     for field, kind in (("configMapRef", "ConfigMap"), ("secretRef", "Secret")):
         reference = source.get(field)
@@ -122,11 +129,11 @@ def _add_source(
             raise config_error(f'{kind.lower()} "{reference["name"]}" not found')
         invalid = []
         for key, value in _data(obj).items():
-            room.take(prefix + key)
+            budget.take(prefix + key)
             if names.env_var_name(prefix + key):
                 invalid.append(prefix + key)
             else:
-                result[prefix + key] = room.take(value)
+                variables[prefix + key] = budget.take(value)
         if invalid:
             skipped(f"{kind.lower()}/{reference['name']}", sorted(invalid))
 
@@ -148,6 +155,7 @@ def _value_from(
     host_ips: list[str],
     allocatable: dict[str, str],
 ) -> str | None:
+    """Resolve a ``valueFrom``. Return None if it is optional and missing."""
     if "fieldRef" in source:
         return field_value(pod, source["fieldRef"]["fieldPath"], pod_ips, host_ips)
     if "resourceFieldRef" in source:
@@ -167,14 +175,13 @@ def _value_from(
         if key not in data:
             if reference.get("optional"):
                 return None
-            what = "ConfigMap" if kind == "ConfigMap" else "Secret"
-            raise config_error(f"couldn't find key {key} in {what} {pod['metadata']['namespace']}/{name}")
+            raise config_error(f"couldn't find key {key} in {kind} {pod['metadata']['namespace']}/{name}")
         return _text(obj, data[key])
     raise config_error(f"unsupported environment variable source: {', '.join(source)}")
 
 
-def _from_file(reference: Object, look: Callable[[Object], str | None]) -> str | None:
-    value = look(reference)
+def _from_file(reference: Object, read_value: Callable[[Object], str | None]) -> str | None:
+    value = read_value(reference)
     if value is None and not reference.get("optional"):
         raise config_error(f"environment variable key {reference['key']!r} not found in file {reference['path']!r}")
     return value
@@ -212,18 +219,18 @@ def _map_text(values: dict[str, str]) -> str:
 
 
 def _quote(text: str) -> str:
-    out = []
-    for c in text:
-        if c in '"\\':
-            out.append("\\" + c)
-        elif c in "\n\r\t\a\b\f\v":
-            out.append("\\" + {"\n": "n", "\r": "r", "\t": "t", "\a": "a", "\b": "b", "\f": "f", "\v": "v"}[c])
-        elif c.isprintable():
-            out.append(c)
-        else:
-            code = ord(c)
-            out.append(f"\\x{code:02x}" if code < 0x80 else f"\\u{code:04x}" if code < 0x10000 else f"\\U{code:08x}")
-    return '"' + "".join(out) + '"'
+    return '"' + "".join(map(_escape, text)) + '"'
+
+
+def _escape(char: str) -> str:
+    if char in _GO_ESCAPES:
+        return "\\" + _GO_ESCAPES[char]
+    if char.isprintable():
+        return char
+    code = ord(char)
+    if code < 0x80:
+        return f"\\x{code:02x}"
+    return f"\\u{code:04x}" if code < 0x10000 else f"\\U{code:08x}"
 
 
 def resource_value(pod: Object, container: Object, reference: Object, allocatable: dict[str, str]) -> str:
@@ -232,18 +239,17 @@ def resource_value(pod: Object, container: Object, reference: Object, allocatabl
     """
     name = reference.get("containerName")
     if name:
-        found = spec.container_named(pod, name)
-        if found is None:
+        named = spec.container_named(pod, name)
+        if named is None:
             raise config_error(f"container {name} not found")
-        container = found
-    which, _, resource = reference["resource"].partition(".")
-    values = {**limits(pod["spec"]), **limits(container)} if which == "limits" else requests(container)
+        container = named
+    bound, _, resource = reference["resource"].partition(".")
+    values = {**limits(pod["spec"]), **limits(container)} if bound == "limits" else requests(container)
     text = values.get(resource)
     if text is None:
-        text = allocatable.get(resource, "0") if which == "limits" else "0"
+        text = allocatable.get(resource, "0") if bound == "limits" else "0"
     divisor = str(reference.get("divisor") or "0")
     if quantity.parse(divisor).sign == 0:
         divisor = "1"
-    if resource == "cpu":
-        return str(-(-quantity.milli(text) // quantity.milli(divisor)))
-    return str(-(-quantity.value(text) // quantity.value(divisor)))
+    to_number = quantity.milli if resource == "cpu" else quantity.value
+    return str(-(-to_number(text) // to_number(divisor)))  # integer division that rounds up

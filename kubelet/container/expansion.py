@@ -19,12 +19,12 @@ class SizeBudget:
     """Limits the total size of a program's arguments or environment."""
 
     def __init__(self) -> None:
-        self._left = _MAX_TOTAL_SIZE
+        self._remaining = _MAX_TOTAL_SIZE
 
     def take(self, text: str) -> str:
         """Charge ``text`` to the budget and return it. Raises ContainerFailure when the budget is exceeded."""
-        self._left -= len(text)
-        if self._left < 0:
+        self._remaining -= len(text)
+        if self._remaining < 0:
             raise _too_long()
         return text
 
@@ -60,8 +60,9 @@ def _referenced(text: str) -> set[str]:
 
 
 def _parts(text: str, value_of: Callable[[str], str]) -> Iterator[str]:
+    """Yield the pieces of the expanded text: its literal runs, and ``value_of(name)`` for each reference."""
     position = 0
-    last_end = text.rfind(")")
+    last_paren = text.rfind(")")
     while True:
         dollar = text.find("$", position)
         if dollar < 0 or dollar + 1 >= len(text):
@@ -72,7 +73,7 @@ def _parts(text: str, value_of: Callable[[str], str]) -> Iterator[str]:
         if following == "$":
             yield "$"
             position = dollar + 2
-        elif following == "(" and dollar < last_end:
+        elif following == "(" and dollar < last_paren:
             end = text.find(")", dollar + 2)
             yield value_of(text[dollar + 2 : end])
             position = end + 1

@@ -1,4 +1,4 @@
-"""The labels and annotations, with upstream's names, by which a restarted kubelet identifies sandboxes and containers."""
+"""Upstream's labels and annotations, by which a restarted kubelet identifies sandboxes and containers."""
 
 import zlib
 
@@ -47,7 +47,7 @@ def container_labels(pod: Object, container: Object) -> dict[str, str]:
 
 
 def container_annotations(pod: Object, container: Object, restart_count: int) -> dict[str, str]:
-    found = {
+    annotations = {
         HASH: container_hash(container),
         RESOURCES: orjson.dumps(container.get("resources") or {}).decode(),
         RESTART_COUNT: str(restart_count),
@@ -57,8 +57,8 @@ def container_annotations(pod: Object, container: Object, restart_count: int) ->
     }
     pre_stop = (container.get("lifecycle") or {}).get("preStop")
     if pre_stop:
-        found[PRE_STOP] = orjson.dumps(pre_stop).decode()
-    return found
+        annotations[PRE_STOP] = orjson.dumps(pre_stop).decode()
+    return annotations
 
 
 def outdate(container: Container) -> None:
@@ -70,8 +70,8 @@ def restart_count(container: Container) -> int:
     return int(container.annotations.get(RESTART_COUNT, "0"))
 
 
-def pod_uid(of: Container | PodSandbox) -> str:
-    return of.labels.get(POD_UID, "")
+def pod_uid(owner: Container | PodSandbox) -> str:
+    return owner.labels.get(POD_UID, "")
 
 
 def container_name(container: Container) -> str:

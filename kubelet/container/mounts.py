@@ -24,14 +24,14 @@ def mount_statuses(container: Object, *, recursive_supported: bool) -> list[Obje
     """Return ``volumeMounts`` for the container's status. ``recursiveReadOnly: IfPossible`` is reported as ``Enabled``
     if the runtime supports it (``recursive_supported``), otherwise as ``Disabled``.
     """
-    found = []
+    statuses = []
     for mount in container.get("volumeMounts") or ():
         entry = {"name": mount["name"], "mountPath": mount["mountPath"]}
         if mount.get("readOnly"):
             mode = "Enabled" if recursive_supported and _wants_recursive(mount) else "Disabled"
             entry.update(readOnly=True, recursiveReadOnly=mode)
-        found.append(entry)
-    return found
+        statuses.append(entry)
+    return statuses
 
 
 def _wants_recursive(mount: Object) -> bool:

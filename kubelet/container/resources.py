@@ -15,7 +15,7 @@ _NODE_CRITICAL_PRIORITY = 2_000_001_000
 
 
 def requests(container: Object) -> dict[str, str]:
-    """Return a container's resource requests. A resource that has a limit but no request gets the limit as its request."""
+    """Return a container's resource requests. A missing request defaults to the limit."""
     resources = container.get("resources") or {}
     return {**(resources.get("limits") or {}), **(resources.get("requests") or {})}
 
@@ -25,17 +25,19 @@ def limits(container: Object) -> dict[str, str]:
 
 
 def shares(milli_cpu: int) -> int:
+    """Convert a CPU request to cgroup CPU shares, 1024 for each CPU."""
     return min(max(milli_cpu * 1024 // 1000, _MIN_SHARES), _MAX_SHARES)
 
 
 def quota(milli_cpu: int) -> int:
+    """Convert a CPU limit to a CFS quota in microseconds per ``PERIOD``; 0 means unlimited."""
     return max(milli_cpu * PERIOD // 1000, _MIN_QUOTA) if milli_cpu else 0
 
 
 def qos_class(pod: Object) -> str:
     """Return the pod's QoS class from its status, or compute it from the spec."""
-    said = (pod.get("status") or {}).get("qosClass")
-    return said or podresources.qos_class(pod["spec"])
+    reported = (pod.get("status") or {}).get("qosClass")
+    return reported or podresources.qos_class(pod["spec"])
 
 
 def oom_score_adj(pod: Object, container: Object, memory_capacity: int) -> int:
@@ -48,10 +50,10 @@ def oom_score_adj(pod: Object, container: Object, memory_capacity: int) -> int:
         return GUARANTEED_OOM
     if qos == "BestEffort":
         return BEST_EFFORT_OOM
-    asked = _memory_request(container)
+    memory_request = _memory_request(container)
     if container in spec.init_containers(pod) and spec.is_sidecar(container):  # it must not be killed first
-        asked = max(asked, min(map(_memory_request, spec.containers(pod))))
-    score = 1000 - 1000 * asked // memory_capacity
+        memory_request = max(memory_request, min(map(_memory_request, spec.containers(pod))))
+    score = 1000 - 1000 * memory_request // memory_capacity
     return min(max(score, 1000 + GUARANTEED_OOM), BEST_EFFORT_OOM - 1)
 
 
@@ -60,14 +62,14 @@ def _memory_request(container: Object) -> int:
 
 
 def linux_resources(pod: Object, container: Object, memory_capacity: int) -> LinuxResources:
-    limited = {**limits(pod["spec"]), **limits(container)}  # pod-level limits are the default
-    cpu_limit = quantity.milli(limited.get("cpu", "0"))
+    effective_limits = {**limits(pod["spec"]), **limits(container)}  # pod-level limits are the default
+    cpu_limit = quantity.milli(effective_limits.get("cpu", "0"))
     cpu_request = quantity.milli(requests(container).get("cpu", "0"))
     return LinuxResources(
         cpu_period=PERIOD,
         cpu_quota=quota(cpu_limit),
         cpu_shares=shares(cpu_request),
-        memory_limit_in_bytes=quantity.value(limited.get("memory", "0")),
+        memory_limit_in_bytes=quantity.value(effective_limits.get("memory", "0")),
         oom_score_adj=oom_score_adj(pod, container, memory_capacity),
     )
 

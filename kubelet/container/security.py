@@ -12,18 +12,18 @@ from minik8s.kubelet.cri.api import MASKED_PATHS, READONLY_PATHS, Image, Securit
 
 def effective(pod: Object, container: Object) -> Object:
     """Return a container's effective security context; its own fields override the pod's."""
-    shared = pod["spec"].get("securityContext") or {}
-    own = container.get("securityContext") or {}
+    pod_context = pod["spec"].get("securityContext") or {}
+    container_context = container.get("securityContext") or {}
     names = ("runAsUser", "runAsGroup", "runAsNonRoot", "seccompProfile", "appArmorProfile")
-    merged = {name: shared[name] for name in names if shared.get(name) is not None}
-    merged.update({name: value for name, value in own.items() if value is not None})
+    merged = {name: pod_context[name] for name in names if pod_context.get(name) is not None}
+    merged.update({name: value for name, value in container_context.items() if value is not None})
     return merged
 
 
 def common_user(pod: Object) -> int | None:
-    """Return the ``runAsUser`` that all containers share, or None if any differs or has none (upstream's FsUserFrom)."""
-    every = (*spec.init_containers(pod), *spec.containers(pod))
-    users = {effective(pod, container).get("runAsUser") for container in every}
+    """Return the ``runAsUser`` that all containers share, or None if there is none. Upstream: ``FsUserFrom``."""
+    containers = (*spec.init_containers(pod), *spec.containers(pod))
+    users = {effective(pod, container).get("runAsUser") for container in containers}
     return users.pop() if len(users) == 1 else None
 
 
@@ -42,10 +42,10 @@ def security_context(
     context = effective(pod, container)
     seccomp = context.get("seccompProfile") or {"type": "RuntimeDefault" if seccomp_default else "Unconfined"}
     unmasked = context.get("procMount") == "Unmasked"
-    shared = pod["spec"].get("securityContext") or {}
+    pod_context = pod["spec"].get("securityContext") or {}
     group = fs_group(pod)
     capabilities = context.get("capabilities") or {}
-    groups = list(shared.get("supplementalGroups") or [])
+    groups = list(pod_context.get("supplementalGroups") or [])
     if group is not None:
         groups.append(group)
     return SecurityContext(
@@ -53,7 +53,7 @@ def security_context(
         run_as_user=context.get("runAsUser"),
         run_as_group=context.get("runAsGroup"),
         supplemental_groups=groups,
-        strict_groups=shared.get("supplementalGroupsPolicy") == "Strict",
+        strict_groups=pod_context.get("supplementalGroupsPolicy") == "Strict",
         readonly_rootfs=bool(context.get("readOnlyRootFilesystem")),
         add_capabilities=list(capabilities.get("add") or []),
         drop_capabilities=list(capabilities.get("drop") or []),
@@ -66,13 +66,13 @@ def security_context(
 
 
 @cache
-def _throttling() -> list[str]:
+def _thermal_throttle_paths() -> list[str]:
     """Return the CPUs' thermal throttle paths, which are masked because they leak the activity of other workloads."""
     return [str(path) for path in Path("/sys/devices/system/cpu").glob("cpu[0-9]*/thermal_throttle")]
 
 
 def _masked_paths() -> list[str]:
-    return [*MASKED_PATHS, *_throttling()]
+    return [*MASKED_PATHS, *_thermal_throttle_paths()]
 
 
 def _seccomp(profile: Object, profiles: Path) -> str:
@@ -97,17 +97,18 @@ def check_non_root(pod: Object, container: Object, image: Image) -> None:
     context = effective(pod, container)
     if not context.get("runAsNonRoot"):
         return
-    where = f'(pod: "{full_name(pod)}", container: {container["name"]})'
+    location = f'(pod: "{full_name(pod)}", container: {container["name"]})'
     user = context.get("runAsUser")
     if user is not None:
         if user == 0:
-            raise config_error(f"container's runAsUser breaks non-root policy {where}")
+            raise config_error(f"container's runAsUser breaks non-root policy {location}")
         return
     name = image.user.split(":")[0]
     is_number = name.isascii() and name.isdigit()
     if not name or (is_number and not name.strip("0")):
-        raise config_error(f"container has runAsNonRoot and image will run as root {where}")
+        raise config_error(f"container has runAsNonRoot and image will run as root {location}")
     if not is_number:
         raise config_error(
-            f"container has runAsNonRoot and image has non-numeric user ({name}), cannot verify user is non-root {where}"
+            f"container has runAsNonRoot and image has non-numeric user ({name}), "
+            f"cannot verify user is non-root {location}"
         )

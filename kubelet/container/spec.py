@@ -6,6 +6,9 @@ from minik8s.apimachinery import restarts as rules
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.podresources import is_sidecar as is_sidecar
 
+_SYSTEM_CRITICAL_PRIORITY = 2_000_000_000
+_DEFAULT_GRACE_SECONDS = 30
+
 
 def init_containers(pod: Object) -> list[Object]:
     return pod["spec"].get("initContainers") or []
@@ -34,8 +37,8 @@ def image_volumes(pod: Object, container: Object) -> list[Object]:
     ``imagePullPolicy``.
     """
     mounted = {mount["name"] for mount in container.get("volumeMounts") or []}
-    found = [v["image"] for v in pod["spec"].get("volumes") or [] if "image" in v and v["name"] in mounted]
-    return [{"image": image["reference"], "imagePullPolicy": image.get("pullPolicy")} for image in found]
+    sources = [v["image"] for v in pod["spec"].get("volumes") or [] if "image" in v and v["name"] in mounted]
+    return [{"image": image["reference"], "imagePullPolicy": image.get("pullPolicy")} for image in sources]
 
 
 def restart_policy(pod: Object) -> str:
@@ -49,9 +52,8 @@ def restarts(pod: Object, container: Object, exit_code: int) -> bool:
 
 def runs_once(pod: Object, container: Object) -> bool:
     """Return whether a container is never restarted, whatever its exit code."""
-    return (
-        not container.get("restartPolicyRules") and (container.get("restartPolicy") or restart_policy(pod)) == "Never"
-    )
+    policy = container.get("restartPolicy") or restart_policy(pod)
+    return policy == "Never" and not container.get("restartPolicyRules")
 
 
 def is_host_network(pod: Object) -> bool:
@@ -72,7 +74,7 @@ def is_mirror(pod: Object) -> bool:
 
 def is_critical(pod: Object) -> bool:
     """Return whether the pod has a system-critical priority."""
-    return (pod["spec"].get("priority") or 0) >= 2_000_000_000
+    return (pod["spec"].get("priority") or 0) >= _SYSTEM_CRITICAL_PRIORITY
 
 
 def is_deleting(pod: Object) -> bool:
@@ -108,4 +110,4 @@ def termination_grace(pod: Object) -> int:
     grace = pod["metadata"].get("deletionGracePeriodSeconds")
     if grace is None:
         grace = pod["spec"].get("terminationGracePeriodSeconds")
-    return max(1, 30 if grace is None else int(grace))
+    return max(1, _DEFAULT_GRACE_SECONDS if grace is None else int(grace))

@@ -20,14 +20,17 @@ class NotEnoughCPUs(Exception):
 
 def cores() -> Cores:
     """Return the socket and core of each CPU that this process may use."""
-    return {cpu: (_read(cpu, "physical_package_id", 0), _read(cpu, "core_id", cpu)) for cpu in os.sched_getaffinity(0)}
+    return {
+        cpu: (_read_topology(cpu, "physical_package_id", 0), _read_topology(cpu, "core_id", cpu))
+        for cpu in os.sched_getaffinity(0)
+    }
 
 
-def _read(cpu: int, name: str, otherwise: int) -> int:
+def _read_topology(cpu: int, name: str, default: int) -> int:
     try:
         return int(Path(f"/sys/devices/system/cpu/cpu{cpu}/topology/{name}").read_text())
     except (OSError, ValueError):
-        return otherwise
+        return default
 
 
 def exclusive_cpu_count(pod: Object, container: Object) -> int:
@@ -44,17 +47,17 @@ def assign(pod: Object, free: CpuSet, where: Cores) -> dict[str, CpuSet]:
     ``where`` maps each CPU to its socket and core. Later containers reuse the CPUs of init containers other than
     sidecars. Raises NotEnoughCPUs.
     """
-    found: dict[str, CpuSet] = {}
-    again: CpuSet = frozenset()
+    assigned: dict[str, CpuSet] = {}
+    reusable: CpuSet = frozenset()
     for container in (*spec.init_containers(pod), *spec.containers(pod)):
         count = exclusive_cpu_count(pod, container)
         if count:
-            taken = take(again, free, count, where)
-            found[container["name"]] = taken
+            taken = take(reusable, free, count, where)
+            assigned[container["name"]] = taken
             free -= taken
-            ends = container in spec.init_containers(pod) and not spec.is_sidecar(container)
-            again = again | taken if ends else again - taken
-    return found
+            runs_to_completion = container in spec.init_containers(pod) and not spec.is_sidecar(container)
+            reusable = reusable | taken if runs_to_completion else reusable - taken
+    return assigned
 
 
 def take(first: CpuSet, free: CpuSet, count: int, where: Cores) -> CpuSet:
@@ -65,20 +68,24 @@ def take(first: CpuSet, free: CpuSet, count: int, where: Cores) -> CpuSet:
     if count > len(first) + len(others):
         available = len(first) + len(others)
         raise NotEnoughCPUs(f"not enough cpus available to satisfy request: requested={count}, available={available}")
-    again = min(count, len(first))
-    return _take_by_topology(first, again, where) | _take_by_topology(others, count - again, where)
+    from_first = min(count, len(first))
+    return _take_by_topology(first, from_first, where) | _take_by_topology(others, count - from_first, where)
 
 
-def _take_by_topology(free: CpuSet, count: int, where: Cores) -> CpuSet:
+def _take_by_topology(free: CpuSet, count: int, topology: Cores) -> CpuSet:
     """Pick whole sockets first, then whole cores, then the free threads of partly used cores."""
     taken: set[int] = set()
-    for depth in (1, 2):
+    for depth in (1, 2):  # group by socket, then by socket and core
         groups: dict[tuple[int, ...], set[int]] = {}
-        for cpu, place in where.items():
-            groups.setdefault(place[:depth], set()).add(cpu)
-        for _place, group in sorted(groups.items()):
+        for cpu, location in topology.items():
+            groups.setdefault(location[:depth], set()).add(cpu)
+        for _location, group in sorted(groups.items()):
             if group <= free - taken and len(group) <= count - len(taken):
                 taken |= group
-    left = free - taken
-    rest = sorted(left, key=lambda cpu: (sum(where[other] == where[cpu] for other in left), cpu))
-    return frozenset(taken) | frozenset(rest[: count - len(taken)])
+    remaining = free - taken
+
+    def free_threads_on_core(cpu: int) -> int:
+        return sum(topology[other] == topology[cpu] for other in remaining)
+
+    threads = sorted(remaining, key=lambda cpu: (free_threads_on_core(cpu), cpu))
+    return frozenset(taken) | frozenset(threads[: count - len(taken)])

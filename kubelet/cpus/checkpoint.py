@@ -12,6 +12,8 @@ from minik8s.kubelet.cpus.cpuset import CpuSet
 
 NAME = "cpu_manager_state"
 POLICY = "static"
+_FNV_OFFSET_BASIS = 2166136261
+_FNV_PRIME = 16777619
 
 #: Pod UID -> container name -> its exclusive CPUs.
 Assigned = dict[str, dict[str, CpuSet]]
@@ -19,30 +21,32 @@ Assigned = dict[str, dict[str, CpuSet]]
 
 def checksum(policy: str, shared: str, entries: Mapping[str, Mapping[str, str]]) -> int:
     """Return the 32-bit FNV-1a hash of Go's printed form of upstream's checkpoint struct."""
-    pods = " ".join(
-        f"{uid}:map[{' '.join(f'{name}:{cpus}' for name, cpus in sorted(containers.items()))}]"
-        for uid, containers in sorted(entries.items())
-    )
+    pods = _go_map({uid: _go_map(containers) for uid, containers in entries.items()})
     text = (
         f"(*state.CPUManagerCheckpoint){{PolicyName:(string){policy} DefaultCPUSet:(string){shared} "
-        f"Entries:(map[string]map[string]string)map[{pods}] Checksum:(checksum.Checksum)0}}"
+        f"Entries:(map[string]map[string]string){pods} Checksum:(checksum.Checksum)0}}"
     )
-    found = 2166136261
+    digest = _FNV_OFFSET_BASIS
     for byte in text.encode():
-        found = (found ^ byte) * 16777619 & 0xFFFFFFFF
-    return found
+        digest = ((digest ^ byte) * _FNV_PRIME) & 0xFFFFFFFF
+    return digest
+
+
+def _go_map(values: Mapping[str, str]) -> str:
+    return "map[" + " ".join(f"{key}:{value}" for key, value in sorted(values.items())) + "]"
 
 
 def save(folder: Path, shared: CpuSet, assigned: Assigned) -> None:
     entries = {uid: {name: cpuset.write(cpus) for name, cpus in pod.items()} for uid, pod in assigned.items()}
     content: dict[str, Any] = {"policyName": POLICY, "defaultCpuSet": cpuset.write(shared)}
-    content |= {"entries": entries} if entries else {}
+    if entries:
+        content["entries"] = entries
     content["checksum"] = checksum(POLICY, content["defaultCpuSet"], entries)
     statefile.write(folder / NAME, orjson.dumps(content))
 
 
 def load(folder: Path, cpus: CpuSet, reserved: CpuSet) -> Assigned:
-    """Load the CPU assignments. Raises ValueError if the checkpoint is corrupt or does not match this machine's CPUs."""
+    """Load the CPU assignments. Raises ValueError if the checkpoint is corrupt or does not match the machine."""
     file = folder / NAME
     try:
         return _validate(orjson.loads(file.read_bytes()), cpus, reserved)

@@ -49,30 +49,31 @@ class CPUManager:
     def _shared(self) -> CpuSet:
         return frozenset(self._cores) - checkpoint.taken_by(self._assigned)
 
-    def of(self, uid: str, container: str) -> str:
+    def cpuset_for(self, uid: str, container: str) -> str:
         """Return the CPUs that a container may run on, in the kernel's list format."""
         return cpuset.write(self._assigned.get(uid, {}).get(container) or self._shared)
 
     def admit(self, pod: Object) -> Rejection | None:
-        self._release()
+        """Assign the pod's exclusive CPUs, or return a rejection if too few are free."""
+        self._release_ended_pods()
         uid = pod["metadata"]["uid"]
         if uid in self._assigned:
             return None
         try:
-            found = assignment.assign(pod, self._shared - self._reserved, self._cores)
+            exclusive = assignment.assign(pod, self._shared - self._reserved, self._cores)
         except assignment.NotEnoughCPUs as error:
             return "UnexpectedAdmissionError", f"Allocate failed due to {error}, which is unexpected"
-        if found:
-            self._assigned[uid] = found
+        if exclusive:
+            self._assigned[uid] = exclusive
             self._save()
         return None
 
-    def _release(self) -> None:
+    def _release_ended_pods(self) -> None:
         active = self._active()
-        gone = set() if active is None else self._assigned.keys() - active
-        for uid in gone:
+        ended = set() if active is None else self._assigned.keys() - active
+        for uid in ended:
             del self._assigned[uid]
-        if gone:
+        if ended:
             self._save()
 
     def _save(self) -> None:
@@ -86,7 +87,7 @@ class CPUManager:
         """Reconcile the containers' cpusets, periodically and after each change, until cancelled."""
         while True:
             self._changed.clear()
-            self._release()
+            self._release_ended_pods()
             await self._reconcile()
             try:
                 async with asyncio.timeout(_PERIOD):
@@ -98,7 +99,7 @@ class CPUManager:
         running = self._cache.running()
         self._applied = {c.id: self._applied[c.id] for c in running if c.id in self._applied}
         for container in running:
-            wanted = self.of(labels.pod_uid(container), labels.container_name(container))
+            wanted = self.cpuset_for(labels.pod_uid(container), labels.container_name(container))
             if self._applied.get(container.id) != wanted:
                 try:
                     await self._runtime.update_container_resources(container.id, LinuxResources(cpuset_cpus=wanted))

@@ -17,9 +17,10 @@ def is_docker(endpoint: str) -> bool:
 
     ``docker+unix://`` marks an engine whose socket is not named ``docker*``.
     """
-    return endpoint.startswith(("tcp://", "docker+unix://")) or (
-        endpoint.startswith("unix://") and endpoint.rpartition("/")[2].startswith("docker")
-    )
+    if endpoint.startswith(("tcp://", "docker+unix://")):
+        return True
+    socket_name = endpoint.rpartition("/")[2]
+    return endpoint.startswith("unix://") and socket_name.startswith("docker")
 
 
 def connect(
@@ -72,6 +73,6 @@ def connect(
 
         return open_remote(endpoint, root_dir=root_dir, pod_cidr=pod_cidr, log_limits=log_limits, hide=hide)
     raise ValueError(
-        f"--container-runtime-endpoint {endpoint!r}: use native://, or the socket of a Docker engine or of a CRI runtime, "
-        "such as unix:///var/run/docker.sock or unix:///run/containerd/containerd.sock"
+        f"--container-runtime-endpoint {endpoint!r}: use native://, or the socket of a Docker engine or of a CRI "
+        "runtime, such as unix:///var/run/docker.sock or unix:///run/containerd/containerd.sock"
     )

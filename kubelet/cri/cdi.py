@@ -18,7 +18,7 @@ log = logging.getLogger(__name__)
 
 #: Later directories take precedence.
 FOLDERS = (Path("/etc/cdi"), Path("/var/run/cdi"))
-_MOST = 16 << 20  # maximum size of a spec file, in bytes
+_MAX_SPEC_BYTES = 16 << 20  # maximum size of a spec file, in bytes
 _EDITS = {"env", "deviceNodes", "mounts", "additionalGids", "additionalGIDs"}
 _PROPAGATION = {"rslave": "HOST_TO_CONTAINER", "slave": "HOST_TO_CONTAINER", "rshared": "BIDIRECTIONAL"}
 _PROPAGATION |= {"shared": "BIDIRECTIONAL", "rprivate": "PRIVATE", "private": "PRIVATE"}
@@ -26,25 +26,25 @@ _PROPAGATION |= {"shared": "BIDIRECTIONAL", "rprivate": "PRIVATE", "private": "P
 _OPTIONS = {"ro", "rw", "bind", "rbind", "nosuid", "nodev", "relatime", *_PROPAGATION}
 
 
-class _Unusable(Exception):
+class _InvalidSpec(Exception):
     """A CDI spec file or one of its edits is invalid or unsupported."""
 
 
 def inject(config: ContainerConfig) -> ContainerConfig:
     """Return the config with the edits of its ``cdi_devices`` applied. Raises RuntimeServiceError."""
     wanted = list(dict.fromkeys(config.cdi_devices))
-    found = _find(wanted)
-    if missing := [name for name in wanted if name not in found]:
+    definitions = _find(wanted)
+    if missing := [name for name in wanted if name not in definitions]:
         raise RuntimeServiceError(f"CDI device injection failed: unresolvable CDI devices {', '.join(missing)}")
     edits: list[Any] = []
     for name in wanted:
-        spec, device = found[name]
+        spec, device = definitions[name]
         # A spec's common edits apply once, before its devices' edits.
         edits += [part for part in (spec.get("containerEdits"), device.get("containerEdits")) if part not in edits]
     try:
         for edit in filter(None, edits):
-            config = _edited(config, edit)
-    except (_Unusable, KeyError, TypeError, ValueError, AttributeError) as error:
+            config = _apply_edit(config, edit)
+    except (_InvalidSpec, KeyError, TypeError, ValueError, AttributeError) as error:
         raise RuntimeServiceError(f"CDI device injection failed: {', '.join(wanted)}: {error}") from None
     return replace(config, cdi_devices=[])
 
@@ -56,66 +56,69 @@ def _find(wanted: list[str]) -> dict[str, tuple[Any, Any]]:
     """Map each resolvable device name to its spec and device entry. A name defined twice in one directory is
     unresolvable.
     """
-    found: dict[str, tuple[Any, Any]] = {}
+    definitions: dict[str, tuple[Any, Any]] = {}
     for folder in FOLDERS:
-        here: dict[str, tuple[Any, Any]] = {}
-        twice = set()
+        in_folder: dict[str, tuple[Any, Any]] = {}
+        duplicates = set()
         for spec in _specs(folder):
             for device in spec["devices"]:
                 name = f"{spec['kind']}={device['name']}"
                 if name in wanted:
-                    twice |= {name} & here.keys()
-                    here[name] = spec, device
-        for name in twice:
+                    if name in in_folder:
+                        duplicates.add(name)
+                    in_folder[name] = spec, device
+        for name in duplicates:
             log.warning("%s: more than one file has the CDI device %s", folder, name)
-        found = {name: entry for name, entry in {**found, **here}.items() if name not in twice}
-    return found
+        definitions = {name: entry for name, entry in {**definitions, **in_folder}.items() if name not in duplicates}
+    return definitions
 
 
 def _specs(folder: Path) -> Iterator[Any]:
+    """Yield the valid spec files of a directory, and log the others."""
     try:
-        _check(folder.stat())
+        _check_ownership(folder.stat())
         paths = sorted(path for path in folder.iterdir() if path.suffix in (".json", ".yaml"))
     except FileNotFoundError:
         return
-    except (OSError, _Unusable) as error:
+    except (OSError, _InvalidSpec) as error:
         log.warning("%s: %s", folder, error)
         return
     for path in paths:
         try:
-            spec = _read(path)
+            spec = _read_spec(path)
             if not isinstance(spec["kind"], str) or any(not isinstance(d["name"], str) for d in spec["devices"]):
-                raise _Unusable("kind and device names must be strings")
+                raise _InvalidSpec("kind and device names must be strings")
             yield spec
-        except (OSError, _Unusable, ValueError, KeyError, TypeError) as error:
+        except (OSError, _InvalidSpec, ValueError, KeyError, TypeError) as error:
             log.warning("%s is not a valid CDI spec: %s", path, error)
 
 
-def _read(path: Path) -> Any:
+def _read_spec(path: Path) -> Any:
     descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
     with open(descriptor, "rb") as file:
-        about = os.fstat(descriptor)
-        if not stat.S_ISREG(about.st_mode) or about.st_size > _MOST:
-            raise _Unusable(f"not a regular file of at most {_MOST >> 20} MiB")
-        _check(about)
-        content = file.read(_MOST)
+        file_stat = os.fstat(descriptor)
+        if not stat.S_ISREG(file_stat.st_mode) or file_stat.st_size > _MAX_SPEC_BYTES:
+            raise _InvalidSpec(f"not a regular file of at most {_MAX_SPEC_BYTES >> 20} MiB")
+        _check_ownership(file_stat)
+        content = file.read(_MAX_SPEC_BYTES)
     return reader.load(content, "")
 
 
-def _check(about: os.stat_result) -> None:
-    """Raise ``_Unusable`` if the ``stat`` result ``about`` shows a spec file or directory that other users own or can
-    write. A CDI spec grants containers access to the host, so only root and our user may control it.
+def _check_ownership(file_stat: os.stat_result) -> None:
+    """Reject a spec file or directory that other users own or can write.
+
+    A CDI spec grants containers access to the host, so only root and our user may control it.
     """
-    if about.st_uid not in (0, os.geteuid()) or about.st_mode & 0o022:
-        raise _Unusable("writable by users other than the node's owner")
+    if file_stat.st_uid not in (0, os.geteuid()) or file_stat.st_mode & 0o022:
+        raise _InvalidSpec("writable by users other than the node's owner")
 
 
 # --- edits ------------------------------------------------------------------------------------------------------------
 
 
-def _edited(config: ContainerConfig, edit: Any) -> ContainerConfig:
-    if strange := sorted(name for name, value in edit.items() if value and name not in _EDITS):
-        raise _Unusable(f"{', '.join(strange)}: needs a runtime with native CDI support")
+def _apply_edit(config: ContainerConfig, edit: Any) -> ContainerConfig:
+    if unsupported := sorted(name for name, value in edit.items() if value and name not in _EDITS):
+        raise _InvalidSpec(f"{', '.join(unsupported)}: needs a runtime with native CDI support")
     variables = dict(entry.split("=", 1) for entry in edit.get("env") or ())
     groups = edit.get("additionalGids") or edit.get("additionalGIDs") or ()
     security = replace(
@@ -134,34 +137,37 @@ def _device(node: Any) -> Device:
     """Convert a CDI device node to a :class:`Device`, checking that the host's device matches the spec."""
     path = node.get("hostPath") or node["path"]
     try:
-        about = os.stat(path)
+        file_stat = os.stat(path)
     except OSError as error:
-        raise _Unusable(f"device {path}: {error.strerror}") from None
-    kind = "b" if stat.S_ISBLK(about.st_mode) else "c" if stat.S_ISCHR(about.st_mode) else ""
-    if not kind:
-        raise _Unusable(f"{path} is not a device")
-    has = {
+        raise _InvalidSpec(f"device {path}: {error.strerror}") from None
+    if not stat.S_ISBLK(file_stat.st_mode) and not stat.S_ISCHR(file_stat.st_mode):
+        raise _InvalidSpec(f"{path} is not a device")
+    kind = "b" if stat.S_ISBLK(file_stat.st_mode) else "c"
+    actual = {
         "type": kind,
-        "major": os.major(about.st_rdev),
-        "minor": os.minor(about.st_rdev),
-        "fileMode": stat.S_IMODE(about.st_mode),
-        "uid": about.st_uid,
-        "gid": about.st_gid,
+        "major": os.major(file_stat.st_rdev),
+        "minor": os.minor(file_stat.st_rdev),
+        "fileMode": stat.S_IMODE(file_stat.st_mode),
+        "uid": file_stat.st_uid,
+        "gid": file_stat.st_gid,
     }
-    for name, value in has.items():
-        asked = node.get(name)
-        if name == "fileMode" and asked:
-            asked = stat.S_IMODE(asked)
-        if asked and asked != value and (name, asked, kind) != ("type", "u", "c"):
-            raise _Unusable(f"{path} has {name} {value}, not {asked}")
+    for name, value in actual.items():
+        expected = node.get(name)
+        if name == "fileMode" and expected:
+            expected = stat.S_IMODE(expected)
+        is_unbuffered_alias = name == "type" and expected == "u" and kind == "c"
+        if expected and expected != value and not is_unbuffered_alias:
+            raise _InvalidSpec(f"{path} has {name} {value}, not {expected}")
     return Device(node["path"], path, node.get("permissions") or "rwm")
 
 
 def _mount(mount: Any) -> Mount:
     options = set(mount.get("options") or ())
     if (mount.get("type") or "bind") not in ("bind", "none") or not options <= _OPTIONS:
-        raise _Unusable(f"mount {mount['containerPath']}: only parts of the node can be mounted, with common options")
+        raise _InvalidSpec(
+            f"mount {mount['containerPath']}: only parts of the node can be mounted, with common options"
+        )
     if not os.path.isabs(mount["hostPath"]) or not os.path.exists(mount["hostPath"]):
-        raise _Unusable(f"mount {mount['containerPath']}: there is no {mount['hostPath']} on the node")
+        raise _InvalidSpec(f"mount {mount['containerPath']}: there is no {mount['hostPath']} on the node")
     propagation = next((_PROPAGATION[option] for option in sorted(options) if option in _PROPAGATION), "PRIVATE")
     return Mount(mount["containerPath"], mount["hostPath"], "ro" in options, propagation)

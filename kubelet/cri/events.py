@@ -14,6 +14,8 @@ class _Subscription:
 
 
 class EventHub:
+    """Delivers each published container event to every subscriber, in order."""
+
     def __init__(self) -> None:
         self._subscriptions: list[_Subscription] = []
 
@@ -34,7 +36,8 @@ class EventHub:
         try:
             while True:
                 while subscription.waiting:
-                    yield subscription.waiting.pop(next(iter(subscription.waiting)))
+                    oldest = next(iter(subscription.waiting))
+                    yield subscription.waiting.pop(oldest)
                 if subscription.closed:
                     return
                 subscription.arrived.clear()

@@ -21,10 +21,10 @@ async def finish(session: Session, command: list[str], timeout: float) -> tuple[
     streams: dict[int, bytearray] = {1: bytearray(), 2: bytearray()}
     try:
         async with asyncio.timeout(timeout or None):
-            async for number, data in session.output():
-                kept = streams[number]
-                if len(kept) < MAX_OUTPUT:
-                    kept += data[: MAX_OUTPUT - len(kept)]
+            async for stream, data in session.output():
+                buffer = streams[stream]
+                if len(buffer) < MAX_OUTPUT:
+                    buffer += data[: MAX_OUTPUT - len(buffer)]
             code = await session.wait()
     except TimeoutError:
         await session.kill()

@@ -6,9 +6,18 @@ It ignores SIGCHLD, so when it is PID 1 of a shared PID namespace the kernel rea
 import struct
 
 _BASE = 0x400000
-_HEADERS = 64 + 56  # one ELF header, one program header
+_ELF_HEADER_SIZE = 64
+_PROGRAM_HEADER_SIZE = 56
+_HEADERS = _ELF_HEADER_SIZE + _PROGRAM_HEADER_SIZE
 _IGNORE = struct.pack("<QQQQ", 1, 0, 0, 0)  # struct sigaction: SIG_IGN, no flags, no restorer, no mask
-_MACHINES = {"amd64": 62, "x86_64": 62, "arm64": 183, "aarch64": 183}
+_EM_X86_64 = 62
+_EM_AARCH64 = 183
+_MACHINES = {"amd64": _EM_X86_64, "x86_64": _EM_X86_64, "arm64": _EM_AARCH64, "aarch64": _EM_AARCH64}
+_ET_EXEC = 2
+_EV_CURRENT = 1
+_PT_LOAD = 1
+_READ_EXECUTE = 5  # PF_R | PF_X
+_PAGE_SIZE = 0x1000
 
 
 def _amd64() -> bytes:
@@ -25,21 +34,30 @@ def _arm64() -> bytes:
     def mov(register: int, value: int) -> int:
         return 0xD2800000 | value << 5 | register
 
+    sigchld = 17
+    sys_ppoll = 73
+    sys_rt_sigaction = 134
     svc = 0xD4000001
-    loop = [mov(0, 0), mov(1, 0), mov(2, 0), mov(3, 0), mov(8, 73), svc]
-    loop.append(0x14000000 | (-len(loop) & 0x3FFFFFF))
-    rest = [mov(2, 0), mov(3, 8), mov(8, 134), svc, *loop]
-    address = 0x10000001 | (len(rest) + 1) << 5  # adr x1, behind the code
-    code = [mov(0, 17), address, *rest]
+    loop = [mov(0, 0), mov(1, 0), mov(2, 0), mov(3, 0), mov(8, sys_ppoll), svc]
+    loop.append(0x14000000 | (-len(loop) & 0x3FFFFFF))  # b loop
+    rest = [mov(2, 0), mov(3, 8), mov(8, sys_rt_sigaction), svc, *loop]
+    address = 0x10000001 | (len(rest) + 1) << 5  # adr x1, the sigaction that follows the code
+    code = [mov(0, sigchld), address, *rest]
     return struct.pack(f"<{len(code)}I", *code)
 
 
 def program(architecture: str) -> bytes:
     """Return the pause program as a static ELF executable. Raises ``KeyError`` for an unsupported architecture."""
     machine = _MACHINES[architecture]
-    code = (_amd64() if machine == 62 else _arm64()) + _IGNORE
+    code = (_amd64() if machine == _EM_X86_64 else _arm64()) + _IGNORE
     size = _HEADERS + len(code)
-    elf = b"\x7fELF" + bytes([2, 1, 1]) + bytes(9)
-    elf += struct.pack("<HHIQQQIHHHHHH", 2, machine, 1, _BASE + _HEADERS, 64, 0, 0, 64, 56, 1, 64, 0, 0)
-    elf += struct.pack("<IIQQQQQQ", 1, 5, 0, _BASE, _BASE, size, size, 0x1000)
-    return elf + code
+    header = [
+        b"\x7fELF" + bytes([2, 1, _EV_CURRENT]) + bytes(9),  # 64-bit, little-endian
+        struct.pack("<HHI", _ET_EXEC, machine, _EV_CURRENT),
+        struct.pack("<QQQI", _BASE + _HEADERS, _ELF_HEADER_SIZE, 0, 0),  # entry point, table offsets, flags
+        struct.pack("<HHH", _ELF_HEADER_SIZE, _PROGRAM_HEADER_SIZE, 1),  # one program header
+        struct.pack("<HHH", 64, 0, 0),  # no sections
+    ]
+    # One segment maps the whole file.
+    segment = struct.pack("<IIQQQQQQ", _PT_LOAD, _READ_EXECUTE, 0, _BASE, _BASE, size, size, _PAGE_SIZE)
+    return b"".join([*header, segment, code])

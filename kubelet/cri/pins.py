@@ -16,14 +16,16 @@ from minik8s.kubelet.cri.api import Mount, RuntimeServiceError
 
 _BOOT = "import sys; sys.path.append(sys.argv[1]); from shim import pin; pin.run()"
 
-# Not in the node's directory, which is removed with all that is in it; gone after a reboot in any case.
-_PLACES = "/run/mk8s-subpath-"
+# Outside the node's directory, whose recursive removal would descend into the mounts. A reboot clears /run.
+_PIN_DIRECTORY_PREFIX = "/run/mk8s-subpath-"
 
 
 class Pins:
+    """Runs one helper process for each container with subPath mounts, until the container has started."""
+
     def __init__(self, endpoint: str) -> None:
         self._engine = endpoint.removeprefix("unix://") if endpoint.startswith("unix://") else ""
-        self._held: dict[str, Process] = {}  # by container
+        self._helpers: dict[str, Process] = {}  # by container
 
     async def around(self, create: Callable[[list[Mount]], Awaitable[str]], mounts: list[Mount]) -> str:
         """Call ``create(mounts)``, which creates a container, and return the container id that it returns.
@@ -31,49 +33,51 @@ class Pins:
         Each subPath source is first bind-mounted at a private path, which replaces it in ``mounts``, so that a pod
         cannot swap it for a symlink. Those bind mounts stay until :meth:`release`.
         """
-        moving = [mount for mount in mounts if mount.volume]
-        if not moving:
+        subpaths = [mount for mount in mounts if mount.volume]
+        if not subpaths:
             return await create(mounts)
-        place = Path(f"{_PLACES}{secrets.token_hex(8)}")
-        process = await self._start(place, moving)
+        directory = Path(f"{_PIN_DIRECTORY_PREFIX}{secrets.token_hex(8)}")
+        process = await self._start(directory, subpaths)
         try:
-            await _mounted(process)
-            numbers = iter(range(len(moving)))
-            id = await create(
-                [replace(m, host_path=str(place / str(next(numbers)))) if m.volume else m for m in mounts]
-            )
+            await _wait_mounted(process)
+            targets = (str(directory / str(number)) for number in range(len(subpaths)))
+            pinned = [replace(mount, host_path=next(targets)) if mount.volume else mount for mount in mounts]
+            container_id = await create(pinned)
         except BaseException:
-            await _end(process)
+            await _stop_helper(process)
             raise
-        self._held[id] = process
-        return id
+        self._helpers[container_id] = process
+        return container_id
 
-    async def _start(self, place: Path, mounts: list[Mount]) -> Process:
+    async def _start(self, directory: Path, mounts: list[Mount]) -> Process:
         package = str(Path(shim.__path__[0]).parent)
-        sources = [text for m in mounts for text in (m.volume, m.host_path[len(m.volume) :])]
-        arguments = ["-I", "-S", "-c", _BOOT, package, self._engine, str(place), *sources]
+        sources = []
+        for mount in mounts:
+            sources += [mount.volume, mount.host_path[len(mount.volume) :]]
+        arguments = ["-I", "-S", "-c", _BOOT, package, self._engine, str(directory), *sources]
         return await asyncio.create_subprocess_exec(sys.executable, *arguments, stdin=PIPE, stdout=PIPE, stderr=PIPE)
 
     async def release(self, container: str) -> None:
         """Unpin a container's subPath sources, once it has started or been removed."""
-        process = self._held.pop(container, None)
+        process = self._helpers.pop(container, None)
         if process is not None:
-            await _end(process)
+            await _stop_helper(process)
 
     async def close(self) -> None:
-        for container in list(self._held):
+        for container in list(self._helpers):
             await self.release(container)
 
 
-async def _mounted(process: Process) -> None:
+async def _wait_mounted(process: Process) -> None:
+    """Wait for the helper's confirmation. If it exits instead, raise its last line of stderr."""
     assert process.stdout is not None
     assert process.stderr is not None
     if not await process.stdout.readline():
-        why = (await process.stderr.read()).decode(errors="replace").strip().rpartition("\n")[2]
-        raise RuntimeServiceError(f"failed to mount a subPath: {why}")
+        reason = (await process.stderr.read()).decode(errors="replace").strip().rpartition("\n")[2]
+        raise RuntimeServiceError(f"failed to mount a subPath: {reason}")
 
 
-async def _end(process: Process) -> None:
+async def _stop_helper(process: Process) -> None:
     assert process.stdin is not None
     process.stdin.close()
     await process.wait()

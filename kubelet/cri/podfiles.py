@@ -32,7 +32,7 @@ def resolv_conf(dns: api.DNSConfig) -> str:
 def hosts(hostname: str, ip: str) -> str:
     """Render ``/etc/hosts`` for a pod whose kubelet supplies none. ``ip`` holds comma-separated addresses."""
     lines = ["127.0.0.1\tlocalhost", "::1\tlocalhost ip6-localhost ip6-loopback"]
-    lines += [f"{one}\t{hostname}" for one in ip.split(",") if one and hostname]
+    lines += [f"{address}\t{hostname}" for address in ip.split(",") if address and hostname]
     return "\n".join(lines) + "\n"
 
 
@@ -40,11 +40,11 @@ def read_profile(path: str) -> dict[str, Any]:
     """Read a ``Localhost`` seccomp profile. Raises :class:`RuntimeServiceError`."""
     try:
         with Path(path).open("rb") as file:
-            found = orjson.loads(file.read(_PROFILE_SIZE))
+            profile = orjson.loads(file.read(_PROFILE_SIZE))
     except OSError as e:
         raise RuntimeServiceError(f"cannot load seccomp profile {path!r}: {(e.strerror or str(e)).lower()}") from e
     except orjson.JSONDecodeError as e:
         raise RuntimeServiceError(f"cannot load seccomp profile {path!r}: it is not JSON") from e
-    if not isinstance(found, dict):
+    if not isinstance(profile, dict):
         raise RuntimeServiceError(f"cannot load seccomp profile {path!r}: it is not an object")
-    return found
+    return profile

@@ -19,8 +19,8 @@ async def detect() -> tuple[str, str]:
     """
     if has_root():
         return "root", ""
-    shared = "" if netns.can_configure() else "share the host's network and "
-    why = f"not root: pods {shared}have no resource limits"
+    network_note = "" if netns.can_configure() else "share the host's network and "
+    limits = f"not root: pods {network_note}have no resource limits"
     arguments = ("--user", "--map-root-user", "--mount", "--ipc", "--uts", "--pid", "--fork", "--mount-proc", "true")
     try:
         attempt = await asyncio.create_subprocess_exec(
@@ -28,8 +28,14 @@ async def detect() -> tuple[str, str]:
         )
         _, errors = await attempt.communicate()
     except FileNotFoundError:
-        return "plain", f"{why}; unshare (util-linux) is not installed: containers are plain processes without volumes"
+        return (
+            "plain",
+            f"{limits}; unshare (util-linux) is not installed: containers are plain processes without volumes",
+        )
     if attempt.returncode == 0:
-        return "user", why
-    said = errors.decode(errors="replace").strip().removeprefix("unshare: ")
-    return "plain", f"{why}; user namespaces are not allowed ({said}): containers are plain processes without volumes"
+        return "user", limits
+    reason = errors.decode(errors="replace").strip().removeprefix("unshare: ")
+    return (
+        "plain",
+        f"{limits}; user namespaces are not allowed ({reason}): containers are plain processes without volumes",
+    )

@@ -35,25 +35,25 @@ class Attachments:
 
     async def wait(self, record: VolumeData) -> dict[str, str]:
         """Wait until the volume is attached and return its publish context. Raises VolumeError on timeout."""
-        why = ""
+        attach_error = ""
         try:
             async with asyncio.timeout(_TIMEOUT):
                 while True:
                     updated = self._node_updated
-                    if self._reported(record):
+                    if self._is_reported(record):
                         attachment = await self._read(record)
                         status = (attachment or {}).get("status") or {}
                         if status.get("attached"):
                             return status.get("attachmentMetadata") or {}
-                        why = (status.get("attachError") or {}).get("message", "")
+                        attach_error = (status.get("attachError") or {}).get("message", "")
                     try:
                         await asyncio.wait_for(updated.wait(), _POLL_SECONDS)
                     except TimeoutError:
                         pass
         except TimeoutError:
-            raise VolumeError(why or "timed out waiting for external-attacher to attach the volume") from None
+            raise VolumeError(attach_error or "timed out waiting for external-attacher to attach the volume") from None
 
-    def _reported(self, record: VolumeData) -> bool:
+    def _is_reported(self, record: VolumeData) -> bool:
         """Return whether the Node's status lists the volume both in ``volumesInUse``, which prevents a detach, and in
         ``volumesAttached``.
         """
@@ -63,7 +63,7 @@ class Attachments:
 
     async def _read(self, record: VolumeData) -> Object | None:
         try:
-            found = await self._api.get(record.attachment)
+            attachment = await self._api.get(record.attachment)
         except (ApiError, TransportError):
             return None
-        return None if meta.is_deleting(found) else found
+        return None if meta.is_deleting(attachment) else attachment

@@ -27,38 +27,40 @@ class Driver:
     def __init__(self, name: str, socket: Path) -> None:
         self.name = name
         self.capabilities: frozenset[str] = frozenset()
-        self._wire = PluginConnection(socket)
+        self._connection = PluginConnection(socket)
 
     async def get_node_info(self) -> NodeInfo:
         """Fetch the driver's capabilities and return its node info. Call once, before any other method."""
-        answer = await self._call("GetCapabilities", csi.NodeGetCapabilitiesRequest(), csi.NodeGetCapabilitiesResponse)
+        response = await self._call(
+            "GetCapabilities", csi.NodeGetCapabilitiesRequest(), csi.NodeGetCapabilitiesResponse
+        )
         known = _RPC.Type.values()
-        self.capabilities = frozenset(_RPC.Type.Name(c.rpc.type) for c in answer.capabilities if c.rpc.type in known)
-        found = await self._call("GetInfo", csi.NodeGetInfoRequest(), csi.NodeGetInfoResponse)
-        if not found.node_id:
+        self.capabilities = frozenset(_RPC.Type.Name(c.rpc.type) for c in response.capabilities if c.rpc.type in known)
+        info = await self._call("GetInfo", csi.NodeGetInfoRequest(), csi.NodeGetInfoResponse)
+        if not info.node_id:
             raise DriverError(f"driver {self.name} returned no node ID")
-        return NodeInfo(found.node_id, max(0, found.max_volumes_per_node), dict(found.accessible_topology.segments))
+        return NodeInfo(info.node_id, max(0, info.max_volumes_per_node), dict(info.accessible_topology.segments))
 
-    def has_capability(self, what: str) -> bool:
-        return what in self.capabilities
+    def has_capability(self, name: str) -> bool:
+        return name in self.capabilities
 
     def access(self, mode: str) -> str:
         """Translate an access mode to CSI's name for it. Older drivers do not distinguish single-pod from single-node
         access.
         """
-        if self.has_capability("SINGLE_NODE_MULTI_WRITER") and mode in _SINGLE:
-            return _SINGLE[mode]
+        if self.has_capability("SINGLE_NODE_MULTI_WRITER") and mode in _SINGLE_NODE_MODES:
+            return _SINGLE_NODE_MODES[mode]
         return _MODES.get(mode, "UNKNOWN")
 
-    async def stage(self, id: str, path: str, capability: Mapping[str, Any], **more: Any) -> None:
+    async def stage(self, id: str, path: str, capability: Mapping[str, Any], **fields: Any) -> None:
         request = csi.NodeStageVolumeRequest(
-            volume_id=id, staging_target_path=path, volume_capability=csi.VolumeCapability(**capability), **more
+            volume_id=id, staging_target_path=path, volume_capability=csi.VolumeCapability(**capability), **fields
         )
         await self._call("StageVolume", request, csi.NodeStageVolumeResponse)
 
-    async def publish(self, id: str, path: str, capability: Mapping[str, Any], **more: Any) -> None:
+    async def publish(self, id: str, path: str, capability: Mapping[str, Any], **fields: Any) -> None:
         request = csi.NodePublishVolumeRequest(
-            volume_id=id, target_path=path, volume_capability=csi.VolumeCapability(**capability), **more
+            volume_id=id, target_path=path, volume_capability=csi.VolumeCapability(**capability), **fields
         )
         await self._call("PublishVolume", request, csi.NodePublishVolumeResponse)
 
@@ -70,22 +72,22 @@ class Driver:
         request = csi.NodeUnstageVolumeRequest(volume_id=id, staging_target_path=path)
         await self._call("UnstageVolume", request, csi.NodeUnstageVolumeResponse)
 
-    async def expand(self, id: str, path: str, capability: Mapping[str, Any], size: int, **more: Any) -> None:
+    async def expand(self, id: str, path: str, capability: Mapping[str, Any], size: int, **fields: Any) -> None:
         """Grow the file system mounted at ``path`` to fill its volume of ``size`` bytes."""
         request = csi.NodeExpandVolumeRequest(
             volume_id=id,
             volume_path=path,
             volume_capability=csi.VolumeCapability(**capability),
             capacity_range=csi.CapacityRange(required_bytes=size),
-            **more,
+            **fields,
         )
         await self._call("ExpandVolume", request, csi.NodeExpandVolumeResponse)
 
-    async def _call(self, method: str, request: Any, answer: Any) -> Any:
-        return await self._wire.call(f"/csi.v1.Node/Node{method}", request, answer, seconds=_SECONDS)
+    async def _call(self, method: str, request: Any, response_type: Any) -> Any:
+        return await self._connection.call(f"/csi.v1.Node/Node{method}", request, response_type, seconds=_SECONDS)
 
     async def close(self) -> None:
-        await self._wire.close()
+        await self._connection.close()
 
 
 _MODES = {
@@ -94,4 +96,4 @@ _MODES = {
     "ReadOnlyMany": "MULTI_NODE_READER_ONLY",
     "ReadWriteMany": "MULTI_NODE_MULTI_WRITER",
 }
-_SINGLE = {"ReadWriteOnce": "SINGLE_NODE_MULTI_WRITER", "ReadWriteOncePod": "SINGLE_NODE_SINGLE_WRITER"}
+_SINGLE_NODE_MODES = {"ReadWriteOnce": "SINGLE_NODE_MULTI_WRITER", "ReadWriteOncePod": "SINGLE_NODE_SINGLE_WRITER"}

@@ -7,7 +7,7 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.plugins.handler import PluginError
 
-_IDS = "csi.volume.kubernetes.io/nodeid"
+_NODE_ID_ANNOTATION = "csi.volume.kubernetes.io/nodeid"
 _MAX_INT32 = (1 << 31) - 1
 
 
@@ -27,6 +27,7 @@ class TopologyCollision(PluginError):
 
 
 def empty(node: Object) -> Object:
+    """Return a CSINode without drivers, owned by this Node."""
     owner = {"apiVersion": "v1", "kind": "Node", "name": meta.name(node), "uid": meta.uid(node)}
     return {
         "apiVersion": "storage.k8s.io/v1",
@@ -44,16 +45,16 @@ def with_driver(csi_node: Object, name: str, node: NodeInfo) -> Object:
     drivers = csi_node["spec"].get("drivers") or []
     if any(_normalized(driver) == entry for driver in drivers):
         return csi_node
-    return _with(csi_node, [*(driver for driver in drivers if driver["name"] != name), entry])
+    return _with_drivers(csi_node, [*(driver for driver in drivers if driver["name"] != name), entry])
 
 
 def without_driver(csi_node: Object, name: str) -> Object:
     drivers = csi_node["spec"].get("drivers") or []
-    kept = [driver for driver in drivers if driver["name"] != name]
-    return _with(csi_node, kept) if len(kept) < len(drivers) else csi_node
+    others = [driver for driver in drivers if driver["name"] != name]
+    return _with_drivers(csi_node, others) if len(others) < len(drivers) else csi_node
 
 
-def _with(csi_node: Object, drivers: list[Object]) -> Object:
+def _with_drivers(csi_node: Object, drivers: list[Object]) -> Object:
     return {**csi_node, "spec": {**csi_node["spec"], "drivers": drivers}}
 
 
@@ -61,34 +62,37 @@ def _normalized(driver: Object) -> Object:
     return {**driver, "topologyKeys": sorted(driver.get("topologyKeys") or ())}
 
 
-def node_patch(node: Object, name: str, found: NodeInfo) -> Object:
+def node_patch(node: Object, name: str, info: NodeInfo) -> Object:
     """Return the Node metadata patch that records a driver; empty if unchanged. Raises TopologyCollision."""
     labels = meta.labels(node)
-    for key, value in found.topology.items():
+    for key, value in info.topology.items():
         if labels.get(key, value) != value:
             raise TopologyCollision(
                 f'detected topology value collision: driver reported "{key}":"{value}" but existing label is '
                 f'"{key}":"{labels[key]}"'
             )
-    ids = _ids(node)
-    new = {key: value for key, value in found.topology.items() if key not in labels}
-    if not new and ids.get(name) == found.id:
+    ids = _node_ids(node)
+    new_labels = {key: value for key, value in info.topology.items() if key not in labels}
+    if not new_labels and ids.get(name) == info.id:
         return {}
-    return {"labels": new, "annotations": {_IDS: json.dumps({**ids, name: found.id}, separators=(",", ":"))}}
+    return {
+        "labels": new_labels,
+        "annotations": {_NODE_ID_ANNOTATION: json.dumps({**ids, name: info.id}, separators=(",", ":"))},
+    }
 
 
 def node_removal_patch(node: Object, name: str) -> Object:
-    """Return the patch that removes a driver from the Node's annotation. Labels stay, since volumes may select on them."""
-    ids = _ids(node)
+    """Return the patch that removes a driver from the Node's annotation. Labels stay: volumes may select on them."""
+    ids = _node_ids(node)
     if name not in ids:
         return {}
-    left = {key: value for key, value in ids.items() if key != name}
-    return {"annotations": {_IDS: json.dumps(left, separators=(",", ":")) if left else None}}
+    remaining = {key: value for key, value in ids.items() if key != name}
+    return {"annotations": {_NODE_ID_ANNOTATION: json.dumps(remaining, separators=(",", ":")) if remaining else None}}
 
 
-def _ids(node: Object) -> dict[str, str]:
+def _node_ids(node: Object) -> dict[str, str]:
     try:
-        found = json.loads(meta.annotations(node).get(_IDS, "{}"))
+        ids = json.loads(meta.annotations(node).get(_NODE_ID_ANNOTATION, "{}"))
     except ValueError:
         return {}
-    return found if isinstance(found, dict) else {}
+    return ids if isinstance(ids, dict) else {}

@@ -50,10 +50,10 @@ class RegistrationHandler:
         return name in self._registered
 
     def get(self, name: str) -> Registered:
-        found = self._registered.get(name)
-        if found is None:
+        registered = self._registered.get(name)
+        if registered is None:
             raise VolumeError(f"driver name {name} not found in the list of registered CSI drivers")
-        return found
+        return registered
 
     async def register_plugin(self, info: PluginInfo) -> None:
         if not any(version.removeprefix("v").split(".")[0] == "1" for version in info.versions):
@@ -66,26 +66,27 @@ class RegistrationHandler:
         from minik8s.kubelet.csi.client import Driver
 
         # A driver in a pod sees the kubelet's root at upstream's path; one on the host sees the real path.
-        inside = endpoint.startswith(f"{PUBLIC_ROOT}/")
+        runs_in_pod = endpoint.startswith(f"{PUBLIC_ROOT}/")
         driver = Driver(name, self._host.find(endpoint))
         try:
             info = await driver.get_node_info()
-            await self._write(name, info)
+            await self._record_driver(name, info)
         except BaseException:
             await driver.close()
             raise
-        before = self._registered.get(name)
-        self._registered[name] = Registered(driver, PUBLIC_ROOT if inside else str(self._layout.root))
-        if before is not None:
-            await before.driver.close()
+        previous = self._registered.get(name)
+        self._registered[name] = Registered(driver, PUBLIC_ROOT if runs_in_pod else str(self._layout.root))
+        if previous is not None:
+            await previous.driver.close()
 
-    async def _write(self, name: str, info: csinode.NodeInfo) -> None:
+    async def _record_driver(self, name: str, info: csinode.NodeInfo) -> None:
         node = self._node()
         if patch := csinode.node_patch(node, name, info):
             await self._nodes.patch(node["metadata"]["name"], {"metadata": patch})
-        await self._change(lambda csi_node: csinode.with_driver(csi_node, name, info))
+        await self._update_csinode(lambda csi_node: csinode.with_driver(csi_node, name, info))
 
-    async def _change(self, change: Callable[[Object], Object]) -> None:
+    async def _update_csinode(self, change: Callable[[Object], Object]) -> None:
+        """Apply ``change`` to this node's CSINode, creating the object if it is missing."""
         node = self._node()
         try:
             old = await self._csi_nodes.get(node["metadata"]["name"])
@@ -99,12 +100,12 @@ class RegistrationHandler:
             await self._csi_nodes.update(new)
 
     async def deregister_plugin(self, name: str) -> None:
-        found = self._registered.pop(name, None)
-        if found is not None:
-            await found.driver.close()
+        registered = self._registered.pop(name, None)
+        if registered is not None:
+            await registered.driver.close()
         log.info("CSI driver %s is deregistered", name)
         try:
-            await self._change(lambda csi_node: csinode.without_driver(csi_node, name))
+            await self._update_csinode(lambda csi_node: csinode.without_driver(csi_node, name))
             if patch := csinode.node_removal_patch(self._node(), name):
                 await self._nodes.patch(self._node()["metadata"]["name"], {"metadata": patch})
         except (ApiError, TransportError) as error:

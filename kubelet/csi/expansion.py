@@ -17,26 +17,29 @@ _POLL_SECONDS = 5.0
 
 
 class VolumeExpander:
+    """Polls the claims of running pods, and calls NodeExpandVolume for those that have grown."""
+
     def __init__(self, client: Client, csi: CsiVolumes, record_event: RecordEvent) -> None:
         self._claims = client.resource("v1", "persistentvolumeclaims")
         self._volumes = client.resource("v1", "persistentvolumes")
         self._csi = csi
         self._record_event = record_event
         #: (pod UID, volume name) -> (claim name, time of the next check)
-        self._followed: dict[tuple[str, str], tuple[str, float]] = {}
+        self._polled: dict[tuple[str, str], tuple[str, float]] = {}
 
     def follow(self, pod: Object, volume: Object, claim: str) -> None:
         """Start polling the PersistentVolumeClaim named ``claim``, behind the pod's ``volume``, for expansion. The
         first check is due at once, since the volume may have grown while it was unmounted.
         """
-        self._followed[meta.uid(pod), volume["name"]] = claim, current_world().monotonic()
+        self._polled[meta.uid(pod), volume["name"]] = claim, current_world().monotonic()
 
     def forget(self, uid: str) -> None:
-        for key in [key for key in self._followed if key[0] == uid]:
-            del self._followed[key]
+        for key in [key for key in self._polled if key[0] == uid]:
+            del self._polled[key]
 
     def next_refresh_in(self, uid: str) -> float | None:
-        due = [at for (pod, _), (_, at) in self._followed.items() if pod == uid]
+        """Return the seconds until one of the pod's claims is to be checked, or None if it has none."""
+        due = [time for (pod_uid, _volume), (_claim, time) in self._polled.items() if pod_uid == uid]
         return max(0.1, min(due) - current_world().monotonic()) if due else None
 
     async def expand_if_due(self, pod: Object, volume: Object) -> None:
@@ -44,10 +47,10 @@ class VolumeExpander:
         pod.
         """
         key = meta.uid(pod), volume["name"]
-        name, due = self._followed.get(key, ("", 0.0))
+        name, due = self._polled.get(key, ("", 0.0))
         if not name or current_world().monotonic() < due:
             return
-        self._followed[key] = name, current_world().monotonic() + _POLL_SECONDS
+        self._polled[key] = name, current_world().monotonic() + _POLL_SECONDS
         try:
             claim = await self._claims.get(name, meta.namespace(pod))
             if volumes.needs_expansion(claim):
@@ -56,18 +59,18 @@ class VolumeExpander:
             log.info("claim %s: %s", name, error or type(error).__name__)
 
     async def _grow(self, pod: Object, claim: Object) -> None:
-        found = await self._volumes.get(claim["spec"]["volumeName"])
-        size = found["spec"]["capacity"]["storage"]
-        if volumes.size_of(found["spec"]) < volumes.size_of(claim["spec"]):
+        persistent_volume = await self._volumes.get(claim["spec"]["volumeName"])
+        size = persistent_volume["spec"]["capacity"]["storage"]
+        if volumes.size_of(persistent_volume["spec"]) < volumes.size_of(claim["spec"]):
             return  # the external resizer has not finished
         try:
-            if not await self._csi.expand(pod, found):
+            if not await self._csi.expand(pod, persistent_volume):
                 return
         except VolumeError as error:
-            text = f'MountVolume.NodeExpandVolume failed for volume "{meta.name(found)}" : {error}'
+            text = f'MountVolume.NodeExpandVolume failed for volume "{meta.name(persistent_volume)}" : {error}'
             self._record_event(pod, "Warning", "VolumeResizeFailed", text)
             return
         await self._claims.update_status({**claim, "status": volumes.resized_status(claim, size)})
-        for about in (pod, claim):
-            text = f'MountVolume.NodeExpandVolume succeeded for volume "{meta.name(found)}" '
-            self._record_event(about, "Normal", "FileSystemResizeSuccessful", text)
+        for involved in (pod, claim):
+            text = f'MountVolume.NodeExpandVolume succeeded for volume "{meta.name(persistent_volume)}" '
+            self._record_event(involved, "Normal", "FileSystemResizeSuccessful", text)

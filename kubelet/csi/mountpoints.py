@@ -45,8 +45,8 @@ class MountPoint:
 
     def read(self) -> VolumeData | None:
         try:
-            found = json.loads((self.folder / _RECORD).read_text())
-            return VolumeData(found["driver"], found["handle"], found["attachment"])
+            data = json.loads((self.folder / _RECORD).read_text())
+            return VolumeData(data["driver"], data["handle"], data["attachment"])
         except FileNotFoundError:
             return None
         except (ValueError, KeyError, TypeError):
@@ -56,9 +56,9 @@ class MountPoint:
     def write(self, record: VolumeData) -> None:
         """Write the volume data file. Call before the driver mounts, so that a crash leaves a record."""
         self.folder.mkdir(mode=0o750, parents=True, exist_ok=True)
-        fresh = self.folder / f"{_RECORD}.new"
-        fresh.write_text(json.dumps(asdict(record)))
-        fresh.rename(self.folder / _RECORD)
+        temporary = self.folder / f"{_RECORD}.new"
+        temporary.write_text(json.dumps(asdict(record)))
+        temporary.rename(self.folder / _RECORD)
 
     def remove(self) -> None:
         """Remove the mount point only if it is empty, so that a failed unmount loses no data. Raises OSError."""
@@ -71,6 +71,8 @@ class MountPoint:
 
 
 class MountPoints:
+    """Finds the staging and per-pod mount points below the kubelet's root directory."""
+
     def __init__(self, layout: Layout) -> None:
         self._layout = layout
 
@@ -103,12 +105,13 @@ class MountPoints:
 
 def _recorded(files: Iterator[Path], target: str) -> Iterator[tuple[MountPoint, VolumeData]]:
     for file in sorted(files):
-        place = MountPoint(file.parent, target)
-        if (record := place.read()) is not None:
-            yield place, record
+        mount_point = MountPoint(file.parent, target)
+        if (record := mount_point.read()) is not None:
+            yield mount_point, record
 
 
 def _component(name: str) -> str:
+    """Return ``name`` if it is safe as a path component. Raises VolumeError."""
     if names.dns1123_subdomain(name.lower()):
         raise VolumeError(f"{name!r} is not a valid driver or volume name")
     return name

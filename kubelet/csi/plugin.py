@@ -46,16 +46,21 @@ class CSIPlugin:
         self._layout = layout
         self._node = node
         self._record_event = record_event
-        self._more = host, tokens, node, use_changed, on_registered
+        self._host = host
+        self._tokens = tokens
+        self._use_changed = use_changed
+        self._on_registered = on_registered
 
     @cached_property
     def _volumes(self) -> "CsiVolumes":
         from minik8s.kubelet.csi.volumes import CsiVolumes
 
-        return CsiVolumes(self._client, self._layout, *self._more)
+        return CsiVolumes(
+            self._client, self._layout, self._host, self._tokens, self._node, self._use_changed, self._on_registered
+        )
 
     @cached_property
-    def _growth(self) -> "VolumeExpander":
+    def _expander(self) -> "VolumeExpander":
         from minik8s.kubelet.csi.expansion import VolumeExpander
 
         return VolumeExpander(self._client, self._volumes, self._record_event)
@@ -89,32 +94,38 @@ class CSIPlugin:
         return [] if self._idle else self._volumes.in_use()
 
     async def set_up(
-        self, pod: Object, volume: Object, found: Object | None = None, *, claim: str = "", readonly: bool = False
+        self,
+        pod: Object,
+        volume: Object,
+        persistent_volume: Object | None = None,
+        *,
+        claim: str = "",
+        readonly: bool = False,
     ) -> Path:
         """Mount one of a pod's volumes and return its path. Raises VolumeError or OSError.
 
-        ``found`` is the PersistentVolume bound to ``claim``, or None for an inline volume.
+        ``persistent_volume`` is the one bound to ``claim``, or None for an inline volume.
         """
-        path = await self._volumes.set_up(pod, volume, found, readonly=readonly)
+        path = await self._volumes.set_up(pod, volume, persistent_volume, readonly=readonly)
         if claim:
-            self._growth.follow(pod, volume, claim)
+            self._expander.follow(pod, volume, claim)
         return path
 
     async def refresh(self, pod: Object, volume: Object) -> None:
         """Republish or expand an already mounted volume if that is due. Raises VolumeError."""
         if not self._idle:
             await self._volumes.refresh(pod, volume)
-            await self._growth.expand_if_due(pod, volume)
+            await self._expander.expand_if_due(pod, volume)
 
     def next_refresh_in(self, uid: str) -> float | None:
         """Return the seconds until the pod's volumes need a refresh, or None if they need none."""
-        return None if self._idle else self._growth.next_refresh_in(uid)
+        return None if self._idle else self._expander.next_refresh_in(uid)
 
     async def tear_down(self, uid: str) -> None:
         """Unmount a terminated pod's CSI volumes. Raises VolumeError or OSError if any is still mounted."""
         if not self._idle:
             await self._volumes.tear_down(uid)
-            self._growth.forget(uid)
+            self._expander.forget(uid)
 
     async def unstage(self) -> bool:
         """Unstage the volumes that no pod uses, and return whether all succeeded."""

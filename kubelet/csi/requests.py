@@ -38,17 +38,18 @@ class VolumeSpec:
     expand_secret: tuple[str, str] | None = None
 
 
-def persistent(volume: Object, about: Object | None, node: str, *, readonly: bool) -> VolumeSpec:
-    """Build the VolumeSpec for mounting a PersistentVolume on the node named ``node``. ``about`` is the driver's
-    CSIDriver object; if it is None, the volume is assumed to need attaching.
+def persistent(volume: Object, csi_driver: Object | None, node: str, *, readonly: bool) -> VolumeSpec:
+    """Build the VolumeSpec for mounting a PersistentVolume on the node named ``node``.
+
+    Without a CSIDriver object, the volume is assumed to need attaching.
     """
     spec = volume["spec"]
     source = spec["csi"]
     driver = source["driver"]
     handle = source["volumeHandle"]
-    attached = (about or {"spec": {}})["spec"].get("attachRequired", True)
+    needs_attach = (csi_driver or {"spec": {}})["spec"].get("attachRequired", True)
     return VolumeSpec(
-        VolumeData(driver, handle, name_of(driver, handle, node) if attached else ""),
+        VolumeData(driver, handle, name_of(driver, handle, node) if needs_attach else ""),
         meta.name(volume),
         ephemeral=False,
         readonly=readonly,
@@ -63,12 +64,12 @@ def persistent(volume: Object, about: Object | None, node: str, *, readonly: boo
     )
 
 
-def inline(pod: Object, volume: Object, about: Object | None) -> VolumeSpec:
+def inline(pod: Object, volume: Object, csi_driver: Object | None) -> VolumeSpec:
     """Build the spec of an inline ephemeral volume. Raises VolumeError if the driver does not support that mode."""
     source = volume["csi"]
     driver = source["driver"]
-    modes = ((about or {}).get("spec") or {}).get("volumeLifecycleModes") or ["Persistent"]
-    if about is None:
+    modes = ((csi_driver or {}).get("spec") or {}).get("volumeLifecycleModes") or ["Persistent"]
+    if csi_driver is None:
         raise VolumeError(f'volume mode "Ephemeral" not supported by driver {driver} (no CSIDriver object)')
     if "Ephemeral" not in modes:
         raise VolumeError(
@@ -91,38 +92,40 @@ def _secret(reference: Object | None) -> tuple[str, str] | None:
     return (reference["namespace"], reference["name"]) if reference else None
 
 
-def capability(wanted: VolumeSpec, mode: str, group: int | None = None) -> dict[str, Any]:
+def capability(spec: VolumeSpec, mode: str, group: int | None = None) -> dict[str, Any]:
     """Return the fields of a VolumeCapability. ``mode`` is CSI's access mode; ``group`` is the fsGroup for the driver
     to apply.
     """
-    if wanted.block:
+    if spec.block:
         return {"block": {}, "access_mode": {"mode": mode}}
-    mount: dict[str, Any] = {"fs_type": wanted.fs_type, "mount_flags": wanted.mount_options}
+    mount: dict[str, Any] = {"fs_type": spec.fs_type, "mount_flags": spec.mount_options}
     if group is not None:
         mount["volume_mount_group"] = str(group)
     return {"mount": mount, "access_mode": {"mode": mode}}
 
 
-def pod_context(pod: Object, wanted: VolumeSpec, about: Object | None, tokens: Mapping[str, Object]) -> dict[str, str]:
+def pod_context(
+    pod: Object, spec: VolumeSpec, csi_driver: Object | None, tokens: Mapping[str, Object]
+) -> dict[str, str]:
     """Return the volume context, with pod information and tokens added for drivers that request them."""
-    found = dict(wanted.context)
-    if about is not None and about["spec"].get("podInfoOnMount"):
+    context = dict(spec.context)
+    if csi_driver is not None and csi_driver["spec"].get("podInfoOnMount"):
         account = pod["spec"].get("serviceAccountName") or ""
-        found |= {
+        context |= {
             f"{_CONTEXT_PREFIX}pod.name": meta.name(pod),
             f"{_CONTEXT_PREFIX}pod.namespace": meta.namespace(pod),
             f"{_CONTEXT_PREFIX}pod.uid": meta.uid(pod),
             f"{_CONTEXT_PREFIX}serviceAccount.name": account,
-            f"{_CONTEXT_PREFIX}ephemeral": "true" if wanted.ephemeral else "false",
+            f"{_CONTEXT_PREFIX}ephemeral": "true" if spec.ephemeral else "false",
         }
     if tokens:
-        found[TOKENS] = json.dumps(tokens, separators=(",", ":"))
-    return found
+        context[TOKENS] = json.dumps(tokens, separators=(",", ":"))
+    return context
 
 
-def group_owns_files(wanted: VolumeSpec, about: Object | None) -> bool:
+def group_owns_files(spec: VolumeSpec, csi_driver: Object | None) -> bool:
     """Return whether the driver's ``fsGroupPolicy`` lets the kubelet apply the pod's ``fsGroup``."""
-    policy = (about or {"spec": {}})["spec"].get("fsGroupPolicy") or "ReadWriteOnceWithFSType"
-    if wanted.readonly or wanted.block or policy == "None":
+    policy = (csi_driver or {"spec": {}})["spec"].get("fsGroupPolicy") or "ReadWriteOnceWithFSType"
+    if spec.readonly or spec.block or policy == "None":
         return False
-    return policy == "File" or (bool(wanted.fs_type) and wanted.access_mode == "ReadWriteOnce")
+    return policy == "File" or (bool(spec.fs_type) and spec.access_mode == "ReadWriteOnce")

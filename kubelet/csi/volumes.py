@@ -42,10 +42,10 @@ _REPUBLISH_SECONDS = 60.0
 class _Published:
     """A published volume that must be republished periodically."""
 
-    wanted: VolumeSpec
-    about: Object
+    spec: VolumeSpec
+    csi_driver: Object
     context: dict[str, str]
-    at: float
+    published_at: float
 
 
 class CsiVolumes:
@@ -68,7 +68,7 @@ class CsiVolumes:
         self._csi_drivers = client.resource("storage.k8s.io/v1", "csidrivers")
         self._secrets = client.resource("v1", "secrets")
         self._layout = layout
-        self._places = MountPoints(layout)
+        self._mount_points = MountPoints(layout)
         self._tokens = tokens
         self.drivers = RegistrationHandler(client, layout, host, node, on_registered)
         self.attachments = Attachments(client, node)
@@ -79,7 +79,7 @@ class CsiVolumes:
 
     def in_use(self) -> list[str]:
         """Return the volumes that must not be detached, for the Node's ``volumesInUse``."""
-        records = self._places.used() | {record for _, record in self._places.all_staged()}
+        records = self._mount_points.used() | {record for _, record in self._mount_points.all_staged()}
         return sorted(record.unique_name for record in records if record.attachment)
 
     def _lock(self, record: VolumeData) -> asyncio.Lock:
@@ -88,102 +88,112 @@ class CsiVolumes:
 
     # --- setup
 
-    async def set_up(self, pod: Object, volume: Object, found: Object | None, *, readonly: bool = False) -> Path:
-        """Mount a pod's volume and return its path. ``found`` is its PersistentVolume, or None if inline. Raises
-        VolumeError or OSError.
+    async def set_up(
+        self, pod: Object, volume: Object, persistent_volume: Object | None, *, readonly: bool = False
+    ) -> Path:
+        """Mount a pod's volume and return its path. Raises VolumeError or OSError.
+
+        ``persistent_volume`` is None for an inline volume.
         """
-        name = (found["spec"] if found else volume)["csi"]["driver"]
-        about = await self._get_csi_driver(name)
-        if found:
-            wanted = requests.persistent(found, about, meta.name(self._node()), readonly=readonly)
+        name = (persistent_volume["spec"] if persistent_volume else volume)["csi"]["driver"]
+        csi_driver = await self._get_csi_driver(name)
+        if persistent_volume:
+            spec = requests.persistent(persistent_volume, csi_driver, meta.name(self._node()), readonly=readonly)
         else:
-            wanted = requests.inline(pod, volume, about)
-        place = self._places.of_pod(meta.uid(pod), wanted.name)
-        again = bool(about and about["spec"].get("requiresRepublish"))
-        before = place.read()
-        if before not in (None, wanted.record):
-            raise VolumeError(f"the pod has another volume named {wanted.name}")
-        if before and mounting.is_mounted(place.target) and not again:
-            return place.target  # mounted by an earlier kubelet
-        self._places.begin()
-        place.write(wanted.record)
+            spec = requests.inline(pod, volume, csi_driver)
+        mount_point = self._mount_points.of_pod(meta.uid(pod), spec.name)
+        republishes = bool(csi_driver and csi_driver["spec"].get("requiresRepublish"))
+        recorded = mount_point.read()
+        if recorded not in (None, spec.record):
+            raise VolumeError(f"the pod has another volume named {spec.name}")
+        if recorded and mounting.is_mounted(mount_point.target) and not republishes:
+            return mount_point.target  # mounted by an earlier kubelet
+        self._mount_points.begin()
+        mount_point.write(spec.record)
         context: dict[str, str] = {}
-        if wanted.record.attachment:
+        if spec.record.attachment:
             self._use_changed()
-            context = await self.attachments.wait(wanted.record)
-        async with self._lock(wanted.record):
-            await self._stage(pod, wanted, context)
-            await self._publish(pod, wanted, about, context, place)
-        if wanted.block:
-            hostpath.block_device(place.target)
-        if again and about:
+            context = await self.attachments.wait(spec.record)
+        async with self._lock(spec.record):
+            await self._stage(pod, spec, context)
+            await self._publish(pod, spec, csi_driver, context, mount_point)
+        if spec.block:
+            hostpath.block_device(mount_point.target)
+        if republishes and csi_driver:
             self._published[meta.uid(pod), volume["name"]] = _Published(
-                wanted, about, context, current_world().monotonic()
+                spec, csi_driver, context, current_world().monotonic()
             )
-        return place.target
+        return mount_point.target
 
     async def refresh(self, pod: Object, volume: Object) -> None:
         """Republish the volume with fresh tokens if that is due; otherwise do nothing."""
-        given = self._published.get((meta.uid(pod), volume["name"]))
-        if given is None or current_world().monotonic() < given.at + _REPUBLISH_SECONDS:
+        published = self._published.get((meta.uid(pod), volume["name"]))
+        if published is None or current_world().monotonic() < published.published_at + _REPUBLISH_SECONDS:
             return
-        place = self._places.of_pod(meta.uid(pod), given.wanted.name)
-        async with self._lock(given.wanted.record):
-            await self._publish(pod, given.wanted, given.about, given.context, place)
-        given.at = current_world().monotonic()
+        mount_point = self._mount_points.of_pod(meta.uid(pod), published.spec.name)
+        async with self._lock(published.spec.record):
+            await self._publish(pod, published.spec, published.csi_driver, published.context, mount_point)
+        published.published_at = current_world().monotonic()
 
-    async def expand(self, pod: Object, found: Object) -> bool:
+    async def expand(self, pod: Object, persistent_volume: Object) -> bool:
         """Grow the file system to fill its volume. Return False if the driver has no node expansion. Raises
         VolumeError.
         """
-        wanted = requests.persistent(found, None, meta.name(self._node()), readonly=False)
-        driver, root = self.drivers.get(wanted.record.driver)
+        spec = requests.persistent(persistent_volume, None, meta.name(self._node()), readonly=False)
+        driver, root = self.drivers.get(spec.record.driver)
         if not driver.has_capability("EXPAND_VOLUME"):
             return False
-        more: dict[str, Any] = {"secrets": await self._secret(wanted.expand_secret)}
+        fields: dict[str, Any] = {"secrets": await self._secret(spec.expand_secret)}
         if driver.has_capability("STAGE_UNSTAGE_VOLUME"):
-            more["staging_target_path"] = self._driver_path(self._places.staged(wanted.record), root)
-        able = requests.capability(wanted, driver.access(wanted.access_mode))
-        place = self._places.of_pod(meta.uid(pod), wanted.name)
-        size = quantity.value(found["spec"]["capacity"]["storage"])
-        async with self._lock(wanted.record):
-            await _call_driver(driver.expand(wanted.record.handle, self._driver_path(place, root), able, size, **more))
+            fields["staging_target_path"] = self._driver_path(self._mount_points.staged(spec.record), root)
+        capability = requests.capability(spec, driver.access(spec.access_mode))
+        mount_point = self._mount_points.of_pod(meta.uid(pod), spec.name)
+        size = quantity.value(persistent_volume["spec"]["capacity"]["storage"])
+        async with self._lock(spec.record):
+            await _call_driver(
+                driver.expand(spec.record.handle, self._driver_path(mount_point, root), capability, size, **fields)
+            )
         return True
 
-    async def _stage(self, pod: Object, wanted: VolumeSpec, context: dict[str, str]) -> None:
-        driver, root = self.drivers.get(wanted.record.driver)
-        place = self._places.staged(wanted.record)
-        if wanted.ephemeral or not driver.has_capability("STAGE_UNSTAGE_VOLUME"):
+    async def _stage(self, pod: Object, spec: VolumeSpec, context: dict[str, str]) -> None:
+        """Call NodeStageVolume, unless the driver needs no staging or the volume is staged already."""
+        driver, root = self.drivers.get(spec.record.driver)
+        mount_point = self._mount_points.staged(spec.record)
+        if spec.ephemeral or not driver.has_capability("STAGE_UNSTAGE_VOLUME"):
             return
-        if place.read() and mounting.is_mounted(place.target):
+        if mount_point.read() and mounting.is_mounted(mount_point.target):
             return
-        more = {"publish_context": context, "volume_context": wanted.context}
-        more["secrets"] = await self._secret(wanted.stage_secret)
-        place.write(wanted.record)
-        place.target.mkdir(mode=0o750, exist_ok=True)
-        able = requests.capability(wanted, driver.access(wanted.access_mode), _group(driver, pod))
-        await _call_driver(driver.stage(wanted.record.handle, self._driver_path(place, root), able, **more))
+        fields = {"publish_context": context, "volume_context": spec.context}
+        fields["secrets"] = await self._secret(spec.stage_secret)
+        mount_point.write(spec.record)
+        mount_point.target.mkdir(mode=0o750, exist_ok=True)
+        capability = requests.capability(spec, driver.access(spec.access_mode), _mount_group(driver, pod))
+        await _call_driver(driver.stage(spec.record.handle, self._driver_path(mount_point, root), capability, **fields))
 
     async def _publish(
-        self, pod: Object, wanted: VolumeSpec, about: Object | None, context: dict[str, str], place: MountPoint
+        self, pod: Object, spec: VolumeSpec, csi_driver: Object | None, context: dict[str, str], mount_point: MountPoint
     ) -> None:
-        driver, root = self.drivers.get(wanted.record.driver)
-        more: dict[str, Any] = {"publish_context": context, "readonly": wanted.readonly}
-        if not wanted.ephemeral and driver.has_capability("STAGE_UNSTAGE_VOLUME"):
-            more["staging_target_path"] = self._driver_path(self._places.staged(wanted.record), root)
-        more["secrets"] = await self._secret(wanted.publish_secret)
-        more["volume_context"] = requests.pod_context(pod, wanted, about, await self._tokens_for(pod, about))
-        if about and about["spec"].get("serviceAccountTokenInSecrets") and requests.TOKENS in more["volume_context"]:
-            more["secrets"][requests.TOKENS] = more["volume_context"].pop(requests.TOKENS)
-        group = _group(driver, pod)
-        able = requests.capability(wanted, driver.access(wanted.access_mode), group)
-        await _call_driver(driver.publish(wanted.record.handle, self._driver_path(place, root), able, **more))
-        if group is None and fs_group(pod) is not None and requests.group_owns_files(wanted, about):
-            await ownership.set_volume_ownership(pod, place.target)
+        """Call NodePublishVolume, then apply the pod's fsGroup if the driver leaves that to the kubelet."""
+        driver, root = self.drivers.get(spec.record.driver)
+        fields: dict[str, Any] = {"publish_context": context, "readonly": spec.readonly}
+        if not spec.ephemeral and driver.has_capability("STAGE_UNSTAGE_VOLUME"):
+            fields["staging_target_path"] = self._driver_path(self._mount_points.staged(spec.record), root)
+        fields["secrets"] = await self._secret(spec.publish_secret)
+        fields["volume_context"] = requests.pod_context(pod, spec, csi_driver, await self._tokens_for(pod, csi_driver))
+        tokens_in_secrets = csi_driver and csi_driver["spec"].get("serviceAccountTokenInSecrets")
+        if tokens_in_secrets and requests.TOKENS in fields["volume_context"]:
+            fields["secrets"][requests.TOKENS] = fields["volume_context"].pop(requests.TOKENS)
+        group = _mount_group(driver, pod)
+        capability = requests.capability(spec, driver.access(spec.access_mode), group)
+        await _call_driver(
+            driver.publish(spec.record.handle, self._driver_path(mount_point, root), capability, **fields)
+        )
+        if group is None and fs_group(pod) is not None and requests.group_owns_files(spec, csi_driver):
+            await ownership.set_volume_ownership(pod, mount_point.target)
 
-    def _driver_path(self, place: MountPoint, root: str) -> str:
+    def _driver_path(self, mount_point: MountPoint, root: str) -> str:
         """Return a mount point's path as the driver sees it."""
-        return f"{root}/{place.target.relative_to(self._layout.root)}"
+        return f"{root}/{mount_point.target.relative_to(self._layout.root)}"
 
     # --- API lookups
 
@@ -195,28 +205,30 @@ class CsiVolumes:
                 return None
             raise VolumeError(f"error getting CSIDriver {driver}: {error or type(error).__name__}") from None
 
-    async def _secret(self, where: tuple[str, str] | None) -> dict[str, str]:
-        if where is None:
+    async def _secret(self, reference: tuple[str, str] | None) -> dict[str, str]:
+        """Return the decoded data of the Secret ``(namespace, name)``, or nothing for None. Raises VolumeError."""
+        if reference is None:
             return {}
+        namespace, name = reference
         try:
-            found = await self._secrets.get(where[1], where[0])
-            return {key: b64decode(value).decode() for key, value in (found.get("data") or {}).items()}
+            secret = await self._secrets.get(name, namespace)
+            return {key: b64decode(value).decode() for key, value in (secret.get("data") or {}).items()}
         except (ApiError, TransportError, ValueError) as error:
-            text = f"failed to find the secret {where[1]} in the namespace {where[0]}"
+            text = f"failed to find the secret {name} in the namespace {namespace}"
             raise VolumeError(f"{text} with error: {error or type(error).__name__}") from None
 
-    async def _tokens_for(self, pod: Object, about: Object | None) -> dict[str, Object]:
+    async def _tokens_for(self, pod: Object, csi_driver: Object | None) -> dict[str, Object]:
         """Return the service account tokens that the CSIDriver requests, by audience."""
-        found = {}
-        for source in (about or {"spec": {}})["spec"].get("tokenRequests") or ():
+        tokens = {}
+        for source in (csi_driver or {"spec": {}})["spec"].get("tokenRequests") or ():
             try:
                 await self._tokens.ensure(pod, source)
             except (ApiError, TransportError) as error:
                 raise VolumeError(f"failed to fetch token: {error or type(error).__name__}") from None
             expires = meta.format_time(self._tokens.expires(pod, source))
             token = {"token": self._tokens.get(pod, source), "expirationTimestamp": expires}
-            found[source.get("audience") or ""] = token
-        return found
+            tokens[source.get("audience") or ""] = token
+        return tokens
 
     # --- teardown
 
@@ -224,14 +236,16 @@ class CsiVolumes:
         """Unpublish a terminated pod's volumes. Raises VolumeError or OSError if any is still mounted."""
         for key in [key for key in self._published if key[0] == uid]:
             del self._published[key]
-        had = list(self._places.all_of_pod(uid))
-        for place, record in had:
+        mounts = list(self._mount_points.all_of_pod(uid))
+        for mount_point, record in mounts:
             async with self._lock(record):
-                if self.drivers.has(record.driver) or os.path.lexists(place.target):  # else it was never published
+                if self.drivers.has(record.driver) or os.path.lexists(
+                    mount_point.target
+                ):  # else it was never published
                     driver, root = self.drivers.get(record.driver)
-                    await _call_driver(driver.unpublish(record.handle, self._driver_path(place, root)))
-                place.remove()
-        if had:
+                    await _call_driver(driver.unpublish(record.handle, self._driver_path(mount_point, root)))
+                mount_point.remove()
+        if mounts:
             await self.unstage()
             self._use_changed()
 
@@ -239,23 +253,23 @@ class CsiVolumes:
         """Unstage the volumes that no pod uses, and return whether all succeeded. No pod waits for this, so the caller
         must retry.
         """
-        done = True
-        for place, record in list(self._places.all_staged()):
+        succeeded = True
+        for mount_point, record in list(self._mount_points.all_staged()):
             async with self._lock(record):
-                if record in self._places.used() or place.read() is None:
+                if record in self._mount_points.used() or mount_point.read() is None:
                     continue
                 try:
                     driver, root = self.drivers.get(record.driver)
-                    await _call_driver(driver.unstage(record.handle, self._driver_path(place, root)))
-                    place.remove()
+                    await _call_driver(driver.unstage(record.handle, self._driver_path(mount_point, root)))
+                    mount_point.remove()
                     self._use_changed()
                 except (VolumeError, OSError) as error:
                     log.warning("UnmountDevice failed for volume %s: %s", record.unique_name, error)
-                    done = False
-        return done
+                    succeeded = False
+        return succeeded
 
 
-def _group(driver: Any, pod: Object) -> int | None:
+def _mount_group(driver: Any, pod: Object) -> int | None:
     """Return the pod's fsGroup if the driver applies it itself, else None."""
     return fs_group(pod) if driver.has_capability("VOLUME_MOUNT_GROUP") else None
 

@@ -69,8 +69,8 @@ def _serialize(claim: ClaimInfo) -> Any:
         }
         for name, devices in claim.drivers.items()
     }
-    about = {"ClaimUID": claim.uid, "ClaimName": claim.name, "Namespace": claim.namespace}
-    return {**about, "PodUIDs": {uid: {} for uid in sorted(claim.pods)}, "DriverState": drivers}
+    identity = {"ClaimUID": claim.uid, "ClaimName": claim.name, "Namespace": claim.namespace}
+    return {**identity, "PodUIDs": {uid: {} for uid in sorted(claim.pods)}, "DriverState": drivers}
 
 
 def load(folder: Path) -> list[ClaimInfo]:
@@ -92,13 +92,13 @@ def _deserialize(entry: Any) -> ClaimInfo:
     drivers = {
         name: [
             Device(
-                d["PoolName"],
-                d["DeviceName"],
-                tuple(d["RequestNames"] or ()),
-                tuple(d["CDIDeviceIDs"] or ()),
-                d.get("ShareID") or "",
+                device["PoolName"],
+                device["DeviceName"],
+                tuple(device["RequestNames"] or ()),
+                tuple(device["CDIDeviceIDs"] or ()),
+                device.get("ShareID") or "",
             )
-            for d in state["Devices"] or ()
+            for device in state["Devices"] or ()
         ]
         for name, state in (entry["DriverState"] or {}).items()
     }

@@ -3,6 +3,7 @@
 import asyncio
 import logging
 from collections.abc import Collection, Iterator
+from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING
 from weakref import WeakValueDictionary
@@ -27,14 +28,16 @@ class DeviceFailure(RuntimeServiceError):
 
 
 class PreparedClaims:
+    """The claims that this node's pods use, by ``namespace/name``, persisted in the checkpoint in ``folder``."""
+
     def __init__(self, client: Client, folder: Path, drivers: DeviceDrivers) -> None:
         self._api = client.resource(resourceclaims.API_VERSION, "resourceclaims")
         self._folder = folder
         self.drivers = drivers
         self._claims = {f"{claim.namespace}/{claim.name}": claim for claim in checkpoint.load(folder)}
-        #: Claims that all their drivers have prepared; ``_before`` holds those prepared by an earlier kubelet.
+        #: Claims that all their drivers have prepared; then those that an earlier kubelet prepared.
         self._ready: set[str] = set()
-        self._before = {claim.uid for claim in self._claims.values() if all(claim.drivers.values())}
+        self._prepared_before_restart = {claim.uid for claim in self._claims.values() if all(claim.drivers.values())}
         self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
 
     def save(self) -> None:
@@ -54,15 +57,17 @@ class PreparedClaims:
     async def prepare(self, pod: Object) -> None:
         """Prepare all of a pod's claims. Idempotent, and cheap once they are prepared. Raises DeviceFailure."""
         try:
-            named = [(f"{meta.namespace(pod)}/{name}", made) for _, name, made in resourceclaims.names(pod)]
+            references = [
+                (f"{meta.namespace(pod)}/{name}", from_template) for _, name, from_template in resourceclaims.names(pod)
+            ]
         except resourceclaims.ClaimNotCreated as error:
             raise DeviceFailure(f"prepare dynamic resources: {error}") from None
-        for key, made in named:
-            known = self._claims.get(key)
-            if known is None or meta.uid(pod) not in known.pods or not self._is_ready(known):
+        for key, from_template in references:
+            info = self._claims.get(key)
+            if info is None or meta.uid(pod) not in info.pods or not self._is_ready(info):
                 try:
                     async with self._lock(key):
-                        await self._prepare(pod, key, made=made)
+                        await self._prepare(pod, key, from_template=from_template)
                 except (DeviceFailure, PluginError) as error:
                     raise DeviceFailure(f"prepare dynamic resources: {error}") from None
 
@@ -73,43 +78,44 @@ class PreparedClaims:
         restart, but only until all its drivers have registered again: then it is prepared anew, since a reboot may
         have undone their work.
         """
-        away = any(self.drivers.get(name) is None for name in claim.drivers)
-        return claim.uid in self._ready or (claim.uid in self._before and away)
+        driver_missing = any(self.drivers.get(name) is None for name in claim.drivers)
+        return claim.uid in self._ready or (claim.uid in self._prepared_before_restart and driver_missing)
 
-    async def _prepare(self, pod: Object, key: str, *, made: bool) -> None:
-        claim = await self._checked(pod, key, made=made)
+    async def _prepare(self, pod: Object, key: str, *, from_template: bool) -> None:
+        claim = await self._fetch_claim(pod, key, from_template=from_template)
         names = dict.fromkeys(result["driver"] for result in resourceclaims.results(resourceclaims.allocation(claim)))
         drivers = [self._driver(name) for name in names]
-        known = self._claims.get(key)
-        if known is None:
-            known = ClaimInfo(meta.uid(claim), meta.name(claim), meta.namespace(claim), drivers={n: [] for n in names})
-            self._claims[key] = known
-        elif known.uid != meta.uid(claim):
-            old = f"old ResourceClaim with same name {known.name} and different UID {known.uid} still exists"
+        info = self._claims.get(key)
+        if info is None:
+            info = ClaimInfo(meta.uid(claim), meta.name(claim), meta.namespace(claim), drivers={n: [] for n in names})
+            self._claims[key] = info
+        elif info.uid != meta.uid(claim):
+            old = f"old ResourceClaim with same name {info.name} and different UID {info.uid} still exists"
             raise DeviceFailure(f"{old} (previous pod force-deleted?!)")
-        known.pods.add(meta.uid(pod))
+        info.pods.add(meta.uid(pod))
         self.save()  # before calling the driver, so that a crash leaves a record
-        if known.uid in self._ready:
+        if info.uid in self._ready:
             return
         for driver in drivers:
-            known.drivers[driver.name] = await driver.prepare(known)
-        self._ready.add(known.uid)
+            info.drivers[driver.name] = await driver.prepare(info)
+        self._ready.add(info.uid)
         self.save()
 
-    async def _checked(self, pod: Object, key: str, *, made: bool) -> Object:
-        """Fetch and return the ResourceClaim ``key`` (``namespace/name``). Raise DeviceFailure unless it is reserved
-        for the pod and, if it was generated from a template (``made``), was generated for this pod.
+    async def _fetch_claim(self, pod: Object, key: str, *, from_template: bool) -> Object:
+        """Fetch the ResourceClaim ``key`` (``namespace/name``).
+
+        Raises DeviceFailure unless it is reserved for the pod and, if it comes from a template, was generated for it.
         """
         name = key.rpartition("/")[2]
         try:
             claim = await self._api.get(name, meta.namespace(pod))
         except (ApiError, TransportError) as error:
             raise DeviceFailure(f"fetch ResourceClaim {name}: {error or type(error).__name__}") from None
-        if made and (why := resourceclaims.not_for_pod(pod, claim)):
-            raise DeviceFailure(why)
+        if from_template and (problem := resourceclaims.not_for_pod(pod, claim)):
+            raise DeviceFailure(problem)
         if not resourceclaims.is_reserved_for(pod, claim):
-            who = f"pod {meta.name(pod)} ({meta.uid(pod)})"
-            raise DeviceFailure(f"{who} is not allowed to use ResourceClaim {name} ({meta.uid(claim)})")
+            pod_name = f"pod {meta.name(pod)} ({meta.uid(pod)})"
+            raise DeviceFailure(f"{pod_name} is not allowed to use ResourceClaim {name} ({meta.uid(claim)})")
         return claim
 
     def _driver(self, name: str) -> "DeviceDriver":
@@ -124,8 +130,10 @@ class PreparedClaims:
         """Yield the CDI device names for the claims, or single requests of claims, that a container refers to."""
         claims = {entry: f"{meta.namespace(pod)}/{name}" for entry, name, _ in resourceclaims.names(pod)}
         for used in (container.get("resources") or {}).get("claims") or ():
-            found = self._claims.get(claims.get(used["name"], ""))
-            for device in (d for devices in found.drivers.values() for d in devices) if found is not None else ():
+            info = self._claims.get(claims.get(used["name"], ""))
+            if info is None:
+                continue
+            for device in chain.from_iterable(info.drivers.values()):
                 if _is_for(device, used.get("request") or ""):
                     yield from device.cdi
 
@@ -153,14 +161,14 @@ class PreparedClaims:
         """Release the claims of all pods whose UIDs are not in ``known``, such as pods that ended while the kubelet was
         down. Return whether all succeeded.
         """
-        done = True
+        succeeded = True
         for uid in {uid for claim in self._claims.values() for uid in claim.pods} - set(known):
             try:
                 await self.release(uid)
             except DeviceFailure as error:
                 log.warning("pod %s: %s", uid, error)
-                done = False
-        return done
+                succeeded = False
+        return succeeded
 
 
 def _is_for(device: Device, request: str) -> bool:

@@ -68,8 +68,8 @@ class DeviceDrivers:
         """Schedule the deletion of a driver's ResourceSlices when its connection is lost, and cancel it when the driver
         reconnects. A crashed driver leaves its sockets behind, so it is never deregistered.
         """
-        async for answers in driver.states():
-            if answers:
+        async for connected in driver.states():
+            if connected:
                 self._cancel_wipe(driver.name)
             else:
                 self._wipe_soon(driver.name)
@@ -98,16 +98,16 @@ class DeviceDrivers:
         self._wipes.pop(name, None)
 
     async def wipe_unregistered(self) -> None:
-        """Schedule the deletion of this node's ResourceSlices for each driver that is not registered. Call at start-up."""
+        """Schedule the deletion of this node's ResourceSlices of unregistered drivers. Call at start-up."""
         retries = RetryLog(log, self._slices.client.config.server)
         while True:
             try:
-                found = await self._slices.list(field_selector=f"spec.nodeName={meta.name(self._node())}")
+                slices = await self._slices.list(field_selector=f"spec.nodeName={meta.name(self._node())}")
                 break
             except (ApiError, TransportError) as error:
                 retries.failed("cannot list ResourceSlices", error)
                 await asyncio.sleep(_RETRY)
-        for name in {slice_["spec"]["driver"] for slice_ in found["items"]} - self._registered.keys():
+        for name in {slice_["spec"]["driver"] for slice_ in slices["items"]} - self._registered.keys():
             self._wipe_soon(name)
 
     async def close(self) -> None:

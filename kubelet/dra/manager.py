@@ -44,11 +44,11 @@ class DRAManager:
         from minik8s.kubelet.dra.drivers import DeviceDrivers
 
         drivers = DeviceDrivers(self._client, self._host, self._node, self._on_registered)
-        found = PreparedClaims(self._client, self._layout.root, drivers)
+        claims = PreparedClaims(self._client, self._layout.root, drivers)
         if self._idle:
             self._idle = False
-            found.save()
-        return found
+            claims.save()
+        return claims
 
     def drivers(self) -> "DeviceDrivers":
         return self._claims.drivers

@@ -33,20 +33,22 @@ async def used(runtime: RuntimeService, container_ids: Collection[str], *, inode
     if not container_ids:
         return {}
     if isinstance(runtime, LayerMeasurement):
-        return await _ask(runtime, container_ids, inodes)
+        return await _measure_with_runtime(runtime, container_ids, inodes)
     stats = await runtime.list_container_stats()
     folders = {s.id: Path(s.writable_layer) for s in stats if s.writable_layer and s.id in container_ids}
     sizes = await du.used([folder for folder in folders.values() if folder.exists()], inodes=inodes)
-    return {id: sizes[folder] for id, folder in folders.items() if folder in sizes}
+    return {container_id: sizes[folder] for container_id, folder in folders.items() if folder in sizes}
 
 
-async def _ask(runtime: LayerMeasurement, container_ids: Collection[str], inodes: bool) -> dict[str, int]:
+async def _measure_with_runtime(
+    runtime: LayerMeasurement, container_ids: Collection[str], inodes: bool
+) -> dict[str, int]:
     sizes = {}
-    for id in container_ids:  # one at a time, since an engine walks the layer for each request
+    for container_id in container_ids:  # one at a time, since an engine walks the layer for each request
         try:
-            sizes[id] = await runtime.writable_layer_usage(id, inodes=inodes)
+            sizes[container_id] = await runtime.writable_layer_usage(container_id, inodes=inodes)
         except NotFound:
             continue
         except RuntimeServiceError as error:  # the other containers' limits still apply
-            log.warning("cannot measure the writable layer of container %s: %s", id[:12], error)
+            log.warning("cannot measure the writable layer of container %s: %s", container_id[:12], error)
     return sizes

@@ -17,8 +17,8 @@ def empty_dirs(pod: Object) -> dict[str, Object]:
 
 def is_limited(pod: Object) -> bool:
     """Return whether the pod has any ephemeral storage limit or emptyDir size limit."""
-    sized = any(source.get("sizeLimit") for source in empty_dirs(pod).values())
-    return sized or any(_STORAGE in limits(container) for container in spec.every_container(pod))
+    has_size_limit = any(source.get("sizeLimit") for source in empty_dirs(pod).values())
+    return has_size_limit or any(_STORAGE in limits(container) for container in spec.every_container(pod))
 
 
 def exceeded(pod: Object, volumes: Mapping[str, int], containers: Mapping[str, int]) -> str:
@@ -31,10 +31,11 @@ def exceeded(pod: Object, volumes: Mapping[str, int], containers: Mapping[str, i
         limit = source.get("sizeLimit") or "0"
         if 0 < quantity.value(limit) < volumes.get(name, 0):
             return f'Usage of EmptyDir volume "{name}" exceeds the limit "{limit}". '
+
     on_disk = sum(size for name, size in volumes.items() if not sources[name].get("medium"))
-    total = podresources.pod_limits(pod).get(_STORAGE)
-    if total is not None and total.value < on_disk + sum(containers.values()):
-        return f"Pod ephemeral local storage usage exceeds the total limit of containers {total}. "
+    pod_limit = podresources.pod_limits(pod).get(_STORAGE)
+    if pod_limit is not None and pod_limit.value < on_disk + sum(containers.values()):
+        return f"Pod ephemeral local storage usage exceeds the total limit of containers {pod_limit}. "
     for container in spec.every_container(pod):
         name = container["name"]
         limit = limits(container).get(_STORAGE, "0")

@@ -8,13 +8,14 @@ import asyncio
 import logging
 from collections.abc import Callable
 from pathlib import Path
+from typing import NamedTuple
 
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.world import current_world
 from minik8s.kubelet.admission import Rejection
 from minik8s.kubelet.container import spec
 from minik8s.kubelet.container.resources import qos_class
-from minik8s.kubelet.cri.api import ContainerStats, RuntimeService, RuntimeServiceError
+from minik8s.kubelet.cri.api import RuntimeService, RuntimeServiceError
 from minik8s.kubelet.eviction import _layers, limits, preemption, ranking
 from minik8s.kubelet.images import gc
 from minik8s.kubelet.images.gc import ImageGCManager
@@ -32,6 +33,14 @@ log = logging.getLogger(__name__)
 EVICTED = "Evicted"
 _IMMEDIATE_GRACE = 1  # seconds; upstream's grace for hard thresholds and limits
 _MEMORY_TAINT = {"key": "node.kubernetes.io/memory-pressure", "effect": "NoSchedule"}
+_PAUSE_FACTOR = 10  # the pause between passes is at least this many times the length of a pass
+
+
+class _DiskUsage(NamedTuple):
+    """One pod's disk usage, in bytes or inodes."""
+
+    volumes: dict[str, int]  # by emptyDir name
+    containers: dict[str, int]  # by container name: its logs, and its writable layer once that is added
 
 
 class EvictionManager:
@@ -56,7 +65,7 @@ class EvictionManager:
         self._cache = cache
         self._layout = layout
         self._images = images
-        self._collected = 0.0
+        self._last_image_gc = 0.0
         self._status_manager = status_manager
         self._is_static = is_static
         self._changed = changed
@@ -70,17 +79,18 @@ class EvictionManager:
         return self._pressure.conditions
 
     def _observe(self) -> tuple[list[Threshold], Observations]:
-        room = self.observe(self._layout.root)
-        return self._pressure.synchronize(room, current_world().monotonic()), room
+        """Measure the node and update its conditions. Return the thresholds that are due, and the measurements."""
+        observations = self.observe(self._layout.root)
+        return self._pressure.synchronize(observations, current_world().monotonic()), observations
 
     def admit(self, pod: Object) -> Rejection | None:
         """Return why the node's pressure rules out admitting this pod, or None."""
-        pressed = sorted(self._pressure.conditions)
-        if not pressed or self._is_critical(pod):
+        conditions = sorted(self._pressure.conditions)
+        if not conditions or self._is_critical(pod):
             return None
-        if pressed == ["MemoryPressure"] and (qos_class(pod) != "BestEffort" or _tolerates_memory_pressure(pod)):
+        if conditions == ["MemoryPressure"] and (qos_class(pod) != "BestEffort" or _tolerates_memory_pressure(pod)):
             return None
-        return EVICTED, f"The node had condition: [{' '.join(pressed)}]. "
+        return EVICTED, f"The node had condition: [{' '.join(conditions)}]. "
 
     def _is_critical(self, pod: Object) -> bool:
         return spec.is_critical(pod) or self._is_static(pod)
@@ -92,49 +102,61 @@ class EvictionManager:
         if not self._is_critical(pod):
             return False
         allocatable = (node.get("status") or {}).get("allocatable") or {}
-        gone = preemption.victims(pod, allocatable, others, lambda other: not self._is_critical(other))
-        for victim in gone:
+        victims = preemption.victims(pod, allocatable, others, lambda other: not self._is_critical(other))
+        for victim in victims:
             self._status_manager.set_disruption_condition(
                 victim, "Pod was preempted by Kubelet to accommodate a critical pod."
             )
             workers.fail(victim, preemption.REASON, preemption.MESSAGE, _IMMEDIATE_GRACE)
-        return bool(gone)
+        return bool(victims)
 
     # --- the loop -----------------------------------------------------------------------------------------------
 
     async def run(self, workers: PodWorkers) -> None:
         """Run evictions and image garbage collection until cancelled. The interval grows when measuring is slow."""
         while True:
-            began = current_world().monotonic()
+            started = current_world().monotonic()
             try:
                 await self.synchronize(workers)
-                if self._images is not None and (not self._collected or began - self._collected >= gc.SECONDS):
-                    self._collected = began
-                    await self._images.collect()
+                await self._collect_images_if_due(started)
             except (RuntimeServiceError, OSError) as error:  # includes TimeoutError
                 log.warning("cannot measure pod resource usage: %s", error or type(error).__name__)
-            took = current_world().monotonic() - began
-            await asyncio.sleep(max(self._options.housekeeping_interval, 10 * took))
+            elapsed = current_world().monotonic() - started
+            await asyncio.sleep(max(self._options.housekeeping_interval, _PAUSE_FACTOR * elapsed))
+
+    async def _collect_images_if_due(self, now: float) -> None:
+        is_due = not self._last_image_gc or now - self._last_image_gc >= gc.SECONDS
+        if self._images is not None and is_due:
+            self._last_image_gc = now
+            await self._images.collect()
 
     async def synchronize(self, workers: PodWorkers) -> None:
-        """Run one pass: update the pressure conditions, enforce storage limits, and evict at most one pod for pressure."""
-        before = self._pressure.conditions
-        due, room = self._observe()
-        if self._pressure.conditions != before:
+        """Update the pressure conditions, enforce storage limits, and evict at most one pod for pressure."""
+        previous_conditions = self._pressure.conditions
+        due_thresholds, observations = self._observe()
+        if self._pressure.conditions != previous_conditions:
             self._changed()
+
         pods = [pod for pod in workers.pods() if not spec.is_terminal(pod) and not spec.is_deleting(pod)]
-        if await self._evict_over_limits(pods, workers) or not due or self._cache.pod(self._last_evicted).running:
+        if await self._evict_over_limits(pods, workers):
             return
-        threshold = due[0]
+        if due_thresholds and not self._cache.pod(self._last_evicted).running:
+            await self._relieve_pressure(due_thresholds[0], observations, pods, workers)
+
+    async def _relieve_pressure(
+        self, threshold: Threshold, observations: Observations, pods: list[Object], workers: PodWorkers
+    ) -> None:
+        """Free unused images if that can help; otherwise evict the first-ranked pod that is not critical."""
         log.warning("the node is low on %s (%s)", threshold.resource, threshold.signal)
         if threshold.condition == "DiskPressure" and self._images is not None and await self._images.free_all():
             return  # that may be enough; the next pass checks
-        uses = await self._uses(pods, threshold.resource)
-        for pod in ranking.ranked(pods, threshold.resource, uses):
+
+        usage = await self._usage_by_pod(pods, threshold.resource)
+        for pod in ranking.ranked(pods, threshold.resource, usage):
             if not self._is_critical(pod):
-                message = ranking.message(pod, threshold, room, uses.get(pod["metadata"]["uid"], {}))
+                message = ranking.message(pod, threshold, observations, usage.get(pod["metadata"]["uid"], {}))
                 self._status_manager.set_disruption_condition(pod, message)
-                self._evict(workers, pod, message, self._grace(pod, threshold))
+                self._evict(workers, pod, message, self._grace_period(pod, threshold))
                 return
         log.error("no evictable pod found")
 
@@ -143,17 +165,21 @@ class EvictionManager:
         limited = [pod for pod in pods if limits.is_limited(pod)]
         if not limited:
             return False
-        volumes, containers = await self._on_disk(limited)
-        await self._add_layers(containers, [pod for pod in limited if _layers.are_limited(pod)])
-        gone = False
-        for pod in limited:
-            uid = pod["metadata"]["uid"]
-            if not self._is_critical(pod) and (message := limits.exceeded(pod, volumes[uid], containers[uid])):
-                self._evict(workers, pod, message, _IMMEDIATE_GRACE)
-                gone = True
-        return gone
+        usage = await self._measure_disk(limited)
+        await self._add_layer_usage(usage, [pod for pod in limited if _layers.are_limited(pod)])
 
-    def _grace(self, pod: Object, threshold: Threshold) -> int:
+        evicted = False
+        for pod in limited:
+            if self._is_critical(pod):
+                continue
+            pod_usage = usage[pod["metadata"]["uid"]]
+            if message := limits.exceeded(pod, pod_usage.volumes, pod_usage.containers):
+                self._evict(workers, pod, message, _IMMEDIATE_GRACE)
+                evicted = True
+        return evicted
+
+    def _grace_period(self, pod: Object, threshold: Threshold) -> int:
+        """Return the seconds that an evicted pod gets to terminate. Only a soft threshold honours the pod's own."""
         if threshold.grace is None:
             return _IMMEDIATE_GRACE
         return min(spec.termination_grace(pod), max(_IMMEDIATE_GRACE, self._options.eviction_max_pod_grace_period))
@@ -165,53 +191,60 @@ class EvictionManager:
 
     # --- measuring ----------------------------------------------------------------------------------------------
 
-    async def _uses(self, pods: list[Object], resource: str) -> dict[str, ranking.Use]:
+    async def _usage_by_pod(self, pods: list[Object], resource: str) -> dict[str, ranking.Use]:
         """Return each pod's usage of a resource by UID, omitting pods without measurements."""
         if resource in ("ephemeral-storage", "inodes"):
-            volumes, containers = await self._on_disk(pods, inodes=resource == "inodes")
-            await self._add_layers(containers, pods, inodes=resource == "inodes")
-            return {uid: {**containers[uid], "": sum(volumes[uid].values())} for uid in volumes}
-        found: dict[str, ranking.Use] = {}
-        stats = await self._stats()
+            inodes = resource == "inodes"
+            disk = await self._measure_disk(pods, inodes=inodes)
+            await self._add_layer_usage(disk, pods, inodes=inodes)
+            return {uid: {**used.containers, "": sum(used.volumes.values())} for uid, used in disk.items()}
+
+        usage: dict[str, ranking.Use] = {}
+        stats_by_id = {stats.id: stats for stats in await self._runtime.list_container_stats()}
+        is_memory = resource == "memory"
         for pod in pods:
             uid = pod["metadata"]["uid"]
-            seen = [s for c in self._cache.pod(uid).running if (s := stats.get(c.id)) is not None]
-            if seen:
-                memory = resource == "memory"
-                found[uid] = {s.name: s.memory_working_set_bytes if memory else s.processes for s in seen}
-        return found
+            measured = [stats_by_id[c.id] for c in self._cache.pod(uid).running if c.id in stats_by_id]
+            if measured:
+                usage[uid] = {s.name: s.memory_working_set_bytes if is_memory else s.processes for s in measured}
+        return usage
 
-    async def _stats(self) -> dict[str, ContainerStats]:
-        return {stats.id: stats for stats in await self._runtime.list_container_stats()}
+    async def _measure_disk(self, pods: list[Object], *, inodes: bool = False) -> dict[str, _DiskUsage]:
+        """Return the usage of each pod's emptyDir volumes and logs by UID, in bytes or in inodes."""
+        volume_dirs = {pod["metadata"]["uid"]: self._volume_dirs(pod) for pod in pods}
+        log_dirs = {pod["metadata"]["uid"]: self._log_dirs(pod) for pod in pods}
+        paths: list[Path] = []
+        for uid in volume_dirs:
+            paths += [*volume_dirs[uid].values(), *log_dirs[uid].values()]
+        sizes = await du.used([path for path in paths if path.exists()], inodes=inodes)
 
-    async def _on_disk(
-        self, pods: list[Object], *, inodes: bool = False
-    ) -> tuple[dict[str, dict[str, int]], dict[str, dict[str, int]]]:
-        """Measure the pods' disk usage in bytes, or in inodes with ``inodes``. Return two mappings:
+        def sizes_by_name(directories: dict[str, Path]) -> dict[str, int]:
+            return {name: sizes.get(path, 0) for name, path in directories.items()}
 
-        - pod UID -> volume name -> usage of that emptyDir volume;
-        - pod UID -> container name -> usage of that container's logs.
-        """
-        places = []
+        return {uid: _DiskUsage(sizes_by_name(volume_dirs[uid]), sizes_by_name(log_dirs[uid])) for uid in volume_dirs}
+
+    def _volume_dirs(self, pod: Object) -> dict[str, Path]:
+        uid = pod["metadata"]["uid"]
+        return {name: self._layout.volume(uid, "empty-dir", name) for name in limits.empty_dirs(pod)}
+
+    def _log_dirs(self, pod: Object) -> dict[str, Path]:
+        meta = pod["metadata"]
+        logs = self._layout.pod_logs(meta["namespace"], meta["name"], meta["uid"])
+        return {container["name"]: logs / container["name"] for container in spec.every_container(pod)}
+
+    async def _add_layer_usage(self, usage: dict[str, _DiskUsage], pods: list[Object], *, inodes: bool = False) -> None:
+        """Add the writable layers of the pods' running containers to ``usage``."""
+        owners: dict[str, tuple[str, str]] = {}  # container ID -> pod UID and container name
         for pod in pods:
-            of = pod["metadata"]
-            uid = of["uid"]
-            logs = self._layout.pod_logs(of["namespace"], of["name"], of["uid"])
-            places += [(uid, 0, name, self._layout.volume(uid, "empty-dir", name)) for name in limits.empty_dirs(pod)]
-            places += [(uid, 1, container["name"], logs / container["name"]) for container in spec.every_container(pod)]
-        sizes = await du.used([place for *_, place in places if place.exists()], inodes=inodes)
-        found: tuple[dict[str, dict[str, int]], ...] = tuple({p["metadata"]["uid"]: {} for p in pods} for _ in range(2))
-        for uid, which, name, place in places:
-            found[which][uid][name] = sizes.get(place, 0)
-        return found[0], found[1]
+            uid = pod["metadata"]["uid"]
+            for container in self._cache.pod(uid).running:
+                owners[container.id] = (uid, container.metadata.name)
 
-    async def _add_layers(self, usage: dict[str, dict[str, int]], pods: list[Object], *, inodes: bool = False) -> None:
-        """Add the writable layers of the pods' running containers to ``usage``, by pod UID and container name."""
-        uids = [pod["metadata"]["uid"] for pod in pods]
-        running = {c.id: (uid, c.metadata.name) for uid in uids for c in self._cache.pod(uid).running}
-        for id, size in (await _layers.used(self._runtime, running, inodes=inodes)).items():
-            uid, name = running[id]
-            usage[uid][name] = usage[uid].get(name, 0) + size
+        sizes = await _layers.used(self._runtime, owners, inodes=inodes)
+        for container_id, size in sizes.items():
+            uid, name = owners[container_id]
+            containers = usage[uid].containers
+            containers[name] = containers.get(name, 0) + size
 
 
 def _tolerates_memory_pressure(pod: Object) -> bool:

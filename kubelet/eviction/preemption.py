@@ -11,7 +11,7 @@ from minik8s.kubelet.container.resources import pod_requests, qos_class
 REASON = "Preempting"
 MESSAGE = "Preempted in order to admit critical pod"
 
-_ORDER = ("BestEffort", "Burstable", "Guaranteed")
+_QOS_ORDER = ("BestEffort", "Burstable", "Guaranteed")
 
 
 def victims(
@@ -24,20 +24,23 @@ def victims(
     enough.
     """
 
-    def promised(other: Object) -> tuple[int, int, int]:
-        return _ORDER.index(qos_class(other)), other["spec"].get("priority") or 0, -sum(pod_requests(other).values())
+    def preemption_order(other: Object) -> tuple[int, int, int]:
+        """Sort by QoS class, then by priority, then with the largest requests first."""
+        qos_rank = _QOS_ORDER.index(qos_class(other))
+        priority = other["spec"].get("priority") or 0
+        return qos_rank, priority, -sum(pod_requests(other).values())
 
-    staying = list(others)
-    gone = list[Object]()
-    for other in sorted(filter(may_go, others), key=promised):
-        if insufficient(pod, allocatable, staying) is None:
+    remaining = list(others)
+    chosen = list[Object]()
+    for other in sorted(filter(may_go, others), key=preemption_order):
+        if insufficient(pod, allocatable, remaining) is None:
             break
-        staying.remove(other)
-        gone.append(other)
-    if insufficient(pod, allocatable, staying) is not None:
+        remaining.remove(other)
+        chosen.append(other)
+    if insufficient(pod, allocatable, remaining) is not None:
         return []
-    for other in reversed(gone.copy()):  # spare the victims that later ones made unnecessary
-        if insufficient(pod, allocatable, [*staying, other]) is None:
-            staying.append(other)
-            gone.remove(other)
-    return gone
+    for other in reversed(chosen.copy()):  # spare the victims that later ones made unnecessary
+        if insufficient(pod, allocatable, [*remaining, other]) is None:
+            remaining.append(other)
+            chosen.remove(other)
+    return chosen

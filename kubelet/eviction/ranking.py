@@ -11,6 +11,10 @@ from minik8s.kubelet.thresholds import Observations, Threshold
 #: Container name -> its usage of one resource. The key ``""`` holds pod-level usage, such as volumes.
 Use = Mapping[str, int]
 
+_UNMEASURED = 0
+_ABOVE_REQUESTS = 1
+_WITHIN_REQUESTS = 2
+
 
 def ranked(pods: Iterable[Object], resource: str, uses: Mapping[str, Use]) -> list[Object]:
     """Sort pods for eviction: those above their requests first, then by ascending priority, then by the largest excess.
@@ -21,26 +25,26 @@ def ranked(pods: Iterable[Object], resource: str, uses: Mapping[str, Use]) -> li
     def order(pod: Object) -> tuple[int, int, int]:
         use = uses.get(pod["metadata"]["uid"])
         if use is None:
-            return 0, 0, 0
-        above = sum(use.values()) - pod_requests(pod).get(resource, 0)
-        return 1 if above > 0 else 2, pod["spec"].get("priority") or 0, -above
+            return _UNMEASURED, 0, 0
+        excess = sum(use.values()) - pod_requests(pod).get(resource, 0)
+        group = _ABOVE_REQUESTS if excess > 0 else _WITHIN_REQUESTS
+        return group, pod["spec"].get("priority") or 0, -excess
 
     return sorted(pods, key=order)
 
 
 def message(pod: Object, threshold: Threshold, room: Observations, use: Use) -> str:
+    """Return upstream's eviction message, which names each container that uses more than it requests."""
     resource = threshold.resource
-    least = format_quantity(threshold.least(room), resource)
+    minimum = format_quantity(threshold.least(room), resource)
     available = format_quantity(room.available[threshold.signal], resource)
-    text = f"The node was low on resource: {resource}. Threshold quantity: {least}, available: {available}. "
+    text = f"The node was low on resource: {resource}. Threshold quantity: {minimum}, available: {available}. "
     for container in spec.every_container(pod):
         name = container["name"]
-        asked = Quantity(0)
-        if resource in (given := requests(container)):
-            asked = Quantity(pod_requests({"spec": {"containers": [container]}})[resource], format=BINARY_SI)
-        if use.get(name, 0) > asked.value:
-            was = given.get(resource, "0")
-            text += f"Container {name} was using {format_quantity(use[name], resource)}, request is {was}, "
+        requested = pod_requests({"spec": {"containers": [container]}}).get(resource, 0)
+        if use.get(name, 0) > requested:
+            request = requests(container).get(resource, "0")
+            text += f"Container {name} was using {format_quantity(use[name], resource)}, request is {request}, "
             text += f"has larger consumption of {resource}. "
     return text
 
@@ -49,6 +53,6 @@ def format_quantity(amount: int, resource: str) -> str:
     """Format a measured amount as upstream's eviction messages do."""
     if resource not in ("memory", "ephemeral-storage"):
         return str(Quantity(amount, format=DECIMAL_SI))
-    return (
-        f"{amount // 1024}Ki" if amount % 1024 == 0 and amount % (1 << 20) else str(Quantity(amount, format=BINARY_SI))
-    )
+    if amount % 1024 == 0 and amount % (1 << 20) != 0:
+        return f"{amount // 1024}Ki"
+    return str(Quantity(amount, format=BINARY_SI))

@@ -21,21 +21,22 @@ _STATUSES = ("initContainerStatuses", "containerStatuses", "ephemeralContainerSt
 
 def adopt(runtime: HollowRuntime, pod: Object) -> None:
     """Give the runtime the sandbox and containers that the pod's status reports, if any."""
-    about = pod["metadata"]
+    metadata = pod["metadata"]
     status = pod.get("status") or {}
     if not status.get("podIP") or spec.is_terminal(pod):
         return
     sandbox = PodSandboxStatus(
         new_id(),
-        PodSandboxMetadata(about["name"], about["uid"], about["namespace"]),
+        PodSandboxMetadata(metadata["name"], metadata["uid"], metadata["namespace"]),
         SandboxState.READY,
         _nanoseconds(status.get("startTime")),
         labels.sandbox_labels(pod),
         {},
         [] if spec.is_host_network(pod) else [entry["ip"] for entry in status.get("podIPs") or ()],
     )
-    found = (_container(pod, entry, sandbox.id) for field in _STATUSES for entry in status.get(field) or ())
-    runtime.adopt(sandbox, [container for container in found if container is not None])
+    entries = [entry for field in _STATUSES for entry in status.get(field) or ()]
+    containers = (_container(pod, entry, sandbox.id) for entry in entries)
+    runtime.adopt(sandbox, [container for container in containers if container is not None])
 
 
 def _container(pod: Object, entry: Object, sandbox_id: str) -> ContainerStatus | None:
@@ -44,8 +45,9 @@ def _container(pod: Object, entry: Object, sandbox_id: str) -> ContainerStatus |
     state = entry.get("state") or {}
     if container is None or not entry.get("containerID"):
         return None
-    run = state.get("running") or state.get("terminated") or (entry.get("lastState") or {}).get("terminated") or {}
-    # What it was started with, which differs from the spec if the pod changed meanwhile.
+    last_state = entry.get("lastState") or {}
+    run = state.get("running") or state.get("terminated") or last_state.get("terminated") or {}
+    # Use the image and resources that it started with, since the spec may have changed.
     container = {**container, "image": entry["image"], "resources": entry.get("resources")}
     attempt = entry.get("restartCount", 0)
     started = _nanoseconds(run.get("startedAt"))

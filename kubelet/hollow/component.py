@@ -65,10 +65,10 @@ class HollowNodes:
     def _node_deleted(self, node: Object) -> None:
         self._set_running(node["metadata"]["name"], False)
 
-    def _set_running(self, name: str, wanted: bool) -> None:
+    def _set_running(self, name: str, running: bool) -> None:
         if name not in self.shared.numbers:
             return
-        if not wanted:
+        if not running:
             self._stopped.add(name)
             if self.kubelets.pop(name, None):
                 self._tasks[name].cancel()
@@ -96,7 +96,7 @@ async def _run_after(earlier: "asyncio.Task[None] | None", kubelet: HollowKubele
 
 
 async def run(options: Options, world: World = MACHINE) -> int:
-    """Run the hollow nodes with the client of ``options.kubeconfig``, and their server if it has a port, until cancelled."""
+    """Run the hollow nodes, and their server if it has a port, until cancelled."""
     enter(world)
     async with Client(Config.load(options.kubeconfig), user_agent=f"kubelet/{BUILD}") as client:
         nodes = HollowNodes(client, options)

@@ -1,6 +1,6 @@
 """Limits the events of all hollow nodes in a process. Upstream limits each kubelet, with ``--event-qps``.
 
-A pod's start causes three events and only one status update, so unlimited events would be most of the control plane's work.
+A pod's start causes three events and one status update, so unlimited events would be most of the control plane's work.
 """
 
 from collections import defaultdict

@@ -26,12 +26,14 @@ class FakeVolumes:
                 raise VolumeFailure(volume["name"], str(error)) from None
 
     def _check(self, namespace: str, source: Object) -> None:
-        if inner := source.get("configMap"):
-            name = inner.get("name", "")
-            payload.config_map(self._references.get("ConfigMap", namespace, name), inner, name, payload.DEFAULT_MODE)
-        elif inner := source.get("secret"):
-            name = inner.get("secretName") or inner.get("name", "")
-            payload.secret(self._references.get("Secret", namespace, name), inner, name, payload.DEFAULT_MODE)
+        if reference := source.get("configMap"):
+            name = reference.get("name", "")
+            payload.config_map(
+                self._references.get("ConfigMap", namespace, name), reference, name, payload.DEFAULT_MODE
+            )
+        elif reference := source.get("secret"):
+            name = reference.get("secretName") or reference.get("name", "")
+            payload.secret(self._references.get("Secret", namespace, name), reference, name, payload.DEFAULT_MODE)
 
     def mounts(
         self, pod: Object, container: Object, environment: dict[str, str], *, recursive_supported: bool = False

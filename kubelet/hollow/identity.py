@@ -45,5 +45,7 @@ def kubelet_options(options: Options, number: int) -> KubeletOptions:
 
 def machine(options: Options, number: int) -> MachineInfo:
     """Return the capacity and identity that this hollow node reports."""
-    id = f"{number:032x}"
-    return MachineInfo(id, id, id, "none", "Hollow node", "amd64", options.cpu, options.memory, _DISK)
+    machine_id = f"{number:032x}"
+    return MachineInfo(
+        machine_id, machine_id, machine_id, "none", "Hollow node", "amd64", options.cpu, options.memory, _DISK
+    )

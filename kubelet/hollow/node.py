@@ -123,15 +123,16 @@ class HollowKubelet:
         shared = self._shared
         await self.runtime.update_runtime_config(self._options.pod_cidr)
         # An existing Node's heartbeat must not wait for its turn to register.
-        known = bool(self._state.node)
-        if not known:
+        node_exists = bool(self._state.node)
+        lease_batch = int(self._number * _GOLDEN_RATIO % 1 * _LEASE_BATCHES)
+        if not node_exists:
             await self._register()
         try:
             await first_failure(
-                self._lease.run(phase=int(self._number * _GOLDEN_RATIO % 1 * _LEASE_BATCHES) / _LEASE_BATCHES),
+                self._lease.run(phase=lease_batch / _LEASE_BATCHES),
                 self._events.run(),
                 self.cache.follow_events(),
-                self._sync(register=known),
+                self._sync(register=node_exists),
             )
         finally:
             shared.subscribers.pop(self.name, None)
@@ -158,7 +159,8 @@ class HollowKubelet:
         """Add or remove the hollow taint on a Node that was registered with the other ``--taint``."""
         taints = node["spec"].get("taints") or []
         others = [taint for taint in taints if taint["key"] != hollow.LABEL]
-        if (len(others) < len(taints)) != self._shared.options.taint:
+        is_tainted = len(others) < len(taints)
+        if is_tainted != self._shared.options.taint:
             version = {"resourceVersion": node["metadata"]["resourceVersion"]}
             patch = {"metadata": version, "spec": {"taints": [*others, *self._options.taints]}}
             await self._shared.nodes.resource.patch(self.name, patch)
@@ -177,7 +179,7 @@ class HollowKubelet:
         await self._registration.run()
 
     async def _follow(self, pods: NodePods) -> None:
-        """Start a worker for each pod, and subscribe to changes. The hollow runtime never suspends, so none is missed."""
+        """Start a worker for each pod, and subscribe to changes. The runtime never suspends, so none is missed."""
         for pod in pods.list():
             self._shared.statuses.seen(pod)
             adoption.adopt(self.runtime, pod)

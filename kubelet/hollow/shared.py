@@ -106,22 +106,22 @@ class Shared:
 
     def _slim_pod(self, pod: Object) -> Object:
         """Return the pod to cache. It shares all that it can with its last version, or else with a sibling."""
-        about = pod["metadata"]
+        metadata = pod["metadata"]
         node = pod["spec"]["nodeName"]
         if node not in self.numbers:
-            return {"metadata": {field: about[field] for field in _IDENTITY}, "spec": {"nodeName": node}}
-        about.pop("managedFields", None)
-        share_equal_parts(pod, self.pods.get(key_of(pod)) or self._template(about.get("generateName", ""), pod))
-        if reported := self.statuses.get(about["uid"]):
+            return {"metadata": {field: metadata[field] for field in _IDENTITY}, "spec": {"nodeName": node}}
+        metadata.pop("managedFields", None)
+        share_equal_parts(pod, self.pods.get(key_of(pod)) or self._template(metadata.get("generateName", ""), pod))
+        if reported := self.statuses.get(metadata["uid"]):
             share_equal_parts(pod, {"status": reported})
         return pod
 
     def _slim_node(self, node: Object) -> Object:
-        about = node["metadata"]
-        if about["name"] not in self.numbers:
-            return {"metadata": {field: about[field] for field in _IDENTITY if field in about}}
-        about.pop("managedFields", None)
-        share_equal_parts(node, self.nodes.get(about["name"]) or self._template("/node", node))
+        metadata = node["metadata"]
+        if metadata["name"] not in self.numbers:
+            return {"metadata": {field: metadata[field] for field in _IDENTITY if field in metadata}}
+        metadata.pop("managedFields", None)
+        share_equal_parts(node, self.nodes.get(metadata["name"]) or self._template("/node", node))
         return node
 
     def _template(self, family: str, obj: Object) -> Object:

@@ -39,14 +39,14 @@ class Options(Connecting, Logging):
 class _Network(RemoteNetwork):
     """Serves the CNI plugin and, on the same socket, the runc hook."""
 
-    def __init__(self, home: Path, living: Callable[[], Awaitable[set[str]]], images: LocalImages) -> None:
-        super().__init__(home, living)
+    def __init__(self, home: Path, live_sandboxes: Callable[[], Awaitable[set[str]]], images: LocalImages) -> None:
+        super().__init__(home, live_sandboxes)
         self._images = images
 
-    async def _do(self, question: dict[str, Any]) -> dict[str, Any]:
-        if "image" in question:
-            return {"mounts": await self._images.program_mounts(question["image"], question["targets"])}
-        return await super()._do(question)
+    async def _handle(self, request: dict[str, Any]) -> dict[str, Any]:
+        if "image" in request:
+            return {"mounts": await self._images.program_mounts(request["image"], request["targets"])}
+        return await super()._handle(request)
 
 
 class _NodeFollower:
@@ -103,12 +103,12 @@ async def run(options: Options) -> None:
     runtime = Connection(f"unix://{paths.socket}")
     runtime.open()
 
-    async def living() -> set[str]:
+    async def live_sandboxes() -> set[str]:
         sandboxes = (await runtime.call(pb.ListPodSandboxRequest())).items
         return {sandbox.id for sandbox in sandboxes if sandbox.state == pb.SANDBOX_READY}
 
     images = LocalImages(runtime, paths)
-    network = _Network(paths.home, living, images)
+    network = _Network(paths.home, live_sandboxes, images)
     health = HealthServer(options.healthz_bind_address, options.healthz_port, metrics=False)
     async with Client(Config.load(options.kubeconfig), user_agent="minik8s-cni") as client:
         nodes = Informer(client.resource("v1", "nodes"), transform=without_managed_fields)

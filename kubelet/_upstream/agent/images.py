@@ -23,6 +23,8 @@ _OCI_MANIFEST = "application/vnd.oci.image.manifest.v1+json"
 
 
 class LocalImages:
+    """Imports the local images into containerd, and serves the registry that resolves their names."""
+
     def __init__(self, runtime: Connection, paths: ContainerdPaths) -> None:
         self._images = RemoteImages(runtime, str(paths.home))
         self._paths = paths
@@ -48,11 +50,13 @@ class LocalImages:
         ``targets`` are the destinations of the container's other mounts.
         """
         image = await self._images.image_status(name)
-        own = await self._images.own_program_paths(image) if image else None
-        if own is None:
+        program_paths = await self._images.own_program_paths(image) if image else None
+        if program_paths is None:
             return []
         hidden = cluster_directories(str(self._paths.home.parent))
-        mounts = hostimage.program_mounts([Mount(target, "") for target in targets], [*own, *hidden], recursive=False)
+        mounts = hostimage.program_mounts(
+            [Mount(target, "") for target in targets], [*program_paths, *hidden], recursive=False
+        )
         return [
             {"destination": mount.container_path, "source": mount.host_path, "type": "bind", "options": ["bind", "ro"]}
             for mount in mounts
@@ -67,8 +71,8 @@ class LocalImages:
 
     async def _resolve(self, request: str) -> list[str]:
         """Return the status line and the headers that answer a request for a manifest."""
-        asked = _RESOLVE.match(request)
-        digest = await self._images.manifest_digest(f"{hostimage.PREFIX}{asked[1]}:{asked[2]}") if asked else ""
+        match = _RESOLVE.match(request)
+        digest = await self._images.manifest_digest(f"{hostimage.PREFIX}{match[1]}:{match[2]}") if match else ""
         if not digest:
             return ["HTTP/1.1 404 Not Found", "Content-Length: 0"]
         manifest = self._paths.blob(digest).read_bytes()

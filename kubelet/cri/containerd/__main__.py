@@ -15,9 +15,9 @@ _OPEN_FILES = 1 << 20
 
 def main(argv: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="python -m minik8s.kubelet.cri.containerd", description=__doc__)
-    place = parser.add_mutually_exclusive_group(required=True)
-    place.add_argument("--home", type=Path, help="where it has its images, containers, socket and configuration")
-    place.add_argument("--endpoint", help="with --purge: the socket of another one, which goes on")
+    target = parser.add_mutually_exclusive_group(required=True)
+    target.add_argument("--home", type=Path, help="where it has its images, containers, socket and configuration")
+    target.add_argument("--endpoint", help="with --purge: the socket of another one, which goes on")
     parser.add_argument("--metrics-address", default="", help="where it serves /v1/metrics")
     parser.add_argument("--upstream-kubelet", action="store_true", help="serve one node, whose kubelet is upstream's")
     parser.add_argument("--root-dir", help="with --purge: the kubelet's --root-dir")
@@ -32,16 +32,16 @@ def main(argv: list[str] | None = None) -> int:
         return 1 if problems else 0
     if options.endpoint:
         parser.error("--endpoint is for --purge")
-    places = settings.ContainerdPaths(options.home.absolute())
+    paths = settings.ContainerdPaths(options.home.absolute())
     try:
-        settings.write(places, options.metrics_address, rootless=bool(other_users()), agent=options.upstream_kubelet)
+        settings.write(paths, options.metrics_address, rootless=bool(other_users()), agent=options.upstream_kubelet)
         if other_users():
             from minik8s.kubelet.cri.containerd import rootless
 
             rootless.prepare()
         hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
         resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, _OPEN_FILES), hard))  # containers inherit it
-        os.execvp("containerd", ["containerd", "--config", str(places.config)])
+        os.execvp("containerd", ["containerd", "--config", str(paths.config)])
     except FileNotFoundError:
         print("error: containerd is not installed (Debian and Ubuntu: apt-get install containerd)", file=sys.stderr)
     except (OSError, ValueError) as error:
@@ -54,9 +54,9 @@ def _purge(options: argparse.Namespace) -> list[str]:
         from minik8s.kubelet.cri.remote import purge as remote
 
         return asyncio.run(remote.purge(options.endpoint, options.root_dir))
-    from minik8s.kubelet.cri.containerd import purge as own
+    from minik8s.kubelet.cri.containerd import purge as private
 
-    return own.purge(options.root_dir, options.home.absolute())
+    return private.purge(options.root_dir, options.home.absolute())
 
 
 if __name__ == "__main__":

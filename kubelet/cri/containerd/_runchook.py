@@ -10,19 +10,20 @@ import socket
 import sys
 import time
 
-_IMAGE = "io.kubernetes.cri.image-name"
+_IMAGE_ANNOTATION = "io.kubernetes.cri.image-name"
 #: Long enough for the supervisor to restart the agent.
-_SECONDS = 60.0
+_TIMEOUT_SECONDS = 60.0
 
 
-def _ask(agent: str, question: dict[str, object]) -> dict[str, list[object]]:
-    deadline = time.monotonic() + _SECONDS
+def _call_agent(agent: str, request: dict[str, object]) -> dict[str, list[object]]:
+    """Send a request to the agent's socket and return its response, retrying until the timeout."""
+    deadline = time.monotonic() + _TIMEOUT_SECONDS
     while True:
         try:
             with socket.socket(socket.AF_UNIX) as connection:
-                connection.settimeout(_SECONDS)
+                connection.settimeout(_TIMEOUT_SECONDS)
                 connection.connect(agent)
-                connection.sendall(json.dumps(question).encode() + b"\n")
+                connection.sendall(json.dumps(request).encode() + b"\n")
                 return dict(json.loads(connection.makefile("rb").read()))
         except (OSError, ValueError):
             if time.monotonic() > deadline:
@@ -31,16 +32,17 @@ def _ask(agent: str, question: dict[str, object]) -> dict[str, list[object]]:
 
 
 def main(agent: str, arguments: list[str]) -> None:
+    """Prepend the agent's mounts to the ``config.json`` of the bundle that runc's arguments name."""
     path = os.path.join(arguments[arguments.index("--bundle") + 1], "config.json")
     with open(path, encoding="utf-8") as file:
         spec = json.load(file)
-    image = spec.get("annotations", {}).get(_IMAGE)
+    image = spec.get("annotations", {}).get(_IMAGE_ANNOTATION)
     if not image:  # a sandbox
         return
-    answer = _ask(agent, {"image": image, "targets": [mount["destination"] for mount in spec["mounts"]]})
-    if "mounts" not in answer:
-        sys.exit(f"the node's CNI agent says: {answer.get('msg')}")
-    spec["mounts"][:0] = answer["mounts"]
+    response = _call_agent(agent, {"image": image, "targets": [mount["destination"] for mount in spec["mounts"]]})
+    if "mounts" not in response:
+        sys.exit(f"the node's CNI agent says: {response.get('msg')}")
+    spec["mounts"][:0] = response["mounts"]
     with open(path, "w", encoding="utf-8") as file:
         json.dump(spec, file)
 

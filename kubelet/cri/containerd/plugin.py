@@ -11,17 +11,19 @@ import sys
 
 _ANNOTATIONS = "io.kubernetes.cri.pod-annotations"
 _SECONDS = 60.0
+_TRY_AGAIN_LATER = 11  # a CNI error code
 
 
 def ask(place: str, question: dict[str, object]) -> dict[str, object]:
+    """Send one JSON request to the unix socket at ``place``, and return the response."""
     with socket.socket(socket.AF_UNIX) as connection:
         connection.settimeout(_SECONDS)
         os.chdir(os.path.dirname(place))  # socket paths are limited to 107 bytes
         connection.connect(os.path.basename(place))
         connection.sendall(json.dumps(question).encode() + b"\n")
-        with connection.makefile("rb") as answer:
-            found: dict[str, object] = json.loads(answer.read())
-            return found
+        with connection.makefile("rb") as stream:
+            response: dict[str, object] = json.loads(stream.read())
+            return response
 
 
 def main() -> int:
@@ -30,23 +32,23 @@ def main() -> int:
         print(json.dumps({"cniVersion": "0.4.0", "supportedVersions": ["0.3.1", "0.4.0"]}))
         return 0
     configuration = json.load(sys.stdin)
-    given = configuration.get("runtimeConfig") or {}
+    runtime_config = configuration.get("runtimeConfig") or {}
     # On a node of upstream's kubelet, the configuration names the agent that answers in place of ours.
-    place = configuration.get("agent") or (given.get(_ANNOTATIONS) or {}).get("minik8s.io/network", "")
-    question = {name: os.environ.get(name, "") for name in ("CNI_COMMAND", "CNI_CONTAINERID", "CNI_NETNS")}
+    socket_path = configuration.get("agent") or (runtime_config.get(_ANNOTATIONS) or {}).get("minik8s.io/network", "")
+    request = {name: os.environ.get(name, "") for name in ("CNI_COMMAND", "CNI_CONTAINERID", "CNI_NETNS")}
     try:
-        answer = ask(place, question | {"portMappings": given.get("portMappings")})
+        response = ask(socket_path, request | {"portMappings": runtime_config.get("portMappings")})
     except (OSError, ValueError) as e:
         if command == "DEL":  # the kubelet cleans up leftovers when it starts
             return 0
-        answer = {
+        response = {
             "cniVersion": "0.4.0",
-            "code": 11,
-            "msg": f"the kubelet does not answer at {place!r}: {e}",
+            "code": _TRY_AGAIN_LATER,
+            "msg": f"the kubelet does not answer at {socket_path!r}: {e}",
         }
-    if answer:
-        print(json.dumps(answer))
-    return 1 if "code" in answer else 0
+    if response:
+        print(json.dumps(response))
+    return 1 if "code" in response else 0
 
 
 if __name__ == "__main__":

@@ -24,58 +24,65 @@ _SECONDS = 5.0
 def shims(places: ContainerdPaths) -> set[int]:
     """Return the pids of this containerd's per-pod shims, which outlive it."""
     mark = f"\0-address\0{places.socket}\0".encode()
-    found = set()
+    pids = set()
     for entry in os.scandir("/proc"):
         try:
             if entry.name.isdigit() and mark in Path(entry.path, "cmdline").read_bytes():
-                found.add(int(entry.name))
+                pids.add(int(entry.name))
         except OSError:  # it ended
             continue
-    return found
+    return pids
 
 
 def _descendants(parents: set[int]) -> set[int]:
     """Return the pids of all live descendants of ``parents``."""
-    found: set[int] = set()
+    descendants: set[int] = set()
     while parents:
-        files = [file for pid in parents for file in glob.glob(f"/proc/{pid}/task/*/children")]
-        parents = {int(word) for file in files for line in lines(file) for word in line.split()} - found
-        found |= parents
-    return found
+        parents = {child for pid in parents for child in _children(pid)} - descendants
+        descendants |= parents
+    return descendants
+
+
+def _children(pid: int) -> list[int]:
+    children: list[int] = []
+    for file in glob.glob(f"/proc/{pid}/task/*/children"):
+        children += map(int, " ".join(lines(file)).split())
+    return children
 
 
 def purge(root_dir: str, home: Path) -> list[str]:
     """Kill a node's containers and shims, and return one message per failure. Nodes that share a containerd may purge
     concurrently.
     """
-    places = ContainerdPaths(home)
+    paths = ContainerdPaths(home)
     problems = []
     cgroups = Cgroups(detect(), cgroup_key(root_dir))
     if cgroups.available:
         cgroups.kill(seconds=_SECONDS)
     if other_users():  # without root, containers may have no cgroup; their shims reap them
-        kill_listed(lambda: _descendants(shims(places)), _SECONDS)
-    if left := kill_listed(lambda: shims(places), _SECONDS):
-        problems.append(f"processes {sorted(left)} are still running after {signal.SIGKILL.name}")
-    if cgroups.available and (left_over := _remove(cgroups)):
-        problems.append(left_over)
-    for address in places.state.glob("io.containerd.runtime.v2.task/k8s.io/*/address"):
+        kill_listed(lambda: _descendants(shims(paths)), _SECONDS)
+    if survivors := kill_listed(lambda: shims(paths), _SECONDS):
+        problems.append(f"processes {sorted(survivors)} are still running after {signal.SIGKILL.name}")
+    if cgroups.available and (failure := _remove(cgroups)):
+        problems.append(failure)
+    for address in paths.state.glob("io.containerd.runtime.v2.task/k8s.io/*/address"):
         try:
             Path(address.read_text().removeprefix("unix://")).unlink(missing_ok=True)
         except FileNotFoundError:
             continue
-    for mount in reversed(_mounts(places.state)):
+    for mount in reversed(_mounts(paths.state)):
         try:
             syscalls.umount(mount)
         except OSError:  # another node's purge unmounted it, or the check below reports it
             continue
-    if mounts := _mounts(places.state):
+    if mounts := _mounts(paths.state):
         return [*problems, f"{mounts[0]} is still mounted"]
-    shutil.rmtree(places.state, ignore_errors=True)
+    shutil.rmtree(paths.state, ignore_errors=True)
     return problems
 
 
 def _remove(cgroups: Cgroups) -> str:
+    """Remove the node's cgroups, retrying while they are busy. Return the error message, or "" on success."""
     deadline = time.monotonic() + _SECONDS
     while True:
         try:
@@ -87,10 +94,13 @@ def _remove(cgroups: Cgroups) -> str:
             time.sleep(0.05)
 
 
+def _unescape(field: str) -> str:
+    """Decode the octal escapes in a field of ``mountinfo``."""
+    return field.encode().decode("unicode_escape").encode("latin-1").decode(errors="surrogateescape")
+
+
 def _mounts(folder: Path) -> list[str]:
     """Return the mount points below ``folder``, in mount order."""
     points = [line.split()[4] for line in Path("/proc/self/mountinfo").read_text().splitlines()]
-    decoded = [
-        point.encode().decode("unicode_escape").encode("latin-1").decode(errors="surrogateescape") for point in points
-    ]
+    decoded = map(_unescape, points)
     return [point for point in decoded if point.startswith(f"{os.path.realpath(folder)}/")]

@@ -1,4 +1,4 @@
-"""Make the paths that containerd hard-codes writable in a rootless cluster's mount namespace (RootlessKit's ``--copy-up``)."""
+"""Makes containerd's hard-coded paths writable in a rootless cluster, like RootlessKit's ``--copy-up``."""
 
 import os
 import tempfile
@@ -36,7 +36,10 @@ def _copy_up(folder: Path) -> None:
             if entry.is_symlink():
                 target.symlink_to(os.readlink(entry.path))
                 continue
-            (target.mkdir if entry.is_dir() else target.touch)()
+            if entry.is_dir():
+                target.mkdir()
+            else:
+                target.touch()
             syscalls.mount(entry.path, str(target), "", syscalls.MS_BIND | syscalls.MS_REC)
         syscalls.mount(stage, str(folder), "", syscalls.MS_BIND | syscalls.MS_REC)
     finally:

@@ -1,7 +1,7 @@
 """A wrapper around ``runc create`` for a containerd without root: it drops the settings that the user cannot apply.
 
-containerd 1.x has ``disable_cgroup`` for cgroups, but 2.0 removed it, and neither copes with a partial delegation. This file runs as a
-program before each container, so it uses only the standard library.
+containerd 1.x has ``disable_cgroup`` for cgroups, but 2.0 removed it, and neither copes with a partial delegation.
+This file runs as a program before each container, so it uses only the standard library.
 """
 
 import json
@@ -34,20 +34,21 @@ def restrict(linux: dict[str, object], root: str = _CGROUP2) -> None:
 
 
 def inherit_namespaces(spec: "dict[str, Any]") -> None:
-    """Let a container with ``hostNetwork``, ``hostPID`` or ``hostIPC`` keep the machine's namespaces. A user may neither
-    join those, even from inside them, nor mount their file systems.
+    """Let a container with ``hostNetwork``, ``hostPID`` or ``hostIPC`` keep the machine's namespaces.
+
+    A user may neither join those, even from inside them, nor mount their file systems.
     """
-    spec["linux"]["namespaces"] = [entry for entry in spec["linux"]["namespaces"] if not _is_ours(entry)]
-    own = {entry["type"] for entry in spec["linux"]["namespaces"]}
-    if "ipc" not in own:
+    spec["linux"]["namespaces"] = [entry for entry in spec["linux"]["namespaces"] if not _is_current_namespace(entry)]
+    private_kinds = {entry["type"] for entry in spec["linux"]["namespaces"]}
+    if "ipc" not in private_kinds:
         spec["mounts"] = [mount for mount in spec["mounts"] if mount.get("type") != "mqueue"]
-    if "pid" not in own:
+    if "pid" not in private_kinds:
         for mount in spec["mounts"]:
             if mount.get("type") == "proc":
                 mount.update(type="bind", source="/proc", options=["rbind", "nosuid", "noexec", "nodev"])
 
 
-def _is_ours(namespace: dict[str, str]) -> bool:
+def _is_current_namespace(namespace: dict[str, str]) -> bool:
     kind = namespace["type"]
     return (
         kind in ("uts", "ipc", "pid")

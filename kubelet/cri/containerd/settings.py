@@ -13,11 +13,18 @@ from minik8s.kubelet.cri.remote.images import PAUSE
 
 _MAX_SOCKET = 107 - len(".ttrpc")  # containerd has a second one beside it
 
+_DISABLED_PLUGINS = [
+    "io.containerd.internal.v1.opt",
+    "io.containerd.snapshotter.v1.btrfs",
+    "io.containerd.snapshotter.v1.zfs",
+]
 _PLUGIN = {"type": "minik8s", "capabilities": {"portMappings": True, "io.kubernetes.cri.pod-annotations": True}}
 
 
 @dataclass(frozen=True)
 class ContainerdPaths:
+    """The files and directories of a private containerd, all below ``home``."""
+
     home: Path
 
     @property
@@ -66,44 +73,47 @@ def text(places: ContainerdPaths, metrics: str, *, rootless: bool = False, agent
     It uses config version 2, the only one that every containerd from 1.6 to 2.x reads. Each release ignores the
     sections for plugins that it lacks.
     """
-    q = partial(json.dumps, ensure_ascii=False)  # a JSON string is a TOML string, but for surrogate pairs
+    toml = partial(json.dumps, ensure_ascii=False)  # a JSON string is a TOML string, but for surrogate pairs
     # A rootless cluster relays loopback ports to the machine, except for those that it has reserved, such as this one.
-    stream_host, stream_port = ("127.0.0.2", metrics.rpartition(":")[2] or "0") if rootless else ("127.0.0.1", "0")
-    registries = [*([str(places.registries)] if agent else []), "/etc/containerd/certs.d", "/etc/docker/certs.d"]
+    stream_host = "127.0.0.2" if rootless else "127.0.0.1"
+    stream_port = (metrics.rpartition(":")[2] or "0") if rootless else "0"
+    registries = ["/etc/containerd/certs.d", "/etc/docker/certs.d"]
+    if agent:
+        registries.insert(0, str(places.registries))
     return f"""\
 version = 2
-root = {q(str(places.home / "root"))}
-state = {q(str(places.state))}
-disabled_plugins = ["io.containerd.internal.v1.opt", "io.containerd.snapshotter.v1.btrfs", "io.containerd.snapshotter.v1.zfs"]
+root = {toml(str(places.home / "root"))}
+state = {toml(str(places.state))}
+disabled_plugins = {toml(_DISABLED_PLUGINS)}
 
 [grpc]
-address = {q(str(places.socket))}
+address = {toml(str(places.socket))}
 
 [metrics]
-address = {q(metrics)}
+address = {toml(metrics)}
 
 [plugins."io.containerd.grpc.v1.cri"]
-sandbox_image = {q(PAUSE)}
-stream_server_address = {q(stream_host)}
-stream_server_port = {q(stream_port)}
-disable_apparmor = {q(rootless)}
+sandbox_image = {toml(PAUSE)}
+stream_server_address = {toml(stream_host)}
+stream_server_port = {toml(stream_port)}
+disable_apparmor = {toml(rootless)}
 netns_mounts_under_state_dir = true
 restrict_oom_score_adj = true
-disable_hugetlb_controller = {q(rootless)}
+disable_hugetlb_controller = {toml(rootless)}
 enable_unprivileged_ports = true
 enable_unprivileged_icmp = true
 
 # Left unset, 2.x reports the systemd driver on a systemd machine although runc uses cgroupfs.
 [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
 runtime_type = "io.containerd.runc.v2"
-options = {{ SystemdCgroup = false, BinaryName = {q(str(places.runc) if rootless or agent else "")} }}
+options = {{ SystemdCgroup = false, BinaryName = {toml(str(places.runc) if rootless or agent else "")} }}
 
 [plugins."io.containerd.grpc.v1.cri".cni]
-bin_dir = {q(str(places.plugins))}
-conf_dir = {q(str(places.networks))}
+bin_dir = {toml(str(places.plugins))}
+conf_dir = {toml(str(places.networks))}
 
 [plugins."io.containerd.grpc.v1.cri".registry]
-config_path = {q(":".join(registries))}
+config_path = {toml(":".join(registries))}
 
 # From 2.1 on, pulls go through the transfer service, which takes the list in config_path for one folder.
 [plugins."io.containerd.cri.v1.images"]
@@ -124,21 +134,21 @@ def write(places: ContainerdPaths, metrics: str, *, rootless: bool = False, agen
     if rootless or agent:
         program = [_runchook.__file__, str(places.agent)] if agent else [rootlessrunc.__file__]
         hook = shlex.join([sys.executable, "-I", "-S", *program])
-        _program(
+        _write_script(
             places.runc,
             f'case " $* " in *" create --bundle "*) {hook} "$@" </dev/null || exit;; esac\nexec runc "$@"',
         )
     for folder in (places.plugins, places.networks):
         folder.mkdir(parents=True, exist_ok=True)
-    ours = _PLUGIN | {"agent": str(places.agent)} if agent else _PLUGIN
-    network = {"cniVersion": "0.4.0", "name": "minik8s", "plugins": [ours]}
+    plugin_config = _PLUGIN | {"agent": str(places.agent)} if agent else _PLUGIN
+    network = {"cniVersion": "0.4.0", "name": "minik8s", "plugins": [plugin_config]}
     places.networks.joinpath("10-minik8s.conflist").write_text(json.dumps(network))
-    ask = shlex.join([sys.executable, "-I", "-S", plugin.__file__])
-    _program(places.plugins / "minik8s", f"exec {ask}")
+    plugin_command = shlex.join([sys.executable, "-I", "-S", plugin.__file__])
+    _write_script(places.plugins / "minik8s", f"exec {plugin_command}")
     # containerd calls a separate loopback plugin. It is a no-op, because the pod network brings ``lo`` up.
-    _program(places.plugins / "loopback", """echo '{"cniVersion": "0.3.1"}'""")
+    _write_script(places.plugins / "loopback", """echo '{"cniVersion": "0.3.1"}'""")
 
 
-def _program(path: Path, line: str) -> None:
+def _write_script(path: Path, line: str) -> None:
     path.write_text(f"#!/bin/sh\n{line}\n")
     path.chmod(0o755)

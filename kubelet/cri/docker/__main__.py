@@ -1,4 +1,4 @@
-"""``python -m minik8s.kubelet.cri.docker --root-dir DIR --purge``: what ``mk8s down`` calls for each node that drives Docker."""
+"""Remove a node's containers from the Docker engine. ``mk8s down`` runs this for each node that drives Docker."""
 
 import argparse
 import sys

@@ -1,8 +1,8 @@
 """Creates and updates containers through Podman's own API (libpod), which it serves on the same socket as Docker's.
 
 Podman's emulation of ``POST /containers/create`` changes what was asked for: bind mounts lose their submounts, a
-read-only root gets writable ``/tmp`` and ``/run``, masked paths are ignored, and the service's proxy variables leak into
-the container. So the Docker configuration is translated to a libpod ``SpecGenerator`` here.
+read-only root gets writable ``/tmp`` and ``/run``, masked paths are ignored, and the service's proxy variables leak
+into the container. So the Docker configuration is translated to a libpod ``SpecGenerator`` here.
 """
 
 import resource
@@ -139,12 +139,13 @@ def _namespaces(config: dict[str, Any]) -> dict[str, Any]:
 
 
 def _security(config: dict[str, Any], seccomp_path: str) -> dict[str, Any]:
+    """Translate the user, capabilities, security profiles and masked paths."""
     host = config["HostConfig"]
     options = {name: value for name, _, value in (option.partition("=") for option in host.get("SecurityOpt", ()))}
     # Podman refuses a capability that is in both lists. As in Docker, adding one wins, and dropping ALL does.
     dropped = [name for name in host.get("CapDrop", ()) if name == "ALL" or name not in host.get("CapAdd", ())]
     added = [name for name in host.get("CapAdd", ()) if name != "ALL" or "ALL" not in dropped]
-    found = {
+    fields = {
         "user": config.get("User", ""),
         "groups": host.get("GroupAdd"),
         "manage_password": False,
@@ -160,8 +161,8 @@ def _security(config: dict[str, Any], seccomp_path: str) -> dict[str, Any]:
         "mask": host.get("MaskedPaths"),
     }
     if host.get("MaskedPaths") == [] and host.get("ReadonlyPaths") == []:  # procMount: Unmasked
-        found["unmask"] = ["ALL"]
-    return found
+        fields["unmask"] = ["ALL"]
+    return fields
 
 
 def _resources(host: dict[str, Any]) -> dict[str, Any]:
@@ -171,7 +172,8 @@ def _resources(host: dict[str, Any]) -> dict[str, Any]:
         "cpu": {"shares": "CpuShares", "period": "CpuPeriod", "quota": "CpuQuota", "cpus": "CpusetCpus"},
         "pids": {"limit": "PidsLimit"},
     }
-    found = {
-        group: {field: host[name] for field, name in fields.items() if name in host} for group, fields in groups.items()
-    }
-    return {group: fields for group, fields in found.items() if fields}
+    limits = {}
+    for group, fields in groups.items():
+        if values := {field: host[name] for field, name in fields.items() if name in host}:
+            limits[group] = values
+    return limits

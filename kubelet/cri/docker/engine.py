@@ -1,4 +1,4 @@
-"""Calls to the Docker Engine API. The ``docker`` package is synchronous, so its calls run in a few threads of our own."""
+"""Calls the Docker Engine API. The ``docker`` package is synchronous, so its calls run in a thread pool."""
 
 import asyncio
 import re
@@ -18,17 +18,17 @@ _STALLED_SECONDS = 300.0  # a pull without any progress for this long is cancell
 _DOWNLOADED = ("Verifying Checksum", "Download complete", "Extracting", "Pull complete")
 
 
-def _release(version: str) -> tuple[int, ...]:
-    """The major and minor number of a version."""
+def _major_minor(version: str) -> tuple[int, ...]:
+    """Parse the major and minor number of a version."""
     return tuple(map(int, re.findall(r"\d{1,9}", version)[:2]))
 
 
 def _stream_error(message: dict[str, Any]) -> str:
-    """The error in a message of a progress stream; ``error`` is deprecated since API 1.48."""
+    """Return the error in a message of a progress stream, or "". ``error`` is deprecated since API 1.48."""
     return str((message.get("errorDetail") or {}).get("message") or message.get("error") or "")
 
 
-def _track(message: dict[str, Any], tracker: progress.PullProgress) -> None:
+def _track_progress(message: dict[str, Any], tracker: progress.PullProgress) -> None:
     layer = message.get("id", "")
     status = message.get("status")
     detail = message.get("progressDetail") or {}
@@ -40,6 +40,8 @@ def _track(message: dict[str, Any], tracker: progress.PullProgress) -> None:
 
 
 class Engine:
+    """A client of one Docker or Podman engine. Call :meth:`start` first."""
+
     def __init__(self, endpoint: str) -> None:
         self.endpoint = endpoint.removeprefix("docker+")
         self.version = ""
@@ -57,14 +59,15 @@ class Engine:
             async with asyncio.timeout(_TIMEOUT_SECONDS):
                 stream = await request(self.endpoint, "GET", "/version")
                 try:
-                    about = orjson.loads(b"".join([data async for data in stream.body()]))
+                    info = orjson.loads(b"".join([data async for data in stream.body()]))
                 finally:
                     stream.close()
-            self.version, self.api_version = about["Version"], about["ApiVersion"]
+            self.version = info["Version"]
+            self.api_version = info["ApiVersion"]
         except (OSError, ValueError, LookupError, EOFError) as e:
             raise RuntimeServiceError(f"{self.endpoint} does not answer as a Docker engine: {e!r}") from e
-        self.kernel_version = about.get("KernelVersion", "")
-        self.is_podman = any(part.get("Name") == "Podman Engine" for part in about.get("Components") or ())
+        self.kernel_version = info.get("KernelVersion", "")
+        self.is_podman = any(part.get("Name") == "Podman Engine" for part in info.get("Components") or ())
         self._api = await self._in_thread(self._connect)
 
     def _connect(self) -> Any:
@@ -82,7 +85,7 @@ class Engine:
         """Whether the engine and kernel support recursive read-only bind mounts. If so, the engine makes every
         read-only bind mount recursive by default.
         """
-        recent = _release(self.api_version) >= (1, 44) and _release(self.kernel_version) >= (5, 12)
+        recent = _major_minor(self.api_version) >= (1, 44) and _major_minor(self.kernel_version) >= (5, 12)
         return recent and not self.is_podman
 
     async def _in_thread(self, function: Callable[..., Any], *arguments: Any) -> Any:
@@ -158,19 +161,20 @@ class Engine:
 
     @staticmethod
     async def _follow_pull(stream: EngineStream, deadline: asyncio.Timeout) -> None:
+        """Read a pull's progress stream to its end, and postpone ``deadline`` whenever a layer makes progress."""
         tracker = progress.current()
-        latest = dict[str, bytes]()
+        last_line_by_layer = dict[str, bytes]()
         async for line in stream.lines():
             if not line.strip():
                 continue
             message = orjson.loads(line)
             if text := _stream_error(message):
-                raise (ImageNotFound if "not found" in text or "manifest unknown" in text else RuntimeServiceError)(
-                    text
-                )
-            _track(message, tracker)
-            if latest.get(layer := message.get("id", "")) != line:  # the containerd image store repeats itself
-                latest[layer] = line
+                is_missing = "not found" in text or "manifest unknown" in text
+                raise ImageNotFound(text) if is_missing else RuntimeServiceError(text)
+            _track_progress(message, tracker)
+            layer = message.get("id", "")
+            if last_line_by_layer.get(layer) != line:  # the containerd image store repeats itself
+                last_line_by_layer[layer] = line
                 deadline.reschedule(asyncio.get_running_loop().time() + _STALLED_SECONDS)
 
     async def load(self, archive: IO[bytes]) -> list[str]:
@@ -182,11 +186,11 @@ class Engine:
         for line in self._call("load_image", (archive,), {}):
             if text := _stream_error(line):
                 raise RuntimeServiceError(text)
-            what, colon, name = str(line.get("stream", "")).partition(": ")
-            if colon and what.startswith("Loaded image"):
+            prefix, colon, name = str(line.get("stream", "")).partition(": ")
+            if colon and prefix.startswith("Loaded image"):
                 loaded += name.strip().split(",")  # Podman lists them in one line
-            elif what.startswith("Error unpacking image"):  # the containerd image store reports it as plain output
-                raise RuntimeServiceError(f"{what}: {name.strip()}")
+            elif prefix.startswith("Error unpacking image"):  # the containerd image store reports it as plain output
+                raise RuntimeServiceError(f"{prefix}: {name.strip()}")
         return loaded
 
     def close(self) -> None:

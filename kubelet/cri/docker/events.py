@@ -26,8 +26,8 @@ async def watch(
 
     ``since`` is the Unix time to begin at; by default, when the engine has subscribed us.
     """
-    wanted = {"type": ["container"], "label": [f"{k}={v}" for k, v in labels.items()], "event": list(actions)}
-    query = {"filters": orjson.dumps(wanted).decode()}
+    filters = {"type": ["container"], "label": [f"{k}={v}" for k, v in labels.items()], "event": list(actions)}
+    query = {"filters": orjson.dumps(filters).decode()}
     if since:
         query["since"] = str(since)
     while True:

@@ -89,9 +89,10 @@ class DockerImages:
         except InvalidReference as e:
             raise RuntimeServiceError(str(e)) from e
         if image.startswith(hostimage.PREFIX):
-            if (found := await self.image_status(image)) is None:
+            local = await self.image_status(image)
+            if local is None:
                 raise hostimage.not_in_a_registry(image)
-            return found.id
+            return local.id
         async with _replaced.replacing(self._engine) as names:
             await self._engine.pull(reference.name, reference.digest or reference.tag, auth)
             names.append(image)

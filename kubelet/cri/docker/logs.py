@@ -19,18 +19,18 @@ from minik8s.kubelet.logfiles import rotated
 
 logger = logging.getLogger(__name__)
 
-_TAIL = 1 << 17
+_TAIL_BYTES = 1 << 17
 _BACKOFF = Backoff(1.0, cap=30.0)
 _TIMESTAMP = re.compile(rb"\d{4}-\d\d-\d\dT\S+ ")
 _STREAMS = {1: b"stdout", 2: b"stderr"}
 
 
 def last_written(path: Path) -> tuple[str, int]:
-    """Return a CRI log's last timestamp and the number of entries that have it. Truncates a partly written last entry."""
+    """Return a CRI log's last timestamp and the number of entries that have it. Truncates a partial last entry."""
     try:
         with open(path, "r+b") as file:
             size = file.seek(0, os.SEEK_END)
-            file.seek(max(0, size - _TAIL))
+            file.seek(max(0, size - _TAIL_BYTES))
             tail = file.read()
             keep = tail.rfind(b"\n") + 1
             if keep < len(tail):
@@ -46,9 +46,9 @@ def last_written(path: Path) -> tuple[str, int]:
 
 def resume_point(path: Path) -> tuple[str, int]:
     """Return :func:`last_written` of the log, or of its rotated predecessor if the log is empty."""
-    found = last_written(path)
-    if found[0]:
-        return found
+    timestamp, count = last_written(path)
+    if timestamp:
+        return timestamp, count
     older = rotated(path)
     return last_written(older[-1]) if older else ("", 0)
 
@@ -58,9 +58,14 @@ def entry(stream: int, payload: bytes) -> tuple[str, bytes]:
     entry.
     """
     time, _, message = payload.partition(b" ")
-    whole = message.endswith(b"\n")
+    is_complete = message.endswith(b"\n")
     text = message.rstrip(b"\n").removesuffix(b"\r")
-    return time.decode(), b"%s %s %s %s\n" % (time, _STREAMS.get(stream, b"stdout"), b"F" if whole else b"P", text)
+    return time.decode(), b"%s %s %s %s\n" % (
+        time,
+        _STREAMS.get(stream, b"stdout"),
+        b"F" if is_complete else b"P",
+        text,
+    )
 
 
 async def _lines(chunks: AsyncIterator[bytes]) -> AsyncIterator[tuple[int, bytes]]:
@@ -136,7 +141,8 @@ class LogPump:
 
     async def _copy(self, *, follow: bool) -> None:
         written = resume_point(self._path)
-        last, count = self._position = self._position or written
+        self._position = self._position or written
+        last, count = self._position
         query = {"follow": str(int(follow)), "stdout": "1", "stderr": "1", "timestamps": "1"}
         if last:
             seconds, fraction = divmod(nanoseconds(last), 1_000_000_000)
@@ -149,14 +155,15 @@ class LogPump:
             file.close()
 
     async def _copy_to(self, file: RotatingFile, query: dict[str, str], last: str, skip: int) -> None:
+        """Append the engine's log entries to ``file``, except for the first ``skip`` with the timestamp ``last``."""
         stream = await request(self._endpoint, "GET", f"/containers/{self._container}/logs", query)
         try:
             pieces = _lines(stream.body()) if self._tty else frames(stream.body())
-            async for number, payload in pieces:
+            async for stream_number, payload in pieces:
                 # With a terminal there are no stream numbers, but only the container's lines have a timestamp.
-                if number == ENGINE_ERRORS or not _TIMESTAMP.match(payload):
+                if stream_number == ENGINE_ERRORS or not _TIMESTAMP.match(payload):
                     raise RuntimeServiceError(f"the Docker engine reports: {payload.decode(errors='replace').strip()}")
-                time, line = entry(number, payload)
+                time, line = entry(stream_number, payload)
                 if skip and time == last:
                     skip -= 1
                     continue

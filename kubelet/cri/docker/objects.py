@@ -29,30 +29,31 @@ _TIME = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d+))?(?:Z|([+-]\d\d)
 
 
 def nanoseconds(text: str) -> int:
-    """RFC 3339 with any fraction to nanoseconds since the epoch; the engine's year 1 ("never") is 0."""
+    """Convert an RFC 3339 time to nanoseconds since the epoch. The engine's year 1, which means "never", gives 0."""
     match = _TIME.fullmatch(text)
     if match is None or text.startswith("0001-"):
         return 0
     base, fraction, hours, minutes = match.groups()
     seconds = int(datetime.fromisoformat(base).replace(tzinfo=UTC).timestamp())
     if hours:
-        seconds -= int(hours) * 3600 + (-1 if hours.startswith("-") else 1) * int(minutes) * 60
+        sign = -1 if hours.startswith("-") else 1
+        seconds -= int(hours) * 3600 + sign * int(minutes) * 60
     return seconds * 1_000_000_000 + int((fraction or "").ljust(9, "0")[:9])
 
 
 def sandbox_name(config: api.PodSandboxConfig) -> str:
-    m = config.metadata
-    return f"k8s_POD_{m.name}_{m.namespace}_{m.uid}_{m.attempt}"
+    pod = config.metadata
+    return f"k8s_POD_{pod.name}_{pod.namespace}_{pod.uid}_{pod.attempt}"
 
 
 def container_name(config: api.ContainerConfig, sandbox: api.PodSandboxConfig) -> str:
-    m = sandbox.metadata
-    return f"k8s_{config.metadata.name}_{m.name}_{m.namespace}_{m.uid}_{config.metadata.attempt}"
+    pod = sandbox.metadata
+    return f"k8s_{config.metadata.name}_{pod.name}_{pod.namespace}_{pod.uid}_{config.metadata.attempt}"
 
 
 def _labels(kind: str, labels: dict[str, str], annotations: dict[str, str], metadata: Any) -> dict[str, str]:
-    found = dict(labels) | {_ANNOTATION + key: value for key, value in annotations.items()}
-    return found | {TYPE: kind, METADATA: orjson.dumps(metadata).decode()}
+    merged = dict(labels) | {_ANNOTATION + key: value for key, value in annotations.items()}
+    return merged | {TYPE: kind, METADATA: orjson.dumps(metadata).decode()}
 
 
 def sandbox_labels(config: api.PodSandboxConfig) -> dict[str, str]:
@@ -77,7 +78,7 @@ def sandbox_host_config(config: api.PodSandboxConfig, *, own_network: bool) -> d
     network in both cases.
     """
     network = "none" if own_network else "bridge"
-    wanted: dict[str, Any] = {
+    host_config: dict[str, Any] = {
         "NetworkMode": "host" if config.network is NamespaceMode.NODE else network,
         "IpcMode": "host" if config.ipc is NamespaceMode.NODE else "shareable",
         "RestartPolicy": {"Name": "no"},
@@ -89,16 +90,16 @@ def sandbox_host_config(config: api.PodSandboxConfig, *, own_network: bool) -> d
         "ReadonlyRootfs": True,
     }
     if config.pid is NamespaceMode.NODE:
-        wanted["PidMode"] = "host"
+        host_config["PidMode"] = "host"
     if config.sysctls:
-        wanted["Sysctls"] = _sysctls(config)
-    if wanted["NetworkMode"] == "bridge" and config.port_mappings:
-        wanted["PortBindings"] = {
+        host_config["Sysctls"] = _sysctls(config)
+    if host_config["NetworkMode"] == "bridge" and config.port_mappings:
+        host_config["PortBindings"] = {
             f"{p.container_port}/{p.protocol.lower()}": [{"HostIp": p.host_ip, "HostPort": str(p.host_port)}]
             for p in config.port_mappings
             if p.host_port
         }
-    return wanted
+    return host_config
 
 
 def _sysctls(config: api.PodSandboxConfig) -> dict[str, str]:
@@ -111,7 +112,8 @@ def _sysctls(config: api.PodSandboxConfig) -> dict[str, str]:
 
 
 def resources(limits: api.LinuxResources) -> dict[str, int | str]:
-    wanted: dict[str, int | str] = {
+    """Translate resource limits to ``HostConfig`` fields, omitting those that are unset."""
+    fields: dict[str, int | str] = {
         "Memory": limits.memory_limit_in_bytes,
         "MemorySwap": limits.memory_limit_in_bytes,
         "CpuShares": limits.cpu_shares,
@@ -120,7 +122,7 @@ def resources(limits: api.LinuxResources) -> dict[str, int | str]:
         "PidsLimit": limits.pids_limit,
         "CpusetCpus": limits.cpuset_cpus,
     }
-    return {name: value for name, value in wanted.items() if value}
+    return {name: value for name, value in fields.items() if value}
 
 
 def container_host_config(
@@ -136,41 +138,13 @@ def container_host_config(
     submounts by default.
     """
     security = config.security
-    mounted = {mount.container_path.rstrip("/") for mount in config.mounts}
-    mounts = [
-        {"Type": "bind", "Source": source, "Target": target, "ReadOnly": False}
-        for target, source in pod_files.items()
-        if target not in mounted
-    ]
-    mounts += [
-        {
-            "Type": "bind",
-            "Source": mount.host_path,
-            "Target": mount.container_path,
-            "ReadOnly": mount.readonly,
-            "BindOptions": _bind_options(mount, recursive_by_default),
-        }
-        for mount in config.mounts
-        if not mount.image
-    ]
-    mounts += [
-        {
-            "Type": "image",  # since Docker 28
-            "Source": mount.image,
-            "Target": mount.container_path,
-            "ReadOnly": True,
-            "ImageOptions": {"Subpath": mount.image_sub_path},
-        }
-        for mount in config.mounts
-        if mount.image
-    ]
-    wanted: dict[str, Any] = {
+    host_config: dict[str, Any] = {
         "NetworkMode": "host" if sandbox_config.network is NamespaceMode.NODE else f"container:{sandbox}",
         "IpcMode": "host" if sandbox_config.ipc is NamespaceMode.NODE else f"container:{sandbox}",
         "RestartPolicy": {"Name": "no"},
         # The engine keeps the output until we have read it, also while no kubelet runs.
         "LogConfig": {"Type": "json-file", "Config": {"max-size": "50m", "max-file": "2"}},
-        "Mounts": mounts,
+        "Mounts": _mounts(config, pod_files, recursive_by_default),
         "Devices": [
             {"PathOnHost": d.host_path, "PathInContainer": d.container_path, "CgroupPermissions": d.permissions}
             for d in config.devices
@@ -185,15 +159,48 @@ def container_host_config(
         **resources(config.resources),
     }
     if sandbox_config.pids_limit:  # the engine has no cgroup for the pod: each container has the limit
-        wanted.setdefault("PidsLimit", sandbox_config.pids_limit)
+        host_config.setdefault("PidsLimit", sandbox_config.pids_limit)
     if not security.privileged:
-        wanted["MaskedPaths"] = list(security.masked_paths)
-        wanted["ReadonlyPaths"] = list(security.readonly_paths)
+        host_config["MaskedPaths"] = list(security.masked_paths)
+        host_config["ReadonlyPaths"] = list(security.readonly_paths)
     if sandbox_config.pid is NamespaceMode.NODE:
-        wanted["PidMode"] = "host"
+        host_config["PidMode"] = "host"
     elif sandbox_config.pid is NamespaceMode.POD or config.target:
-        wanted["PidMode"] = f"container:{config.target or sandbox}"
-    return wanted
+        host_config["PidMode"] = f"container:{config.target or sandbox}"
+    return host_config
+
+
+def _mounts(config: api.ContainerConfig, pod_files: dict[str, str], recursive_by_default: bool) -> list[dict[str, Any]]:
+    """Return the mounts of the pod's files that no volume replaces, then of the volumes, then of the image volumes."""
+    mounted = {mount.container_path.rstrip("/") for mount in config.mounts}
+    files = [
+        {"Type": "bind", "Source": source, "Target": target, "ReadOnly": False}
+        for target, source in pod_files.items()
+        if target not in mounted
+    ]
+    volumes = [
+        {
+            "Type": "bind",
+            "Source": mount.host_path,
+            "Target": mount.container_path,
+            "ReadOnly": mount.readonly,
+            "BindOptions": _bind_options(mount, recursive_by_default),
+        }
+        for mount in config.mounts
+        if not mount.image
+    ]
+    images = [
+        {
+            "Type": "image",  # since Docker 28
+            "Source": mount.image,
+            "Target": mount.container_path,
+            "ReadOnly": True,
+            "ImageOptions": {"Subpath": mount.image_sub_path},
+        }
+        for mount in config.mounts
+        if mount.image
+    ]
+    return [*files, *volumes, *images]
 
 
 def _bind_options(mount: api.Mount, recursive_by_default: bool) -> dict[str, Any]:
@@ -206,7 +213,7 @@ def _bind_options(mount: api.Mount, recursive_by_default: bool) -> dict[str, Any
 
 
 def address(details: dict[str, Any]) -> str:
-    """An inspected container's IP on the engine's own network, or "". API 1.52 dropped ``NetworkSettings.IPAddress``."""
+    """Return an inspected container's IP on the engine's network, or "". API 1.52 dropped the top-level field."""
     networks = (details.get("NetworkSettings") or {}).get("Networks") or {}
     return next((network["IPAddress"] for network in networks.values() if network.get("IPAddress")), "")
 
@@ -298,7 +305,8 @@ def container_status(details: dict[str, Any]) -> api.ContainerStatus:
         # The engine failed to start it; report that as cri-dockerd does.
         status.state = ContainerState.EXITED
         status.reason = "ContainerCannotRun"
-        status.started_at = status.finished_at = status.created_at
+        status.started_at = status.created_at
+        status.finished_at = status.created_at
     elif status.state is ContainerState.EXITED:
         # The engine notes the start after the process may have ended already.
         status.finished_at = max(status.finished_at, status.started_at)

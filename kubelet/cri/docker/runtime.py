@@ -67,7 +67,7 @@ class DockerRuntime:
     ) -> None:
         self._engine = engine
         self._images = images
-        self._own = {objects.NODE: node_name, objects.ROOT_DIR: os.path.realpath(root_dir)}
+        self._node_labels = {objects.NODE: node_name, objects.ROOT_DIR: os.path.realpath(root_dir)}
         self._state_dir = Path(os.path.realpath(root_dir)) / "docker"
         self._pod_cidr = pod_cidr
         self._cni = cni
@@ -83,7 +83,7 @@ class DockerRuntime:
         self._pumps: dict[str, LogPump] = {}
         self._starting: dict[str, asyncio.Event] = {}
         self._watcher: asyncio.Task[None] | None = None
-        self._announcing: set[asyncio.Task[None]] = set()
+        self._delayed_exit_events: set[asyncio.Task[None]] = set()
         self._lowest_oom_score: int | None = None
         self._start_errors: dict[str, str] = {}  # by container; Podman does not record them
 
@@ -98,9 +98,9 @@ class DockerRuntime:
             logger.warning("not root: pods are on the engine's own bridge network")
         for entry in await self._list("container"):
             if entry["State"] != "created":
-                await self._pump(entry["Id"])
+                await self._start_log_pump(entry["Id"])
         since = int(time.time()) if self._engine.is_podman else 0  # Podman takes a moment to subscribe us
-        watching = events.watch(self._engine.endpoint, self._own, _EVENTS, self._on_event, since=since)
+        watching = events.watch(self._engine.endpoint, self._node_labels, _EVENTS, self._on_event, since=since)
         self._watcher = asyncio.create_task(watching, name="docker events")
         self._inherited = await self._running_sandboxes()
         # The previous podCIDR stands in until the Node is read, since the running sandboxes have addresses from it.
@@ -115,7 +115,7 @@ class DockerRuntime:
         if self._watcher is not None:
             self._watcher.cancel()
             await asyncio.wait({self._watcher})
-        for task in self._announcing:
+        for task in self._delayed_exit_events:
             task.cancel()
         for pump in self._pumps.values():
             await pump.close()
@@ -147,8 +147,8 @@ class DockerRuntime:
         await self._network.set_up(pod_cidr)
         running = await self._running_sandboxes()
         await self._network.reconcile(running)
-        for id in self._inherited & running:
-            await self._adopt_sandbox(id)
+        for sandbox_id in self._inherited & running:
+            await self._adopt_sandbox(sandbox_id)
         self._inherited.clear()
         statefile.save(self._state_dir / _POD_CIDR, orjson.dumps(pod_cidr), durable=False)
         self._applied_pod_cidr = pod_cidr
@@ -156,55 +156,60 @@ class DockerRuntime:
     async def _running_sandboxes(self) -> set[str]:
         return {entry["Id"] for entry in await self._list("podsandbox") if entry["State"] == "running"}
 
-    async def _adopt_sandbox(self, id: str) -> None:
-        """Restore the network of a sandbox that an earlier kubelet started, or kill it so that its pod gets a new one."""
+    async def _adopt_sandbox(self, sandbox_id: str) -> None:
+        """Restore the network of an earlier kubelet's sandbox, or kill the sandbox so that its pod gets a new one."""
         try:
-            details = await self._engine.call("inspect_container", id)
-            if not (self._sandbox_dir(id) / "resolv.conf").exists():
+            details = await self._engine.call("inspect_container", sandbox_id)
+            if not (self._sandbox_dir(sandbox_id) / "resolv.conf").exists():
                 raise RuntimeServiceError("it was never set up completely")
             if isinstance(self._network, PodNetwork) and details["HostConfig"]["NetworkMode"] != "host":
-                await reattach(self._network, id, f"/proc/{details['State']['Pid']}/ns/net")
+                await reattach(self._network, sandbox_id, f"/proc/{details['State']['Pid']}/ns/net")
         except RuntimeServiceError as e:
-            logger.warning("stopping sandbox %s: %s", id[:12], e)
-            await self._kill(id)
-        self._events.publish(id, id, _EVENTS["start"])  # its status has addresses now
+            logger.warning("stopping sandbox %s: %s", sandbox_id[:12], e)
+            await self._kill(sandbox_id)
+        self._events.publish(sandbox_id, sandbox_id, _EVENTS["start"])  # its status has addresses now
 
     def events(self) -> AsyncIterator[api.ContainerEvent]:
         return self._events.subscribe()
 
-    def _on_event(self, action: str, id: str, labels: dict[str, str]) -> None:
+    def _on_event(self, action: str, container_id: str, labels: dict[str, str]) -> None:
+        """Publish an engine event as a CRI event. An exit is held back until the container's log is complete."""
         if labels.get(objects.TYPE) == "trial":  # neither a sandbox nor a pod's container
             return
-        if any(labels.get(name, value) != value for name, value in self._own.items()):  # Podman needs only one to match
+        if any(
+            labels.get(name, value) != value for name, value in self._node_labels.items()
+        ):  # Podman needs only one to match
             return
-        sandbox = labels.get(objects.SANDBOX_ID, id)
+        sandbox = labels.get(objects.SANDBOX_ID, container_id)
         kind = _EVENTS[action]
-        if kind != _EVENTS["die"] or (id not in self._pumps and id not in self._starting):
-            self._events.publish(sandbox, id, kind)
+        has_log = container_id in self._pumps or container_id in self._starting
+        if kind != _EVENTS["die"] or not has_log:
+            self._events.publish(sandbox, container_id, kind)
             return
 
-        async def announce() -> None:
-            if id in self._starting:  # it exited before the start call returned
-                await self._starting[id].wait()
-            await self._await_log(id)
-            self._events.publish(sandbox, id, kind)
+        async def publish_after_log() -> None:
+            if container_id in self._starting:  # it exited before the start call returned
+                await self._starting[container_id].wait()
+            await self._await_log(container_id)
+            self._events.publish(sandbox, container_id, kind)
 
-        task = asyncio.create_task(announce())
-        self._announcing.add(task)
-        task.add_done_callback(self._announcing.discard)
+        task = asyncio.create_task(publish_after_log())
+        self._delayed_exit_events.add(task)
+        task.add_done_callback(self._delayed_exit_events.discard)
 
-    async def _await_log(self, id: str) -> None:
+    async def _await_log(self, container_id: str) -> None:
         """Wait a moment for the rest of an exited container's log."""
-        if pump := self._pumps.get(id):
+        if pump := self._pumps.get(container_id):
             if self._engine.is_podman:
                 pump.stop_following()
             await pump.finished(_LOG_SECONDS)
 
     async def _list(self, kind: str) -> list[dict[str, Any]]:
-        labels = [f"{objects.TYPE}={kind}", *(f"{name}={value}" for name, value in self._own.items())]
+        labels = [f"{objects.TYPE}={kind}", *(f"{name}={value}" for name, value in self._node_labels.items())]
         return await self._engine.call("containers", all=True, filters={"label": labels})
 
     async def _create(self, name: str, config: dict[str, Any], seccomp_path: str = "") -> str:
+        """Create a container and return its id. If the name is taken, retry once with a random suffix."""
         for candidate in (name, f"{name}_{secrets.token_hex(4)}"):
             try:
                 if self._engine.is_podman:
@@ -228,30 +233,30 @@ class DockerRuntime:
         if config.log_directory:
             os.makedirs(config.log_directory, mode=0o755, exist_ok=True)
         host_config = objects.sandbox_host_config(config, own_network=self._network is not None)
-        wanted: dict[str, Any] = {
+        body: dict[str, Any] = {
             "Image": image,
-            "Labels": objects.sandbox_labels(config) | self._own,
+            "Labels": objects.sandbox_labels(config) | self._node_labels,
             "HostConfig": host_config,
             "Hostname": config.hostname,
         }
         if command:
-            wanted["Entrypoint"] = command
+            body["Entrypoint"] = command
         if "PortBindings" in host_config:
-            wanted["ExposedPorts"] = {port: {} for port in host_config["PortBindings"]}
-        id = await self._create(objects.sandbox_name(config), wanted)
+            body["ExposedPorts"] = {port: {} for port in host_config["PortBindings"]}
+        sandbox_id = await self._create(objects.sandbox_name(config), body)
         try:
-            await self._engine.call("start", id)
+            await self._engine.call("start", sandbox_id)
             ip = ""
             if own_network and self._network is not None:
-                pid = (await self._engine.call("inspect_container", id))["State"]["Pid"]
-                ip = ",".join(await self._network.join(id, f"/proc/{pid}/ns/net", config))
+                pid = (await self._engine.call("inspect_container", sandbox_id))["State"]["Pid"]
+                ip = ",".join(await self._network.join(sandbox_id, f"/proc/{pid}/ns/net", config))
             elif config.network is not NamespaceMode.NODE:
-                ip = objects.address(await self._engine.call("inspect_container", id))
-            self._write_pod_files(id, config, ip)
+                ip = objects.address(await self._engine.call("inspect_container", sandbox_id))
+            self._write_pod_files(sandbox_id, config, ip)
         except BaseException:
-            await self.remove_pod_sandbox(id)
+            await self.remove_pod_sandbox(sandbox_id)
             raise
-        return id
+        return sandbox_id
 
     async def _ensure_pause_image(self) -> tuple[str, list[str]]:
         """Return the pause image and the entrypoint to set, pulling or building the image if it is missing."""
@@ -266,17 +271,17 @@ class DockerRuntime:
                 await self._engine.call("import_image_from_data", data, repository=pause.DEFAULT_IMAGE)
         return pause.DEFAULT_IMAGE, ["/pause"]
 
-    def _sandbox_dir(self, id: str) -> Path:
-        return self._state_dir / "sandboxes" / id
+    def _sandbox_dir(self, sandbox_id: str) -> Path:
+        return self._state_dir / "sandboxes" / sandbox_id
 
-    def _write_pod_files(self, id: str, config: api.PodSandboxConfig, ip: str) -> None:
-        directory = self._sandbox_dir(id)
+    def _write_pod_files(self, sandbox_id: str, config: api.PodSandboxConfig, ip: str) -> None:
+        directory = self._sandbox_dir(sandbox_id)
         directory.mkdir(parents=True, exist_ok=True)
         directory.joinpath("hosts").write_text(hosts(config.hostname, ip))
         directory.joinpath("resolv.conf").write_text(resolv_conf(config.dns_config))
 
-    def _pod_files(self, id: str, config: api.PodSandboxConfig) -> dict[str, str]:
-        directory = self._sandbox_dir(id)
+    def _pod_files(self, sandbox_id: str, config: api.PodSandboxConfig) -> dict[str, str]:
+        directory = self._sandbox_dir(sandbox_id)
         files = {"/etc/resolv.conf": str(directory / "resolv.conf")}
         if config.network is not NamespaceMode.NODE:
             files["/etc/hosts"] = str(directory / "hosts")
@@ -302,9 +307,9 @@ class DockerRuntime:
         if directory.exists():
             directory.rmdir()
 
-    async def _remove(self, id: str) -> None:
+    async def _remove(self, container_id: str) -> None:
         try:
-            await self._engine.call("remove_container", id, v=True, force=True)
+            await self._engine.call("remove_container", container_id, v=True, force=True)
         except NotFound:
             pass
         except RuntimeServiceError as e:
@@ -362,9 +367,9 @@ class DockerRuntime:
         log = os.path.join(sandbox_config.log_directory, config.log_path) if config.log_path else ""
         files = self._pod_files(pod_sandbox_id, sandbox_config)
         oom_score_adj = await self._allowed_oom_score(config.resources.oom_score_adj)
-        wanted: dict[str, Any] = {
+        body: dict[str, Any] = {
             "Image": self._images.engine_name(config.image),
-            "Labels": objects.container_labels(config, pod_sandbox_id, log) | self._own,
+            "Labels": objects.container_labels(config, pod_sandbox_id, log) | self._node_labels,
             "Env": [f"{name}={value}" for name, value in config.envs],
             "WorkingDir": config.working_dir,
             "User": objects.user(config.security),
@@ -381,16 +386,16 @@ class DockerRuntime:
             ),
         }
         if sandbox_config.network is NamespaceMode.NODE:
-            wanted["Hostname"] = sandbox_config.hostname  # else it has the sandbox's
+            body["Hostname"] = sandbox_config.hostname  # else it has the sandbox's
         if config.command:
-            wanted["Entrypoint"] = config.command
+            body["Entrypoint"] = config.command
         if config.args:
-            wanted["Cmd"] = config.args
+            body["Cmd"] = config.args
         if config.stop_signal:
-            wanted["StopSignal"] = config.stop_signal
+            body["StopSignal"] = config.stop_signal
         kind, _, path = config.security.seccomp_profile.partition("/")
         name = objects.container_name(config, sandbox_config)
-        return await self._create(name, wanted, path if kind == "localhost" else "")
+        return await self._create(name, body, path if kind == "localhost" else "")
 
     async def _allowed_oom_score(self, wanted: int) -> int:
         """Return ``wanted``, or 0 if the engine cannot set a negative oom_score_adj.
@@ -404,7 +409,7 @@ class DockerRuntime:
                 await self._try_oom_score(wanted)
                 self._lowest_oom_score = -1000
             except RuntimeServiceError:
-                # What runc says of it depends on its version; that 0 works shows that the score was the reason.
+                # runc's message varies by version. If 0 works, the score was the cause.
                 await self._try_oom_score(0)
                 self._lowest_oom_score = 0
                 logger.warning(
@@ -412,20 +417,21 @@ class DockerRuntime:
                 )
         return max(wanted, self._lowest_oom_score)
 
-    async def _try_oom_score(self, wanted: int) -> None:
+    async def _try_oom_score(self, score: int) -> None:
+        """Start and remove a trial container with this oom_score_adj. Raises RuntimeServiceError if it cannot start."""
         image, command = await self._ensure_pause_image()
         config: dict[str, Any] = {
             "Image": image,
-            "Labels": {objects.TYPE: "trial", **self._own},
-            "HostConfig": {"NetworkMode": "none", "OomScoreAdj": wanted},
+            "Labels": {objects.TYPE: "trial", **self._node_labels},
+            "HostConfig": {"NetworkMode": "none", "OomScoreAdj": score},
         }
         if command:
             config["Entrypoint"] = command
-        id = await self._create(f"k8s_trial_{secrets.token_hex(8)}", config)
+        container_id = await self._create(f"k8s_trial_{secrets.token_hex(8)}", config)
         try:
-            await self._engine.call("start", id)
+            await self._engine.call("start", container_id)
         finally:
-            await self._remove(id)
+            await self._remove(container_id)
 
     async def start_container(self, container_id: str) -> None:
         details = await self._engine.call("inspect_container", container_id)
@@ -435,26 +441,28 @@ class DockerRuntime:
         self._starting[container_id] = asyncio.Event()
         try:
             await self._start(container_id)
-            await self._pump(container_id, details)
+            await self._start_log_pump(container_id, details)
         finally:
             self._starting.pop(container_id).set()
             await self._pins.release(container_id)
 
-    async def _start(self, id: str) -> None:
+    async def _start(self, container_id: str) -> None:
         try:
-            await self._engine.call("start", id)
+            await self._engine.call("start", container_id)
         except RuntimeServiceError as e:
             if self._engine.is_podman:
-                self._start_errors[id] = str(e)
+                self._start_errors[container_id] = str(e)
             raise
 
-    async def _pump(self, id: str, details: dict[str, Any] | None = None) -> None:
-        if id in self._pumps:
+    async def _start_log_pump(self, container_id: str, details: dict[str, Any] | None = None) -> None:
+        if container_id in self._pumps:
             return
-        config = (details or await self._engine.call("inspect_container", id))["Config"]
+        config = (details or await self._engine.call("inspect_container", container_id))["Config"]
         log = config["Labels"].get(objects.LOG_PATH, "")
         if log:
-            self._pumps[id] = LogPump(self._engine.endpoint, id, log, self._log_limits, tty=config["Tty"])
+            self._pumps[container_id] = LogPump(
+                self._engine.endpoint, container_id, log, self._log_limits, tty=config["Tty"]
+            )
 
     async def stop_container(self, container_id: str, timeout: float) -> None:
         if timeout > 0:
@@ -463,14 +471,14 @@ class DockerRuntime:
             except NotFound:
                 return
             name = details["Config"].get("StopSignal") or "SIGTERM"
-            if await self._signal(container_id, name) and await self._ended(container_id, timeout):
+            if await self._signal(container_id, name) and await self._wait_for_exit(container_id, timeout):
                 return
         await self._kill(container_id)
 
-    async def _signal(self, id: str, name: str | int) -> bool:
+    async def _signal(self, container_id: str, name: str | int) -> bool:
         """Send a signal to a container; return whether it was running."""
         try:
-            await self._engine.call("kill", id, name)
+            await self._engine.call("kill", container_id, name)
         except NotFound:
             return False
         except RuntimeServiceError as e:
@@ -479,14 +487,15 @@ class DockerRuntime:
             return False
         return True
 
-    async def _kill(self, id: str) -> None:
-        if await self._signal(id, "SIGKILL") and not await self._ended(id, _KILL_SECONDS):
-            raise RuntimeServiceError(f"container {id[:12]} is still running after SIGKILL")
+    async def _kill(self, container_id: str) -> None:
+        if await self._signal(container_id, "SIGKILL") and not await self._wait_for_exit(container_id, _KILL_SECONDS):
+            raise RuntimeServiceError(f"container {container_id[:12]} is still running after SIGKILL")
 
-    async def _ended(self, id: str, seconds: float) -> bool:
+    async def _wait_for_exit(self, container_id: str, seconds: float) -> bool:
+        """Return whether a container exits, or is gone, within ``seconds``."""
         try:
             async with asyncio.timeout(seconds):
-                stream = await request(self._engine.endpoint, "POST", f"/containers/{id}/wait")
+                stream = await request(self._engine.endpoint, "POST", f"/containers/{container_id}/wait")
                 try:
                     async for _data in stream.body():
                         pass
@@ -546,7 +555,7 @@ class DockerRuntime:
 
     async def attach(self, container_id: str, *, stdin: bool, tty: bool) -> DockerSession:
         async def wait() -> int:
-            await self._ended(container_id, 1e9)
+            await self._wait_for_exit(container_id, 1e9)
             return (await self.container_status(container_id)).exit_code
 
         return await sessions.attach(self._engine, container_id, wait, stdin=stdin)
@@ -569,8 +578,8 @@ class DockerRuntime:
 
     async def list_container_stats(self) -> list[api.ContainerStats]:
         running = [c for c in await self.list_containers() if c.state is ContainerState.RUNNING]
-        found = await asyncio.gather(*(self._stats(c) for c in running))
-        return [stats for stats in found if stats is not None]
+        samples = await asyncio.gather(*(self._stats(c) for c in running))
+        return [stats for stats in samples if stats is not None]
 
     async def _stats(self, container: api.Container) -> api.ContainerStats | None:
         try:

@@ -16,6 +16,8 @@ logger = logging.getLogger(__name__)
 
 
 class DockerSession:
+    """An exec or attach session. ``resize``, ``wait`` and ``kill`` are the engine calls that differ between the two."""
+
     def __init__(
         self,
         stream: EngineStream,
@@ -46,9 +48,12 @@ class DockerSession:
                 async for data in chunks:
                     yield 1, data
             else:
-                async for number, data in frames(chunks):
-                    yield 2 if number == ENGINE_ERRORS else number, data  # as the docker command shows them
-        except ConnectionResetError:  # the engine ended it: so did the process
+                async for stream_number, data in frames(chunks):
+                    yield (
+                        2 if stream_number == ENGINE_ERRORS else stream_number,
+                        data,
+                    )  # as the docker command shows them
+        except ConnectionResetError:  # the engine closes the connection when the process ends
             return
 
     async def resize(self, width: int, height: int) -> None:
@@ -66,38 +71,38 @@ class DockerSession:
         self._stream.close()
 
 
-async def _started_exec(engine: Engine, id: str) -> dict[str, Any]:
+async def _started_exec(engine: Engine, exec_id: str) -> dict[str, Any]:
     """Inspect an exec, waiting up to ten seconds for its process: the engine answers ``start`` before it has one."""
     state: dict[str, Any] = {}
     for _ in range(200):
-        state = await engine.call("exec_inspect", id)
+        state = await engine.call("exec_inspect", exec_id)
         if state["Pid"] or state["ExitCode"] is not None:
             break
         await asyncio.sleep(0.05)
     else:
-        logger.warning("exec %s has no process after ten seconds; if it starts later, it is not killed", id[:12])
+        logger.warning("exec %s has no process after ten seconds; if it starts later, it is not killed", exec_id[:12])
     return state
 
 
 async def execute(engine: Engine, container_id: str, command: list[str], *, stdin: bool, tty: bool) -> DockerSession:
     """Start a command in a running container and return its session."""
     options = {"stdin": stdin, "tty": tty, "stdout": True, "stderr": not tty}
-    id = (await engine.call("exec_create", container_id, command, **options))["Id"]
+    exec_id = (await engine.call("exec_create", container_id, command, **options))["Id"]
     body = {"Detach": False, "Tty": tty}
-    stream = await request(engine.endpoint, "POST", f"/exec/{id}/start", body=body, upgrade=True)
+    stream = await request(engine.endpoint, "POST", f"/exec/{exec_id}/start", body=body, upgrade=True)
 
     async def resize(width: int, height: int) -> None:
-        await engine.call("exec_resize", id, height=height, width=width)
+        await engine.call("exec_resize", exec_id, height=height, width=width)
 
     async def wait() -> int:
         while True:
-            state = await engine.call("exec_inspect", id)
+            state = await engine.call("exec_inspect", exec_id)
             if not state["Running"]:
                 return state["ExitCode"]
             await asyncio.sleep(0.05)  # its output has ended already, so this is rare and short
 
     async def kill() -> None:
-        state = await _started_exec(engine, id)
+        state = await _started_exec(engine, exec_id)
         if not state["Running"] or not state["Pid"]:
             return
         # The engine has no API to kill an exec, so signal it directly; that works if we share its PID namespace.
@@ -107,7 +112,7 @@ async def execute(engine: Engine, container_id: str, command: list[str], *, stdi
             logger.warning("cannot kill exec in %s: %s", container_id[:12], e.strerror)
             return
         try:
-            if (await engine.call("exec_inspect", id))["Running"]:  # otherwise the pid may have been reused
+            if (await engine.call("exec_inspect", exec_id))["Running"]:  # otherwise the pid may have been reused
                 syscalls.pidfd_send_signal(process, signal.SIGKILL)
         except (ProcessLookupError, PermissionError) as e:
             logger.warning("cannot kill exec in %s: %s", container_id[:12], e.strerror)
@@ -131,7 +136,7 @@ async def attach(
     async def resize(width: int, height: int) -> None:
         await engine.call("resize", container_id, height, width)
 
-    async def leave() -> None:
+    async def keep_running() -> None:
         return
 
-    return DockerSession(stream, tty=details["Config"]["Tty"], resize=resize, wait=wait, kill=leave)
+    return DockerSession(stream, tty=details["Config"]["Tty"], resize=resize, wait=wait, kill=keep_running)

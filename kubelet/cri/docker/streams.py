@@ -12,6 +12,7 @@ from minik8s.componentbase.net import httpstream
 from minik8s.kubelet.cri.api import NotFound, RuntimeServiceError
 
 _MAX_HEAD = 65536
+_FRAME_HEADER = 8  # the stream number, three bytes of padding, and the payload's size
 #: The stream number of frames that carry the engine's own errors, not a container's output.
 ENGINE_ERRORS = 3
 
@@ -47,16 +48,16 @@ class EngineStream:
 
 
 async def frames(chunks: AsyncIterator[bytes]) -> AsyncIterator[tuple[int, bytes]]:
-    """Split the engine's multiplexed format into ``(stream, bytes)``: 1 is stdout, 2 stderr, 3 :data:`ENGINE_ERRORS`."""
+    """Split the engine's multiplexed format into ``(stream, bytes)``: 1 is stdout, 2 stderr, 3 ``ENGINE_ERRORS``."""
     buffer = bytearray()
     async for data in chunks:
         buffer += data
-        while len(buffer) >= 8:
-            size = int.from_bytes(buffer[4:8], "big")
-            if len(buffer) < 8 + size:
+        while len(buffer) >= _FRAME_HEADER:
+            end = _FRAME_HEADER + int.from_bytes(buffer[4:_FRAME_HEADER], "big")
+            if len(buffer) < end:
                 break
-            yield buffer[0], bytes(buffer[8 : 8 + size])
-            del buffer[: 8 + size]
+            yield buffer[0], bytes(buffer[_FRAME_HEADER:end])
+            del buffer[:end]
 
 
 def raw(reader: asyncio.StreamReader) -> AsyncIterator[bytes]:

@@ -1,4 +1,7 @@
-"""The CRI services of one hollow node. They use no files, threads or sockets, and a timer only for a container that will exit."""
+"""The CRI services of one hollow node.
+
+They use no files, threads or sockets, and a timer only for a container that will exit.
+"""
 
 import asyncio
 import hashlib
@@ -133,11 +136,11 @@ class HollowRuntime:
         except ValueError as error:
             raise RuntimeServiceError(str(error)) from None
         ips = [] if config.network is NamespaceMode.NODE else self._free_addresses()
-        id = new_id()
-        self._sandboxes[id] = PodSandboxStatus(
-            id, config.metadata, SandboxState.READY, _now(), config.labels, config.annotations, ips
+        sandbox_id = new_id()
+        self._sandboxes[sandbox_id] = PodSandboxStatus(
+            sandbox_id, config.metadata, SandboxState.READY, _now(), config.labels, config.annotations, ips
         )
-        return id
+        return sandbox_id
 
     def _free_addresses(self) -> list[str]:
         """Return one address of each network. They are used in rotation, as host-local IPAM does."""
@@ -153,14 +156,14 @@ class HollowRuntime:
     async def stop_pod_sandbox(self, pod_sandbox_id: str) -> None:
         """Kill the sandbox's containers and free its addresses."""
         if sandbox := self._sandboxes.get(pod_sandbox_id):
-            for id in self._containers_of(pod_sandbox_id):
-                self._exit(id, _KILLED)
+            for container_id in self._containers_of(pod_sandbox_id):
+                self._exit(container_id, _KILLED)
             self._sandboxes[sandbox.id] = replace(sandbox, state=SandboxState.NOTREADY, ips=[])
 
     async def remove_pod_sandbox(self, pod_sandbox_id: str) -> None:
         """Forget a sandbox and its containers."""
-        for id in self._containers_of(pod_sandbox_id):
-            await self.remove_container(id)
+        for container_id in self._containers_of(pod_sandbox_id):
+            await self.remove_container(container_id)
         self._sandboxes.pop(pod_sandbox_id, None)
 
     async def pod_sandbox_status(self, pod_sandbox_id: str) -> PodSandboxStatus:
@@ -183,13 +186,13 @@ class HollowRuntime:
     ) -> str:
         """Record a container in a sandbox."""
         await self.pod_sandbox_status(pod_sandbox_id)
-        id = new_id()
+        container_id = new_id()
         image = config.image
-        self._containers[id] = ContainerStatus(
-            id, pod_sandbox_id, config.metadata, image, _image(image).id, ContainerState.CREATED, _now(),
+        self._containers[container_id] = ContainerStatus(
+            container_id, pod_sandbox_id, config.metadata, image, _image(image).id, ContainerState.CREATED, _now(),
             config.labels, config.annotations,
         )  # fmt: skip
-        return id
+        return container_id
 
     async def start_container(self, container_id: str) -> None:
         """Mark a container as running, after its start time."""
@@ -262,10 +265,14 @@ class HollowRuntime:
             return self._defaults
 
     def _schedule_exit(self, container: ContainerStatus) -> None:
+        """Set a timer for the container's planned exit or its next random crash, whichever comes first."""
         behavior = self._behavior(container)
         exits = []
-        if (planned := _planned_exit(self._pod_of(container), container.metadata.name, behavior)) is not None:
-            exits.append((planned[0] - (_now() - container.started_at) / 1e9, planned[1]))
+        planned = _planned_exit(self._pod_of(container), container.metadata.name, behavior)
+        if planned is not None:
+            run_time, exit_code = planned
+            elapsed = (_now() - container.started_at) / 1e9
+            exits.append((run_time - elapsed, exit_code))
         if behavior.crash_rate:
             exits.append((current_world().random.expovariate(behavior.crash_rate) * 3600, _CRASHED))
         if exits:
@@ -273,14 +280,16 @@ class HollowRuntime:
             loop = asyncio.get_running_loop()
             self._exits[container.id] = loop.call_later(max(delay, 0.0), self._exit, container.id, code)
 
-    def _exit(self, id: str, code: int) -> None:
-        if timer := self._exits.pop(id, None):
+    def _exit(self, container_id: str, code: int) -> None:
+        if timer := self._exits.pop(container_id, None):
             timer.cancel()
-        self._cpu.pop(id, None)
-        container = self._containers.get(id)
+        self._cpu.pop(container_id, None)
+        container = self._containers.get(container_id)
         if container is not None and container.state is ContainerState.RUNNING:
-            self._containers[id] = replace(container, state=ContainerState.EXITED, finished_at=_now(), exit_code=code)
-            self._events.publish(container.pod_sandbox_id, id, "CONTAINER_STOPPED_EVENT")
+            self._containers[container_id] = replace(
+                container, state=ContainerState.EXITED, finished_at=_now(), exit_code=code
+            )
+            self._events.publish(container.pod_sandbox_id, container_id, "CONTAINER_STOPPED_EVENT")
 
     def _stats(self, container: ContainerStatus) -> ContainerStats:
         behavior = self._behavior(container)
@@ -290,11 +299,11 @@ class HollowRuntime:
         named = (c for c in (*spec.get("containers", ()), *spec.get("initContainers", ())) if c["name"] == name)
         requests = next((c.get("resources", {}).get("requests") or {} for c in named), {})
         since, spent = self._cpu.get(container.id, (container.started_at, 0))
-        more = int(max(0, now - since) * behavior.cpu_usage.of(requests.get("cpu", "0")))
-        self._cpu[container.id] = now, spent + more
-        self.cpu_time += more
+        increment = int(max(0, now - since) * behavior.cpu_usage.of(requests.get("cpu", "0")))
+        self._cpu[container.id] = now, spent + increment
+        self.cpu_time += increment
         memory = int(behavior.memory_usage.of(requests.get("memory", "0")))
-        return ContainerStats(container.id, name, now, spent + more, memory, memory, memory)
+        return ContainerStats(container.id, name, now, spent + increment, memory, memory, memory)
 
 
 def _planned_exit(pod: Object, name: str, behavior: Behavior) -> tuple[float, int] | None:
@@ -304,8 +313,8 @@ def _planned_exit(pod: Object, name: str, behavior: Behavior) -> tuple[float, in
             return None if is_sidecar(container) else (0.0, 0)
     if behavior.run_time is not None:
         return behavior.run_time, behavior.exit_code
-    of_job = any(owner["kind"] == "Job" for owner in pod["metadata"].get("ownerReferences") or ())
-    return (_JOB_SECONDS, behavior.exit_code) if of_job or behavior.exit_code else None
+    belongs_to_job = any(owner["kind"] == "Job" for owner in pod["metadata"].get("ownerReferences") or ())
+    return (_JOB_SECONDS, behavior.exit_code) if belongs_to_job or behavior.exit_code else None
 
 
 @lru_cache(maxsize=1 << 14)

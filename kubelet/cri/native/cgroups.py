@@ -23,6 +23,7 @@ logger = logging.getLogger(__name__)
 
 _LEAF = "daemons"  # for the cluster's own processes, beside mk8s/
 _MOVE_ATTEMPTS = 20
+_DEFAULT_CPU_PERIOD = 100_000  # microseconds
 _LOSSES = {"cpu": "CPU requests and limits", "memory": "memory limits", "pids": "process limits"}
 
 
@@ -48,41 +49,48 @@ def describe_missing(controllers: Sequence[str]) -> str:
 
 
 def cpu_weight(shares: int) -> int:
-    """v1 ``cpu.shares`` (2 to 262144) as v2 ``cpu.weight`` (1 to 10000), as runc converts it."""
+    """Convert v1's ``cpu.shares`` (2 to 262144) to v2's ``cpu.weight`` (1 to 10000), as runc does."""
     return 1 + (max(2, min(shares, 262144)) - 2) * 9999 // 262142
 
 
 def settings(resources: LinuxResources, version: int) -> list[tuple[str, str, str]]:
     """Return the ``(controller, file, value)`` writes that apply ``resources``. As in CRI, 0 means unset."""
-    r = resources
-    wanted: list[tuple[str, str, str]] = []
-    if version == 1:
-        if r.memory_limit_in_bytes > 0:
-            wanted.append(("memory", "memory.limit_in_bytes", str(r.memory_limit_in_bytes)))
-            wanted.append(("memory", "memory.memsw.limit_in_bytes", str(r.memory_limit_in_bytes)))
-        if r.cpu_shares > 0:
-            wanted.append(("cpu", "cpu.shares", str(r.cpu_shares)))
-        if r.cpu_period > 0:
-            wanted.append(("cpu", "cpu.cfs_period_us", str(r.cpu_period)))
-        if r.cpu_quota != 0:
-            wanted.append(("cpu", "cpu.cfs_quota_us", str(r.cpu_quota)))
-        if r.pids_limit > 0:
-            wanted.append(("pids", "pids.max", str(r.pids_limit)))
-        return wanted
-    if r.memory_limit_in_bytes > 0:
-        wanted.append(("", "memory.max", str(r.memory_limit_in_bytes)))
-        wanted.append(("", "memory.swap.max", "0"))
-        wanted.append(("", "memory.oom.group", "1"))
-    if r.cpu_shares > 0:
-        wanted.append(("", "cpu.weight", str(cpu_weight(r.cpu_shares))))
-    if r.cpu_quota != 0:
-        quota = "max" if r.cpu_quota < 0 else str(r.cpu_quota)
-        wanted.append(("", "cpu.max", f"{quota} {r.cpu_period or 100000}"))
-    if r.pids_limit > 0:
-        wanted.append(("", "pids.max", str(r.pids_limit)))
-    if r.cpuset_cpus:
-        wanted.append(("", "cpuset.cpus", r.cpuset_cpus))
-    return wanted
+    return _v1_settings(resources) if version == 1 else _v2_settings(resources)
+
+
+def _v1_settings(resources: LinuxResources) -> list[tuple[str, str, str]]:
+    writes = []
+    if resources.memory_limit_in_bytes > 0:
+        writes.append(("memory", "memory.limit_in_bytes", str(resources.memory_limit_in_bytes)))
+        writes.append(("memory", "memory.memsw.limit_in_bytes", str(resources.memory_limit_in_bytes)))
+    if resources.cpu_shares > 0:
+        writes.append(("cpu", "cpu.shares", str(resources.cpu_shares)))
+    if resources.cpu_period > 0:
+        writes.append(("cpu", "cpu.cfs_period_us", str(resources.cpu_period)))
+    if resources.cpu_quota != 0:
+        writes.append(("cpu", "cpu.cfs_quota_us", str(resources.cpu_quota)))
+    if resources.pids_limit > 0:
+        writes.append(("pids", "pids.max", str(resources.pids_limit)))
+    return writes
+
+
+def _v2_settings(resources: LinuxResources) -> list[tuple[str, str, str]]:
+    """The controller of each write is "", since v2 has a single hierarchy."""
+    files = {}
+    if resources.memory_limit_in_bytes > 0:
+        files["memory.max"] = str(resources.memory_limit_in_bytes)
+        files["memory.swap.max"] = "0"
+        files["memory.oom.group"] = "1"
+    if resources.cpu_shares > 0:
+        files["cpu.weight"] = str(cpu_weight(resources.cpu_shares))
+    if resources.cpu_quota != 0:
+        quota = "max" if resources.cpu_quota < 0 else str(resources.cpu_quota)
+        files["cpu.max"] = f"{quota} {resources.cpu_period or _DEFAULT_CPU_PERIOD}"
+    if resources.pids_limit > 0:
+        files["pids.max"] = str(resources.pids_limit)
+    if resources.cpuset_cpus:
+        files["cpuset.cpus"] = resources.cpuset_cpus
+    return [("", name, value) for name, value in files.items()]
 
 
 class Cgroups:
@@ -102,19 +110,19 @@ class Cgroups:
         """Return the directory of the cgroup ``path`` (relative to the node's root cgroup) in each hierarchy. The
         memory controller's comes first.
         """
-        places = list(dict.fromkeys(self.hierarchies.mounts.values()))
+        mounts = list(dict.fromkeys(self.hierarchies.mounts.values()))
         memory = self.hierarchies.mounts.get("memory")
-        places.sort(key=lambda place: place != memory)
-        return [f"{place}/{self.root}/{path}".rstrip("/") for place in places]
+        mounts.sort(key=lambda mount: mount != memory)
+        return [f"{mount}/{self.root}/{path}".rstrip("/") for mount in mounts]
 
     def view(self) -> list[tuple[str, str, str]]:
         """Return the ``(name, filesystem, options)`` mounts that a container gets below ``/sys/fs/cgroup``."""
         if self.hierarchies.version == 2:
             return [("", "cgroup2", "")]
-        together: dict[str, list[str]] = {}
-        for controller, place in self.hierarchies.mounts.items():
-            together.setdefault(place, []).append(controller)
-        return [(",".join(names), "cgroup", ",".join(names)) for names in together.values()]
+        controllers_by_mount: dict[str, list[str]] = {}
+        for controller, mount in self.hierarchies.mounts.items():
+            controllers_by_mount.setdefault(mount, []).append(controller)
+        return [(",".join(names), "cgroup", ",".join(names)) for names in controllers_by_mount.values()]
 
     def limit_devices(self, path: str, more: Sequence[devices.Rule] = ()) -> bool:
         """Restrict an empty cgroup to the default devices plus ``more``. Return False if the kernel offers no device
@@ -122,15 +130,15 @@ class Cgroups:
         """
         if self.hierarchies.version == 2:
             try:
-                place = f"{self.hierarchies.mounts['']}/{self.root}/{path}"
+                cgroup = f"{self.hierarchies.mounts['']}/{self.root}/{path}"
                 if more:
-                    own = devices.load(more)
-                    devices.attach(own, place)
-                    os.close(own)
+                    program = devices.load(more)
+                    devices.attach(program, cgroup)
+                    os.close(program)
                     return True
                 if self._device_program < 0:
                     self._device_program = devices.load()
-                devices.attach(self._device_program, place)
+                devices.attach(self._device_program, cgroup)
             except OSError as e:
                 logger.warning("containers have no CAP_MKNOD, because their devices cannot be limited: %s", e.strerror)
                 return False
@@ -146,8 +154,8 @@ class Cgroups:
     def create(self, path: str, resources: LinuxResources) -> list[str]:
         """Create a cgroup with its limits, and return the directories that the container's first process must join."""
         directories = self.directories(path)
-        counting_io = [place for place in self.hierarchies.others if place.endswith("/blkio")]  # v1, for the metrics
-        directories += [f"{place}/{self.root}/{path}" for place in counting_io if os.access(place, os.W_OK)]
+        blkio_mounts = [mount for mount in self.hierarchies.others if mount.endswith("/blkio")]  # v1, for the metrics
+        directories += [f"{mount}/{self.root}/{path}" for mount in blkio_mounts if os.access(mount, os.W_OK)]
         try:
             for directory in directories:
                 try:
@@ -190,67 +198,60 @@ class Cgroups:
         if self.hierarchies.version == 2 and resources.cpuset_cpus:
             self._delegate(path, ("cpuset",))
         for controller, name, value in settings(resources, self.hierarchies.version):
-            if (needed := name.partition(".")[0]) in missing:
-                if needed not in self._warned:
-                    self._warned.add(needed)
-                    logger.warning("%s", describe_missing([needed]))
+            required = name.partition(".")[0]
+            if required in missing:
+                if required not in self._warned:
+                    self._warned.add(required)
+                    logger.warning("%s", describe_missing([required]))
                 continue
-            file = f"{self.hierarchies.mounts[controller]}/{self.root}/{path}/{name}"
-            try:
-                _write(file, value)
-            except FileNotFoundError:
-                if "swap" not in name and "memsw" not in name:  # absent when the kernel does not account swap
-                    raise
-            except OSError:
-                # v1 wants memsw >= memory at every moment: raising the limit has to start from the other end.
-                if name != "memory.limit_in_bytes":
-                    raise
-                _write(file.replace("memory.limit", "memory.memsw.limit"), value)
-                _write(file, value)
-        more: list[str] = []
+            _write_limit(f"{self.hierarchies.mounts[controller]}/{self.root}/{path}", name, value)
+
+        extra_directories: list[str] = []
         if resources.hugepage_limits:
-            places = [*self.hierarchies.mounts.values(), *self.hierarchies.others]
-            more += hugetlb.limit(places, f"{self.root}/{path}", resources.hugepage_limits)
+            mounts = [*self.hierarchies.mounts.values(), *self.hierarchies.others]
+            extra_directories += hugetlb.limit(mounts, f"{self.root}/{path}", resources.hugepage_limits)
         if self.hierarchies.version == 1 and resources.cpuset_cpus:
-            place = cpusets.mounted(self.hierarchies.others)
-            if not place:
+            cpuset_mount = cpusets.mounted(self.hierarchies.others)
+            if not cpuset_mount:
                 raise RuntimeServiceError("this machine has no cgroup controller 'cpuset'")
-            more.append(cpusets.limit(place, f"{self.root}/{path}", resources.cpuset_cpus, self.processes(path)))
-        return more
+            extra_directories.append(
+                cpusets.limit(cpuset_mount, f"{self.root}/{path}", resources.cpuset_cpus, self.processes(path))
+            )
+        return extra_directories
 
     def _delegate(self, path: str, controllers: Sequence[str] = ()) -> None:
         """v2: enable the controllers (by default all that exist) in every directory above ``path``."""
-        place = Path(self.hierarchies.mounts[""])
+        top = Path(self.hierarchies.mounts[""])
         missing = self.hierarchies.missing()
         names = [name for name in controllers or CONTROLLERS if name not in missing]
-        if names and not controllers and "io" in (place / "cgroup.controllers").read_text().split():
+        if names and not controllers and "io" in (top / "cgroup.controllers").read_text().split():
             names.append("io")  # limits nothing, but counts disk I/O for the metrics
-        wanted = " ".join(f"+{name}" for name in names)
-        if not wanted:
+        enable = " ".join(f"+{name}" for name in names)
+        if not enable:
             return
-        _enable_at_top(place, wanted)
-        for parent in list(Path(self.root, path).parents)[-2::-1]:
-            _write(str(place / parent / "cgroup.subtree_control"), wanted)
+        _enable_at_top(top, enable)
+        for parent in reversed(Path(self.root, path).parents[:-1]):
+            _write(str(top / parent / "cgroup.subtree_control"), enable)
 
     def processes(self, path: str = "") -> set[int]:
-        """The pids in ``path`` and below it."""
-        found: set[int] = set()
+        """Return the pids in the cgroup ``path`` and below it."""
+        pids: set[int] = set()
         for directory in self.directories(path):
             for base, _names, _files in os.walk(directory):
                 try:
-                    found |= {int(line) for line in Path(base, "cgroup.procs").read_text().split()}
+                    pids |= {int(line) for line in Path(base, "cgroup.procs").read_text().split()}
                 except OSError as error:
                     if error.errno not in (errno.ENOENT, errno.ENODEV):  # removed before or after it was opened
                         raise
-        return found - {0}
+        return pids - {0}
 
     def kill(self, path: str = "", seconds: float = 2.0) -> None:
         """SIGKILL all processes in the cgroup ``path`` and below, and wait up to ``seconds`` for them to exit."""
         kill_listed(lambda: self.processes(path), seconds)
 
     def remove(self, path: str = "") -> None:
-        """Remove the cgroup ``path`` and its descendants. One that still has a process is left in place, with an error."""
-        others = [f"{place}/{self.root}/{path}".rstrip("/") for place in self.hierarchies.others]
+        """Remove the cgroup ``path`` and its descendants. Raises OSError for one that still has a process."""
+        others = [f"{mount}/{self.root}/{path}".rstrip("/") for mount in self.hierarchies.others]
         for directory in [*self.directories(path), *others]:
             for base, names, _files in os.walk(directory, topdown=False):
                 for child in [*(os.path.join(base, name) for name in names), base]:
@@ -274,6 +275,21 @@ def _write(path: str, value: str) -> None:
         raise type(e)(e.errno, f"{e.strerror} (writing {value!r})", path) from None
     finally:
         os.close(fd)
+
+
+def _write_limit(directory: str, name: str, value: str) -> None:
+    """Write one limit file of a cgroup, allowing for the quirks of the memory controller."""
+    try:
+        _write(f"{directory}/{name}", value)
+    except FileNotFoundError:
+        if "swap" not in name and "memsw" not in name:  # absent when the kernel does not account swap
+            raise
+    except OSError:
+        # v1 requires memsw >= memory at every moment, so a higher limit is written to memsw first.
+        if name != "memory.limit_in_bytes":
+            raise
+        _write(f"{directory}/memory.memsw.limit_in_bytes", value)
+        _write(f"{directory}/{name}", value)
 
 
 def _enable_at_top(place: Path, wanted: str) -> None:

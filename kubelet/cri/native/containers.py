@@ -46,7 +46,7 @@ class Containers:
             connection.close()
         self._shims.clear()
 
-    def of(self, sandbox: str) -> list[ContainerRecord]:
+    def in_sandbox(self, sandbox: str) -> list[ContainerRecord]:
         return [record for record in self._node.records.containers.values() if record.sandbox_id == sandbox]
 
     async def adopt(self, record: ContainerRecord) -> None:
@@ -122,7 +122,9 @@ class Containers:
             path = f"{sandbox.cgroup}/{record.id}"
             cgroups = self._node.cgroups.create(path, record.config.resources)
             self._node.cgroups.group_oom_kills(path)
-            attempts = [r.config for r in self.of(sandbox.id) if r.config.metadata.name == record.config.metadata.name]
+            attempts = [
+                r.config for r in self.in_sandbox(sandbox.id) if r.config.metadata.name == record.config.metadata.name
+            ]
             self._sum_cpu_shares(sandbox, resized=len({config.resources.cpu_shares for config in attempts}) > 1)
             if sandbox.mode == "root" and not record.config.security.privileged:  # a user namespace opens no new device
                 devices_limited = self._node.cgroups.limit_devices(path, devices.rules(record.config.devices))
@@ -163,7 +165,7 @@ class Containers:
         if resized and sandbox.config.cpu_shares:
             sandbox.config.cpu_shares = 0
             self._node.records.save_sandbox(sandbox)
-        live = [record for record in self.of(sandbox.id) if record.state is not ContainerState.EXITED]
+        live = [record for record in self.in_sandbox(sandbox.id) if record.state is not ContainerState.EXITED]
         total = sum(record.config.resources.cpu_shares for record in live)
         if total and not sandbox.config.cpu_shares:
             self._node.cgroups.create(sandbox.cgroup, api.LinuxResources(cpu_shares=total))
@@ -358,7 +360,7 @@ class Containers:
         for record in self._node.records.containers.values():
             sandbox = self._node.records.sandboxes.get(record.sandbox_id)
             if record.state is ContainerState.RUNNING and sandbox is not None:
-                counters = usage.of(self._node.cgroups, f"{sandbox.cgroup}/{record.id}", record.pid)
+                counters = usage.measure(self._node.cgroups, f"{sandbox.cgroup}/{record.id}", record.pid)
                 if counters is not None:
                     layer = str(self._node.records.container_directory(record.id) / "upper")
                     name = record.config.metadata.name

@@ -8,36 +8,36 @@ import os
 from collections.abc import Collection
 from pathlib import Path
 
-_MUST_SAY = ("cpuset.mems", "cpuset.cpus")
+_INHERITED_FILES = ("cpuset.mems", "cpuset.cpus")
 
 
 def limit(hierarchy: str, path: str, cpus: str, processes: Collection[int] = ()) -> str:
     """Create the cpuset cgroup ``path`` with ``cpus``, move ``processes`` into it and return its directory. Raises
     OSError.
     """
-    place = Path(hierarchy)
+    directory = Path(hierarchy)
     for part in path.split("/"):
-        above = place
-        place = place / part
-        place.mkdir(exist_ok=True)
-        for name in _MUST_SAY:
-            if not (place / name).read_text().strip():
-                (place / name).write_text((above / name).read_text())
-    (place / "cpuset.cpus").write_text(cpus)
-    inside = (place / "cgroup.procs").read_text().split()
+        parent = directory
+        directory = directory / part
+        directory.mkdir(exist_ok=True)
+        for name in _INHERITED_FILES:
+            if not (directory / name).read_text().strip():
+                (directory / name).write_text((parent / name).read_text())
+    (directory / "cpuset.cpus").write_text(cpus)
+    members = (directory / "cgroup.procs").read_text().split()
     for process in processes:
-        if str(process) not in inside:
-            _move(place, process)
-    return str(place)
+        if str(process) not in members:
+            _move(directory, process)
+    return str(directory)
 
 
-def _move(place: Path, process: int) -> None:
+def _move(directory: Path, process: int) -> None:
     try:
-        (place / "cgroup.procs").write_text(str(process))
+        (directory / "cgroup.procs").write_text(str(process))
     except ProcessLookupError:
         pass
 
 
 def mounted(hierarchies: Collection[str]) -> str:
     """Return the mount point of the cpuset hierarchy, or "" if there is none."""
-    return next((place for place in hierarchies if os.path.exists(f"{place}/cpuset.cpus")), "")
+    return next((directory for directory in hierarchies if os.path.exists(f"{directory}/cpuset.cpus")), "")

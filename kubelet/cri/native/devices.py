@@ -4,6 +4,7 @@ Otherwise a container with CAP_MKNOD could open the host's disk. Creating device
 """
 
 import ctypes
+import errno
 import os
 import stat
 import struct
@@ -32,15 +33,15 @@ ALLOWED = [
 Rule = tuple[str, int, int, str]
 
 
-def rules(found: Iterable[Device]) -> list[Rule]:
+def rules(devices: Iterable[Device]) -> list[Rule]:
     """Return the extra allow rules for a container's configured devices."""
     try:
-        numbers = [(os.stat(device.host_path), device.permissions) for device in found]
+        nodes = [(os.stat(device.host_path), device.permissions) for device in devices]
     except OSError as error:
         raise RuntimeServiceError(f"device {error.filename}: {error.strerror}") from None
     return [
-        ("c" if stat.S_ISCHR(about.st_mode) else "b", os.major(about.st_rdev), os.minor(about.st_rdev), permissions)
-        for about, permissions in numbers
+        ("c" if stat.S_ISCHR(node.st_mode) else "b", os.major(node.st_rdev), os.minor(node.st_rdev), permissions)
+        for node, permissions in nodes
     ]
 
 
@@ -59,6 +60,17 @@ _SHIFT_RIGHT = 0x77
 _AND = 0x57
 _JUMP_NOT_EQUAL = 0x55
 _EXIT = 0x95
+_INSTRUCTION_SIZE = 8
+_ATTRIBUTES_SIZE = 128  # union bpf_attr
+
+# The filter's registers
+_R_RESULT = 0
+_R_CONTEXT = 1
+_R_KIND = 2
+_R_ACCESS = 3
+_R_MAJOR = 4
+_R_MINOR = 5
+_R_SCRATCH = 6
 
 
 def lines(more: Sequence[Rule] = ()) -> list[str]:
@@ -75,28 +87,42 @@ def program(more: Sequence[Rule] = ()) -> bytes:
 
     Its input is ``struct bpf_cgroup_dev_ctx``: access << 16 | kind, major and minor, 32 bits each.
     """
+    code = [
+        _instruction(_LOAD, _R_KIND, _R_CONTEXT, offset=0),
+        _instruction(_LOAD, _R_MAJOR, _R_CONTEXT, offset=4),
+        _instruction(_LOAD, _R_MINOR, _R_CONTEXT, offset=8),
+        _instruction(_COPY, _R_ACCESS, _R_KIND),
+        _instruction(_SHIFT_RIGHT, _R_ACCESS, constant=16),
+        _instruction(_AND, _R_KIND, constant=0xFFFF),
+    ]
+    for rule in [*ALLOWED, *more]:
+        code += _allow_if_matches(rule)
+    return b"".join([*code, *_return(0)])
 
-    def step(code: int, target: int = 0, source: int = 0, offset: int = 0, constant: int = 0) -> bytes:
-        return struct.pack("=BBhi", code, target | source << 4, offset, constant)
 
-    kind = 2
-    access = 3
-    major = 4
-    minor = 5
-    scratch = 6
-    result = 0
-    code = [step(_LOAD, kind, 1, 0), step(_LOAD, major, 1, 4), step(_LOAD, minor, 1, 8)]
-    code += [step(_COPY, access, kind), step(_SHIFT_RIGHT, access, constant=16), step(_AND, kind, constant=0xFFFF)]
-    for wanted, first, second, allowed in [*ALLOWED, *more]:
-        others = 7 & ~sum(_ACCESS[letter] for letter in allowed)
-        checks = [(kind, _KINDS[wanted]), (scratch, 0), (major, first), (minor, second)]
-        checks = [(register, value) for register, value in checks if value != _ANY]
-        block = [step(_COPY, scratch, access), step(_AND, scratch, constant=others)]
-        for place, (register, value) in enumerate(checks):
-            behind = len(checks) - place - 1 + 2
-            block.append(step(_JUMP_NOT_EQUAL, register, offset=behind, constant=value))
-        code += [*block, step(_SET, result, constant=1), step(_EXIT)]
-    return b"".join([*code, step(_SET, result, constant=0), step(_EXIT)])
+def _allow_if_matches(rule: Rule) -> list[bytes]:
+    """Return instructions that allow the access if it matches ``rule``, and otherwise fall through."""
+    kind, major, minor, access = rule
+    forbidden_access = sum(_ACCESS.values()) & ~sum(_ACCESS[letter] for letter in access)
+    comparisons = [(_R_KIND, _KINDS[kind]), (_R_SCRATCH, 0), (_R_MAJOR, major), (_R_MINOR, minor)]
+
+    code = _return(1)
+    for register, value in reversed(comparisons):  # built backwards, so that each jump knows how far the end is
+        if value != _ANY:
+            code.insert(0, _instruction(_JUMP_NOT_EQUAL, register, offset=len(code), constant=value))
+    return [
+        _instruction(_COPY, _R_SCRATCH, _R_ACCESS),
+        _instruction(_AND, _R_SCRATCH, constant=forbidden_access),
+        *code,
+    ]
+
+
+def _return(verdict: int) -> list[bytes]:
+    return [_instruction(_SET, _R_RESULT, constant=verdict), _instruction(_EXIT)]
+
+
+def _instruction(opcode: int, target: int = 0, source: int = 0, offset: int = 0, constant: int = 0) -> bytes:
+    return struct.pack("=BBhi", opcode, target | source << 4, offset, constant)
 
 
 def load(more: Sequence[Rule] = ()) -> int:
@@ -104,7 +130,7 @@ def load(more: Sequence[Rule] = ()) -> int:
     text = program(more)
     code = ctypes.create_string_buffer(text)
     license = ctypes.create_string_buffer(b"Apache-2.0")
-    count = len(text) // 8
+    count = len(text) // _INSTRUCTION_SIZE
     attributes = struct.pack("=IIQQ", _TYPE_CGROUP_DEVICE, count, ctypes.addressof(code), ctypes.addressof(license))
     return _bpf(_PROG_LOAD, attributes)
 
@@ -121,10 +147,11 @@ def attach(loaded: int, cgroup: str) -> None:
 def _bpf(command: int, attributes: bytes) -> int:
     column = {"x86_64": 0, "aarch64": 2}.get(os.uname().machine)
     if column is None:
-        raise OSError(38, f"no bpf system call known for {os.uname().machine}")
-    block = ctypes.create_string_buffer(attributes.ljust(128, b"\0"), 128)
-    call = ctypes.CDLL(None, use_errno=True).syscall
-    result: int = call(ctypes.c_long(system_calls()["bpf"][column]), ctypes.c_long(command), block, ctypes.c_ulong(128))
+        raise OSError(errno.ENOSYS, f"no bpf system call known for {os.uname().machine}")
+    block = ctypes.create_string_buffer(attributes, _ATTRIBUTES_SIZE)
+    syscall = ctypes.CDLL(None, use_errno=True).syscall
+    sys_bpf = ctypes.c_long(system_calls()["bpf"][column])
+    result: int = syscall(sys_bpf, ctypes.c_long(command), block, ctypes.c_ulong(_ATTRIBUTES_SIZE))
     if result < 0:
         number = ctypes.get_errno()
         raise OSError(number, f"bpf({command}): {os.strerror(number)}")

@@ -12,23 +12,26 @@ def limit(hierarchies: Iterable[str], path: str, limits: Mapping[str, int]) -> l
     """Set the huge page ``limits`` (page size -> bytes) of the cgroup ``path``, in the first of ``hierarchies`` that
     has the hugetlb controller. Return ``[the cgroup's directory]``, or ``[]`` if none has it. Raises OSError.
     """
-    for place in map(Path, hierarchies):
-        controllers = place / "cgroup.controllers"
+    for mount in map(Path, hierarchies):
+        controllers = mount / "cgroup.controllers"
         unified = controllers.exists()
-        if "hugetlb" in controllers.read_text().split() if unified else any(place.glob("hugetlb.*")):
-            return [str(_limited(place, path, limits, "max" if unified else "limit_in_bytes"))]
+        has_hugetlb = "hugetlb" in controllers.read_text().split() if unified else any(mount.glob("hugetlb.*"))
+        if has_hugetlb:
+            return [str(_create_limited(mount, path, limits, unified=unified))]
     return []
 
 
-def _limited(place: Path, path: str, limits: Mapping[str, int], name: str) -> Path:
+def _create_limited(directory: Path, path: str, limits: Mapping[str, int], *, unified: bool) -> Path:
+    """Create the cgroup ``path`` in the hierarchy at ``directory``, write its limits and return its directory."""
+    suffix = "max" if unified else "limit_in_bytes"
     for part in path.split("/"):
-        if name == "max":
-            (place / "cgroup.subtree_control").write_text("+hugetlb")
-        place /= part
-        place.mkdir(exist_ok=True)
+        if unified:
+            (directory / "cgroup.subtree_control").write_text("+hugetlb")
+        directory /= part
+        directory.mkdir(exist_ok=True)
     for size, amount in limits.items():
-        (place / f"hugetlb.{size}.{name}").write_text(str(amount))
+        (directory / f"hugetlb.{size}.{suffix}").write_text(str(amount))
         # Limit reservations too, so that an excessive mmap fails instead of killing the process on first use.
         with contextlib.suppress(FileNotFoundError):  # kernels before 5.7
-            (place / f"hugetlb.{size}.rsvd.{name}").write_text(str(amount))
-    return place
+            (directory / f"hugetlb.{size}.rsvd.{suffix}").write_text(str(amount))
+    return directory

@@ -30,7 +30,7 @@ class NativeImages:
         self._store = store
         self._runtime_mode = runtime_mode
         self._host = HostLayer(store.host_layers)
-        self._beneath = HostLayer(store.layers, HOST_LAYER)
+        self._host_base_layer = HostLayer(store.layers, HOST_LAYER)
 
     @staticmethod
     def host_image(name: str) -> Image:
@@ -73,29 +73,29 @@ class NativeImages:
         """Return an image's layers and configuration; raise :class:`ImageNotFound` if it is not present."""
         if image.startswith(HOST_PREFIX):
             return self._host_files(image)
-        found = self._store.files(image)
-        if found is None:
+        files = self._store.files(image)
+        if files is None:
             raise ImageNotFound(f"image {image} is not on this node")
-        if found.on_host:
-            found.lower = (*found.lower, self._beneath.name)
-            found.programs = tuple(programs())
-        return found
+        if files.on_host:
+            files.lower = (*files.lower, self._host_base_layer.name)
+            files.programs = tuple(programs())
+        return files
 
     def _host_files(self, image: str) -> ImageFiles:
-        found = ImageFiles(id=_host_id(with_tag(image)), cmd=["/bin/sh"], is_host=True)
+        files = ImageFiles(id=_host_id(with_tag(image)), cmd=["/bin/sh"], is_host=True)
         if self._runtime_mode.mode != "plain":  # plain processes have the host itself
-            found.layers = str(self._host.directory)
-            found.lower = (self._host.name,)
-            found.programs = tuple(programs())
-        return found
+            files.layers = str(self._host.directory)
+            files.lower = (self._host.name,)
+            files.programs = tuple(programs())
+        return files
 
     def volumes(self, mounts: list[Mount]) -> dict[str, ImageFiles]:
         """Return a container's image volumes, keyed by mount path."""
-        found = {mount.container_path: self.files(mount.image) for mount in mounts if mount.image}
-        for image in found.values():
+        volumes = {mount.container_path: self.files(mount.image) for mount in mounts if mount.image}
+        for image in volumes.values():
             if image.is_host or image.on_host:
                 raise RuntimeServiceError("an image of the machine's own programs cannot be a volume")
-        return found
+        return volumes
 
     def use(self, container: str, images: Iterable[ImageFiles]) -> None:
         ids = [image.id for image in images if not image.is_host]

@@ -23,23 +23,25 @@ class NodeState:
     spawner: Spawner
     cgroups: Cgroups
     mode: RuntimeMode
-    hide: list[str]  # from containers that have the host's programs
+    hide: list[str]  # directories hidden from containers that run the host's programs
     log_limits: LogLimits
     events: EventHub = field(default_factory=EventHub)
-    network: Network | None = None  # None: pods share the host's
+    network: Network | None = None  # None if pods share the host's network
     boot_id: str = ""
 
     @classmethod
     def at(cls, root_dir: str, mode: RuntimeMode, hide: list[str], log_limits: LogLimits) -> "NodeState":
+        """Return the state of the node whose kubelet has ``root_dir``. No I/O happens until the runtime starts."""
         directory = state_directory(root_dir)
         cgroups = Cgroups(Hierarchies(), cgroup_key(root_dir))
         hidden = [*cluster_directories(root_dir), *hide]
         return cls(directory, Records(directory), Spawner(directory), cgroups, mode, hidden, log_limits)
 
     def remove_cgroup(self, path: str, attempts: int = 5) -> None:
+        """Remove a cgroup, retrying in the background while it is busy."""
         try:
             self.cgroups.remove(path)
-        except OSError as e:  # busy: the kernel is still taking the last process apart
+        except OSError as e:  # busy: the last process is still exiting
             if attempts:
                 asyncio.get_running_loop().call_later(0.05, self.remove_cgroup, path, attempts - 1)
             else:

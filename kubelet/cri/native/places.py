@@ -4,7 +4,8 @@ import hashlib
 import os
 from pathlib import Path
 
-MARK = "mk8s-native"  # with the state directory the last two arguments of the spawner and of every monitor
+#: The spawner's and every monitor's arguments end with this marker and the state directory, so purge can find them.
+MARK = "mk8s-native"
 
 
 def state_directory(root_dir: str) -> str:
@@ -27,9 +28,9 @@ def cluster_directories(root_dir: str) -> list[str]:
     That is the node's directory, or ``$MK8S_HOME`` if the node is at ``$MK8S_HOME/CLUSTER/nodes/NODE``.
     """
     root = Path(os.path.realpath(root_dir))
-    found = [root]
+    directories = [root]
     if root.parent.name == "nodes":
-        found = [root.parent.parent.parent]
+        directories = [root.parent.parent.parent]
     if home := os.environ.get("MK8S_HOME"):
-        found.append(Path(os.path.realpath(home)))
-    return [str(path) for path in dict.fromkeys(found) if len(path.parts) > 1]
+        directories.append(Path(os.path.realpath(home)))
+    return [str(path) for path in dict.fromkeys(directories) if len(path.parts) > 1]

@@ -20,21 +20,22 @@ from minik8s.kubelet.cri.shim.processes import kill_process, start_time
 from minik8s.kubelet.network.cni import attachment
 
 _SECONDS = 5.0
+_REMOVE_ATTEMPTS = 20
 
 
 def marked_processes(state_dir: str) -> list[int]:
     """Return the pids of the spawners, monitors and pause processes that belong to ``state_dir``."""
     marks = {"cmdline": f"\0{MARK}\0{state_dir}\0".encode(), "environ": f"\0MK8S_SANDBOX={state_dir}:".encode()}
-    found = []
+    pids = []
     for entry in os.scandir("/proc"):
         if not entry.name.isdigit() or int(entry.name) == os.getpid():
             continue
         try:
             if any(mark in b"\0" + Path(entry.path, name).read_bytes() for name, mark in marks.items()):
-                found.append(int(entry.name))
+                pids.append(int(entry.name))
         except OSError:  # it ended, or is another user's
             continue
-    return found
+    return pids
 
 
 def recorded_processes(state_dir: str) -> list[int]:
@@ -46,26 +47,53 @@ def recorded_processes(state_dir: str) -> list[int]:
     its monitor.
     """
     boot_id = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
-    found = set()
-    this_boot = set()
+    pids = set()
+    current_sandboxes = set()
     for file in Path(state_dir, "sandboxes").glob("*/sandbox.json*"):
         try:
             record = orjson.loads(file.read_bytes())
             if record["boot_id"] != boot_id:
                 continue
-            this_boot.add(record["id"])
+            current_sandboxes.add(record["id"])
             if record["pid"] and start_time(record["pid"]) == record["start_time"]:
-                found.add(record["pid"])
-        except (OSError, ValueError, TypeError, KeyError):  # damaged (its spare is not), or just removed
+                pids.add(record["pid"])
+        except (OSError, ValueError, TypeError, KeyError):  # just removed, or corrupt: the glob also finds its backup
             continue
     for file in Path(state_dir, "containers").glob("*/container.json*"):
         try:
             pid, started, _ = map(int, file.with_name("started").read_text().split())
-            if orjson.loads(file.read_bytes())["sandbox_id"] in this_boot and start_time(pid) == started != 0:
-                found.add(pid)
+            sandbox_id = orjson.loads(file.read_bytes())["sandbox_id"]
+            if sandbox_id in current_sandboxes and started != 0 and start_time(pid) == started:
+                pids.add(pid)
         except (OSError, ValueError, TypeError, KeyError):  # the same, or never started
             continue
-    return sorted(found)
+    return sorted(pids)
+
+
+def _kill_processes(state_dir: str) -> list[str]:
+    deadline = time.monotonic() + _SECONDS
+    while pids := {*marked_processes(state_dir), *recorded_processes(state_dir)}:
+        if time.monotonic() >= deadline:
+            return [f"processes {sorted(pids)} are still running after {signal.SIGKILL.name}"]
+        for pid in pids:
+            kill_process(pid)
+        time.sleep(0.01)
+    return []
+
+
+def _remove_cgroups(root_dir: str) -> list[str]:
+    cgroups = Cgroups(detect(), cgroup_key(root_dir))
+    if not cgroups.available:
+        return []
+    cgroups.kill()
+    for _attempt in range(_REMOVE_ATTEMPTS):
+        try:
+            cgroups.remove()
+            return []
+        except OSError as error:
+            problem = f"cgroup {error.filename}: {error.strerror}"
+            time.sleep(0.05)
+    return [problem]
 
 
 def purge(root_dir: str, *, keep_data: bool = False) -> list[str]:
@@ -74,26 +102,9 @@ def purge(root_dir: str, *, keep_data: bool = False) -> list[str]:
     ``keep_data`` keeps the node's network state; containers never survive.
     """
     state_dir = state_directory(root_dir)
-    problems = []
-    deadline = time.monotonic() + _SECONDS
     # Monitors die first and take their containers with them (PR_SET_PDEATHSIG); then what is left in the cgroups.
-    while (pids := {*marked_processes(state_dir), *recorded_processes(state_dir)}) and time.monotonic() < deadline:
-        for pid in pids:
-            kill_process(pid)
-        time.sleep(0.01)
-    if pids:
-        problems.append(f"processes {sorted(pids)} are still running after {signal.SIGKILL.name}")
-    cgroups = Cgroups(detect(), cgroup_key(root_dir))
-    if cgroups.available:
-        cgroups.kill()
-        for attempt in range(20):
-            try:
-                cgroups.remove()
-                break
-            except OSError as e:
-                if attempt == 19:
-                    problems.append(f"cgroup {e.filename}: {e.strerror}")
-                time.sleep(0.05)
+    problems = _kill_processes(state_dir)
+    problems += _remove_cgroups(root_dir)
     for container in Path(state_dir, "containers").glob("*"):
         Path(default_store(root_dir), "in-use", container.name).unlink(missing_ok=True)
     if not keep_data:

@@ -10,9 +10,10 @@ import contextlib
 import logging
 import os
 import socket
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 import orjson
 
@@ -23,6 +24,7 @@ from minik8s.kubelet.cri import api
 logger = logging.getLogger(__name__)
 
 _SYNC_SECONDS = 1.0
+_Record = TypeVar("_Record")
 
 
 @dataclass(slots=True)
@@ -79,23 +81,24 @@ class Records:
     def load(self) -> None:
         for kind in ("sandboxes", "containers"):
             (self.root / kind).mkdir(parents=True, exist_ok=True, mode=0o700)
-        self.sandboxes = {s.id: s for s in self._read("sandboxes", "sandbox.json", _sandbox)}
-        self.containers = {c.id: c for c in self._read("containers", "container.json", _container)}
+        self.sandboxes = {s.id: s for s in self._read("sandboxes", "sandbox.json", _decode_sandbox)}
+        self.containers = {c.id: c for c in self._read("containers", "container.json", _decode_container)}
         for record in self.containers.values():
             self.refresh(record)
 
-    def _read(self, kind: str, name: str, decode: Any) -> list[Any]:
-        found = []
+    def _read(self, kind: str, name: str, decode: Callable[[dict[str, Any]], _Record]) -> list[_Record]:
+        """Load the record ``name`` from each subdirectory of ``kind``, and remove the subdirectories that have none."""
+        records = []
         for directory in filter(Path.is_dir, (self.root / kind).iterdir()):
             record = statefile.load(directory / name, lambda data: decode(orjson.loads(data)))
             if record is not None:
-                found.append(record)
+                records.append(record)
             elif any(directory.glob("*.damaged")) or _has_shim(directory):
                 logger.error("%s is left alone: nothing tells what runs there", directory)
             else:
                 # The kubelet died while creating or removing it, so nothing refers to it.
                 trees.remove(directory)
-        return found
+        return records
 
     def _save(self, path: Path, record: Any) -> None:
         """Write a record at once and fsync it later in the background, since a reboot ends all containers anyway."""
@@ -129,7 +132,7 @@ class Records:
         self.sandboxes.pop(id, None)
 
     async def remove_container(self, id: str) -> None:
-        # The record goes first: a directory without one is rubbish that the next start sweeps up.
+        # The record goes first: the next start removes any directory that has none.
         directory = self.container_directory(id)
         statefile.remove(directory / "container.json")
         self.containers.pop(id, None)
@@ -139,8 +142,10 @@ class Records:
         """Update a record from the ``started`` and ``exit`` files that its monitor wrote."""
         directory = self.container_directory(record.id)
         try:
-            pid, start_time, started_at = (directory / "started").read_text().split()
-            record.pid, record.start_time, record.started_at = int(pid), int(start_time), int(started_at)
+            pid, start_time, started_at = map(int, (directory / "started").read_text().split())
+            record.pid = pid
+            record.start_time = start_time
+            record.started_at = started_at
         except (FileNotFoundError, ValueError):
             pass
         try:
@@ -148,7 +153,9 @@ class Records:
             code, oom, finished_at = head.split()
         except (FileNotFoundError, ValueError):
             return
-        record.exit_code, record.oom_killed, record.finished_at = int(code), oom == "1", int(finished_at)
+        record.exit_code = int(code)
+        record.oom_killed = oom == "1"
+        record.finished_at = int(finished_at)
         record.message = message
         record.reason = reason(record)
 
@@ -168,7 +175,7 @@ class Records:
         text = f"{code} 0 {finished_at}\n{message}"
         try:
             statefile.write(self.container_directory(record.id) / "exit", text.encode(), durable=False)
-        except OSError:  # a full disk, or the node is being purged under us: the next kubelet finds it dead as we did
+        except OSError:  # a full disk, or a concurrent purge; the next kubelet will also find the container dead
             record.exit_code = code
             record.finished_at = finished_at
             record.message = message
@@ -178,6 +185,7 @@ class Records:
 
 
 def reason(record: ContainerRecord) -> str:
+    """Return the ``reason`` of a container's terminated state."""
     if not record.started_at:
         return "StartError"
     if record.oom_killed:
@@ -203,7 +211,7 @@ def _sync_all(paths: set[Path]) -> None:
             statefile.sync(path)
 
 
-def _sandbox(data: dict[str, Any]) -> Sandbox:
+def _decode_sandbox(data: dict[str, Any]) -> Sandbox:
     config = data["config"]
     config["metadata"] = api.PodSandboxMetadata(**config["metadata"])
     config["dns_config"] = api.DNSConfig(**config["dns_config"])
@@ -213,7 +221,7 @@ def _sandbox(data: dict[str, Any]) -> Sandbox:
     return Sandbox(**{**data, "config": api.PodSandboxConfig(**config)})
 
 
-def _container(data: dict[str, Any]) -> ContainerRecord:
+def _decode_container(data: dict[str, Any]) -> ContainerRecord:
     config = data["config"]
     config["metadata"] = api.ContainerMetadata(**config["metadata"])
     config["mounts"] = [api.Mount(**entry) for entry in config["mounts"]]

@@ -131,12 +131,12 @@ class NativeRuntime:
         return await self._sandboxes.run(config)
 
     async def stop_pod_sandbox(self, pod_sandbox_id: str) -> None:
-        await asyncio.gather(*(self._containers.kill(record) for record in self._containers.of(pod_sandbox_id)))
+        await asyncio.gather(*(self._containers.kill(record) for record in self._containers.in_sandbox(pod_sandbox_id)))
         await self._sandboxes.stop(pod_sandbox_id)
 
     async def remove_pod_sandbox(self, pod_sandbox_id: str) -> None:
         await self.stop_pod_sandbox(pod_sandbox_id)
-        for record in self._containers.of(pod_sandbox_id):
+        for record in self._containers.in_sandbox(pod_sandbox_id):
             await self._containers.remove(record.id)
         await self._sandboxes.remove(pod_sandbox_id)
 
@@ -191,46 +191,46 @@ class NativeRuntime:
 
     async def exec(self, container_id: str, command: list[str], *, stdin: bool, tty: bool) -> Session:
         connection = self._containers.running(container_id)
-        theirs: list[int] = []
-        ours: list[int] = []
+        child_ends: list[int] = []
+        parent_ends: list[int] = []
         try:
             if not tty:
-                (in_read, in_write), (out, out_write), (error, error_write) = pipes(3)
-                theirs = [in_read, out_write, error_write]
-                ours = [in_write, out, error]
-            answer, fds = await connection.request("exec", tuple(theirs), spec=spec.exec_spec(command, tty=tty))
+                (stdin_read, stdin_write), (stdout_read, stdout_write), (stderr_read, stderr_write) = pipes(3)
+                child_ends = [stdin_read, stdout_write, stderr_write]
+                parent_ends = [stdin_write, stdout_read, stderr_read]
+            response, fds = await connection.request("exec", tuple(child_ends), spec=spec.exec_spec(command, tty=tty))
         except BaseException:
-            for fd in ours:
+            for fd in parent_ends:
                 os.close(fd)
             raise
         finally:
-            for fd in theirs:
+            for fd in child_ends:
                 os.close(fd)
-        number = answer["exec"]
+        exec_id = response["exec"]
 
         async def wait() -> int:
             try:
-                return await connection.exec_exit(number)
+                return await connection.exec_exit(exec_id)
             finally:
-                connection.forget_exec(number)
+                connection.forget_exec(exec_id)
 
         async def kill() -> None:
             if not connection.ended.is_set():
-                await connection.request("kill", exec=number)
+                await connection.request("kill", exec=exec_id)
 
         if tty:
             master = fds[0]
             return Session({1: master}, os.dup(master) if stdin else -1, terminal=os.dup(master), wait=wait, kill=kill)
         if not stdin:
-            os.close(ours[0])
-        return Session({1: ours[1], 2: ours[2]}, ours[0] if stdin else -1, wait=wait, kill=kill)
+            os.close(stdin_write)
+        return Session({1: stdout_read, 2: stderr_read}, stdin_write if stdin else -1, wait=wait, kill=kill)
 
     async def attach(self, container_id: str, *, stdin: bool, tty: bool) -> Session:
         connection = self._containers.running(container_id)
         record = self._containers.get(container_id)
         ends = pipes(1 if record.config.tty else 2)
         try:
-            _answer, fds = await connection.request("attach", tuple(write for _read, write in ends), stdin=stdin)
+            _response, fds = await connection.request("attach", tuple(write for _read, write in ends), stdin=stdin)
         except BaseException:
             for read, _write in ends:
                 os.close(read)
@@ -239,20 +239,20 @@ class NativeRuntime:
             for _read, write in ends:
                 os.close(write)
         outputs = {number: read for number, (read, _write) in enumerate(ends, 1)}
-        given = fds[0] if fds else -1
+        input_fd = fds[0] if fds else -1
 
         async def wait() -> int:
             await connection.ended.wait()
             return record.exit_code
 
-        async def leave() -> None:
+        async def detach() -> None:
             session.close()
 
         if record.config.tty:
-            keyboard = os.dup(given) if stdin else -1
-            session = Session(outputs, keyboard, terminal=given, attached=True, wait=wait, kill=leave)
+            stdin_fd = os.dup(input_fd) if stdin else -1
+            session = Session(outputs, stdin_fd, terminal=input_fd, attached=True, wait=wait, kill=detach)
         else:
-            session = Session(outputs, given, attached=not record.config.stdin_once, wait=wait, kill=leave)
+            session = Session(outputs, input_fd, attached=not record.config.stdin_once, wait=wait, kill=detach)
         return session
 
     async def port_forward(self, pod_sandbox_id: str, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:

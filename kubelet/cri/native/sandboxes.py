@@ -21,13 +21,15 @@ logger = logging.getLogger(__name__)
 
 
 class Sandboxes:
+    """Creates, watches, stops and removes the sandboxes of one node."""
+
     def __init__(self, node: NodeState) -> None:
         self._node = node
         self._pauses: dict[str, int] = {}  # sandbox -> pidfd
 
     def close(self) -> None:
-        for id in list(self._pauses):
-            self._unwatch_pause(id)
+        for sandbox_id in list(self._pauses):
+            self._unwatch_pause(sandbox_id)
 
     def get(self, id: str) -> Sandbox:
         sandbox = self._node.records.sandboxes.get(id)
@@ -36,6 +38,7 @@ class Sandboxes:
         return sandbox
 
     def is_ready(self, sandbox: Sandbox) -> bool:
+        """Return whether the sandbox is not stopped and its pause process is still the one that was started."""
         return (
             not sandbox.stopped
             and sandbox.boot_id == self._node.boot_id
@@ -44,14 +47,17 @@ class Sandboxes:
         )
 
     async def run(self, config: api.PodSandboxConfig) -> str:
+        """Create a sandbox and return its id. On failure, everything that was set up is removed again."""
         pod_network = config.network is not NamespaceMode.NODE and self._node.network is not None
         if pod_network and self._node.network is not None and not self._node.network.ready[0]:
             raise RuntimeServiceError(f"the pod network is not ready: {self._node.network.ready[1]}")
         if not config.host_users and self._node.mode.mode != "root":
             raise RuntimeServiceError(api.NO_USER_NAMESPACES)
-        id = secrets.token_hex(32)
-        parent = config.cgroup_parent.strip("/") or f"pod{config.metadata.uid or id}"
-        sandbox = Sandbox(id, config, time.time_ns(), self._node.mode.mode, cgroup=parent, boot_id=self._node.boot_id)
+        sandbox_id = secrets.token_hex(32)
+        parent = config.cgroup_parent.strip("/") or f"pod{config.metadata.uid or sandbox_id}"
+        sandbox = Sandbox(
+            sandbox_id, config, time.time_ns(), self._node.mode.mode, cgroup=parent, boot_id=self._node.boot_id
+        )
         sandbox.pod_network = pod_network
         try:
             self._node.records.save_sandbox(sandbox)
@@ -62,21 +68,22 @@ class Sandboxes:
             await self._spawn_pause(sandbox)
             if pod_network and self._node.network is not None:
                 namespace = f"/proc/{sandbox.pid}/ns/net"
-                sandbox.ip = ",".join(await self._node.network.join(id, namespace, config))
+                sandbox.ip = ",".join(await self._node.network.join(sandbox_id, namespace, config))
             self._node.records.save_sandbox(sandbox)
             self._write_pod_files(sandbox)
         except BaseException as e:
-            await self.stop(id)
+            await self.stop(sandbox_id)
             self._remove_cgroup(sandbox)
-            self._node.records.remove_sandbox(id)
+            self._node.records.remove_sandbox(sandbox_id)
             if isinstance(e, OSError):
                 raise RuntimeServiceError(f"sandbox: {e.strerror}") from e
             raise
         self.watch(sandbox)
-        self._node.events.publish(id, id, "CONTAINER_STARTED_EVENT")
-        return id
+        self._node.events.publish(sandbox_id, sandbox_id, "CONTAINER_STARTED_EVENT")
+        return sandbox_id
 
     async def _spawn_pause(self, sandbox: Sandbox) -> None:
+        """Start the pause process, and record its pid and user id range in ``sandbox``."""
         connection = await self._node.spawner.spawn("pause", spec.pause_spec(sandbox, self._node.state_dir))
         try:
             while (packet := await receive(connection)) is not None:
@@ -119,15 +126,15 @@ class Sandboxes:
         self._pauses[sandbox.id] = fd
         asyncio.get_running_loop().add_reader(fd, self._pause_ended, sandbox.id)
 
-    def _unwatch_pause(self, id: str) -> None:
-        fd = self._pauses.pop(id, -1)
+    def _unwatch_pause(self, sandbox_id: str) -> None:
+        fd = self._pauses.pop(sandbox_id, -1)
         if fd >= 0:
             asyncio.get_running_loop().remove_reader(fd)
             os.close(fd)
 
-    def _pause_ended(self, id: str) -> None:
-        self._unwatch_pause(id)
-        self._node.events.publish(id, id, "CONTAINER_STOPPED_EVENT")
+    def _pause_ended(self, sandbox_id: str) -> None:
+        self._unwatch_pause(sandbox_id)
+        self._node.events.publish(sandbox_id, sandbox_id, "CONTAINER_STOPPED_EVENT")
 
     async def stop(self, pod_sandbox_id: str) -> None:
         """Tear down a sandbox's network and kill its pause process. Its containers must have exited."""

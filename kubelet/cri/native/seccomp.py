@@ -20,13 +20,13 @@ Condition = tuple[int, str, int, int]  # argument, operator, value, second value
 Rule = tuple[tuple[Condition, ...], int]  # the action when all conditions hold
 Leaf = int | tuple[Rule, ...]
 
-# machine -> (our table's column, AUDIT_ARCH, libseccomp's name), the machine's own architecture first, then its 32-bit one
+# machine -> (column in systemcalls.json, AUDIT_ARCH, libseccomp's name): the native architecture, then the 32-bit one
 _ARCHITECTURES = {
     "x86_64": ((0, 0xC000003E, "SCMP_ARCH_X86_64"), (1, 0x40000003, "SCMP_ARCH_X86")),
     "aarch64": ((2, 0xC00000B7, "SCMP_ARCH_AARCH64"), (3, 0x40000028, "SCMP_ARCH_ARM")),
 }
 _GO_NAMES = {"x86_64": {"amd64", "x86", "x32"}, "aarch64": {"arm64", "arm"}}
-_ARM_PRIVATE = 0xF0000  # its few calls from there on come after a gap
+_ARM_PRIVATE = 0xF0000  # ARM's private system calls start here, far above the others
 _ACTIONS = {
     "SCMP_ACT_KILL": 0x00000000,
     "SCMP_ACT_KILL_THREAD": 0x00000000,
@@ -39,6 +39,8 @@ _ACTIONS = {
 _ERRNO = 0x00050000
 _EPERM = 1
 _ENOSYS = 38
+_ACTION_MASK = 0xFFFF0000
+# Classic BPF opcodes
 _LOAD = 0x20
 _AND = 0x54
 _JUMP = 0x05
@@ -46,10 +48,11 @@ _EQUAL = 0x15
 _GREATER = 0x25
 _NOT_LESS = 0x35
 _RETURN = 0x06
+# Offsets in struct seccomp_data
 _NUMBER = 0
 _ARCHITECTURE = 4
 _ARGUMENTS = 16
-_FAIL = -1  # a jump to behind the rule, until its length is known
+_FAIL = -1  # placeholder for a jump past the end of the rule, whose length is not known yet
 _MAX_INSTRUCTIONS = 4096
 
 
@@ -60,8 +63,8 @@ class ProfileError(ValueError):
 @cache
 def system_calls() -> dict[str, list[int]]:
     """Return each system call's numbers by name: one per architecture, -1 where it does not exist."""
-    found: dict[str, list[int]] = orjson.loads(Path(__file__).with_name("systemcalls.json").read_bytes())
-    return found
+    numbers: dict[str, list[int]] = orjson.loads(Path(__file__).with_name("systemcalls.json").read_bytes())
+    return numbers
 
 
 def compile_profile(profile: dict[str, Any], machine: str, capabilities: int) -> bytes:
@@ -78,20 +81,23 @@ def compile_profile(profile: dict[str, Any], machine: str, capabilities: int) ->
 
 
 def _program(profile: dict[str, Any], machine: str, capabilities: int) -> list[Instruction]:
-    wanted = set(profile.get("architectures") or [])
+    """Emit one search tree for each architecture. A call from any other architecture kills the thread."""
+    architectures = set(profile.get("architectures") or [])
     for entry in profile.get("archMap") or []:
-        wanted |= {entry["architecture"], *(entry.get("subArchitectures") or [])}
+        architectures |= {entry["architecture"], *(entry.get("subArchitectures") or [])}
     entries = [entry for entry in profile.get("syscalls") or [] if _applies(entry, machine, capabilities)]
     default = _action(profile["defaultAction"], profile.get("defaultErrnoRet"))
     native, *others = _ARCHITECTURES[machine]
     code: list[Instruction] = [(_LOAD, 0, 0, _ARCHITECTURE)]
-    for column, audit, _name in (native, *(other for other in others if other[2] in wanted)):
+    compatible = [(column, audit, name) for column, audit, name in others if name in architectures]
+    for column, audit, _name in (native, *compatible):
         body = [(_LOAD, 0, 0, _NUMBER), *_tree(_segments(entries, default, column))]
         code += [(_EQUAL, 1, 0, audit), (_JUMP, 0, 0, len(body)), *body]
     return [*code, (_RETURN, 0, 0, _ACTIONS["SCMP_ACT_KILL"])]
 
 
 def _applies(entry: dict[str, Any], machine: str, capabilities: int) -> bool:
+    """Return whether a profile entry's ``includes`` and ``excludes`` select this machine and these capabilities."""
     held = {"CAP_" + name for number, name in enumerate(CAPABILITIES) if capabilities >> number & 1}
     includes = entry.get("includes") or {}
     excludes = entry.get("excludes") or {}
@@ -133,12 +139,12 @@ def _segments(entries: list[dict[str, Any]], default: int, column: int) -> list[
             if number >= 0:
                 rules.setdefault(number, []).extend(_rules(entry))
     leaves: dict[int, Leaf] = {}
-    for number, found in rules.items():
-        always = [action for conditions, action in found if not conditions]
-        leaves[number] = always[0] if always else (*found, ((), default))
+    for number, call_rules in rules.items():
+        unconditional = [action for conditions, action in call_rules if not conditions]
+        leaves[number] = unconditional[0] if unconditional else (*call_rules, ((), default))
     last = max(numbers[column] for numbers in system_calls().values() if numbers[column] < _ARM_PRIVATE)
-    # Newer than all we know: "not implemented" makes programs fall back, where a refusal would stop them (as runc does).
-    newer = _ERRNO | _ENOSYS if default & 0xFFFF0000 == _ERRNO else default
+    # Calls newer than our table get ENOSYS, as in runc: programs then fall back, whereas EPERM would stop them.
+    newer = _ERRNO | _ENOSYS if default & _ACTION_MASK == _ERRNO else default
     segments: list[tuple[int, Leaf]] = [(0, default)]
     for start in sorted({*leaves, *(number + 1 for number in leaves), last + 1}):
         leaf = leaves.get(start, newer if start > last else default)
@@ -151,7 +157,9 @@ def _tree(segments: list[tuple[int, Leaf]]) -> list[Instruction]:
     """Emit a BPF binary search over ``segments`` for the system call number in the accumulator."""
     if len(segments) == 1:
         leaf = segments[0][1]
-        return [(_RETURN, 0, 0, leaf)] if isinstance(leaf, int) else [i for rule in leaf for i in _rule(rule)]
+        if isinstance(leaf, int):
+            return [(_RETURN, 0, 0, leaf)]
+        return [instruction for rule in leaf for instruction in _rule(rule)]
     middle = len(segments) // 2
     below = _tree(segments[:middle])
     above = _tree(segments[middle:])
@@ -159,12 +167,18 @@ def _tree(segments: list[tuple[int, Leaf]]) -> list[Instruction]:
 
 
 def _rule(rule: Rule) -> list[Instruction]:
+    """Emit BPF that returns the rule's action if all its conditions hold, and otherwise falls through."""
     conditions, action = rule
     code = [instruction for condition in conditions for instruction in _condition(*condition)]
     code.append((_RETURN, 0, 0, action))
-    for place, (kind, true, false, constant) in enumerate(code):
-        behind = len(code) - place - 1
-        code[place] = (kind, behind if true == _FAIL else true, behind if false == _FAIL else false, constant)
+    for position, (opcode, if_true, if_false, constant) in enumerate(code):
+        to_end = len(code) - position - 1
+        code[position] = (
+            opcode,
+            to_end if if_true == _FAIL else if_true,
+            to_end if if_false == _FAIL else if_false,
+            constant,
+        )
     return code
 
 
@@ -172,22 +186,34 @@ def _condition(index: int, operator: str, value: int, second: int) -> list[Instr
     """Emit BPF that falls through if an argument condition holds. The 64-bit argument is compared in halves, upper
     first.
     """
-    low: Instruction = (_LOAD, 0, 0, _ARGUMENTS + 8 * index)
-    high: Instruction = (_LOAD, 0, 0, _ARGUMENTS + 8 * index + 4)
-    above = value >> 32
-    below = value & 0xFFFFFFFF
+    load_low: Instruction = (_LOAD, 0, 0, _ARGUMENTS + 8 * index)
+    load_high: Instruction = (_LOAD, 0, 0, _ARGUMENTS + 8 * index + 4)
+    high_bits = value >> 32
+    low_bits = value & 0xFFFFFFFF
     match operator.removeprefix("SCMP_CMP_"):
         case "EQ":
-            return [high, (_EQUAL, 0, _FAIL, above), low, (_EQUAL, 0, _FAIL, below)]
+            return [load_high, (_EQUAL, 0, _FAIL, high_bits), load_low, (_EQUAL, 0, _FAIL, low_bits)]
         case "NE":
-            return [high, (_EQUAL, 0, 2, above), low, (_EQUAL, _FAIL, 0, below)]
+            return [load_high, (_EQUAL, 0, 2, high_bits), load_low, (_EQUAL, _FAIL, 0, low_bits)]
         case "GE" | "GT" as name:
-            last = _NOT_LESS if name == "GE" else _GREATER
-            return [high, (_GREATER, 3, 0, above), (_EQUAL, 0, _FAIL, above), low, (last, 0, _FAIL, below)]
+            compare = _NOT_LESS if name == "GE" else _GREATER
+            return [
+                load_high,
+                (_GREATER, 3, 0, high_bits),
+                (_EQUAL, 0, _FAIL, high_bits),
+                load_low,
+                (compare, 0, _FAIL, low_bits),
+            ]
         case "LT" | "LE" as name:
-            last = _NOT_LESS if name == "LT" else _GREATER
-            return [high, (_GREATER, _FAIL, 0, above), (_EQUAL, 0, 2, above), low, (last, _FAIL, 0, below)]
+            compare = _NOT_LESS if name == "LT" else _GREATER
+            return [
+                load_high,
+                (_GREATER, _FAIL, 0, high_bits),
+                (_EQUAL, 0, 2, high_bits),
+                load_low,
+                (compare, _FAIL, 0, low_bits),
+            ]
         case "MASKED_EQ":
-            upper = [high, (_AND, 0, 0, above), (_EQUAL, 0, _FAIL, second >> 32)]
-            return [*upper, low, (_AND, 0, 0, below), (_EQUAL, 0, _FAIL, second & 0xFFFFFFFF)]
+            upper = [load_high, (_AND, 0, 0, high_bits), (_EQUAL, 0, _FAIL, second >> 32)]
+            return [*upper, load_low, (_AND, 0, 0, low_bits), (_EQUAL, 0, _FAIL, second & 0xFFFFFFFF)]
     raise ProfileError(f"seccomp operator {operator} is not supported")

@@ -3,18 +3,19 @@
 Theirs lists about 360 allowed calls. This lists the complement: any known call that is not named here is allowed.
 """
 
+import errno
 from functools import cache
 from typing import Any
 
 from minik8s.kubelet.cri.native.seccomp import system_calls
 
 _NEVER = """
-    _sysctl add_key afs_syscall bdflush break create_module file_getattr file_setattr ftime get_kernel_syms get_tls getpmsg
-    gtty idle io_uring_enter io_uring_register io_uring_setup kexec_file_load kexec_load keyctl lock migrate_pages move_pages
-    mpx nfsservctl nice oldfstat oldlstat oldolduname oldstat olduname open_tree_attr pciconfig_iobase pciconfig_read
-    pciconfig_write pivot_root prof profil putpmsg query_module readdir request_key security sgetmask sigaction signal
-    sigpending sigsuspend ssetmask stty swapoff swapon sysfs tuxcall ulimit uprobe uselib userfaultfd usr26 usr32 ustat vm86
-    vm86old vserver
+    _sysctl add_key afs_syscall bdflush break create_module file_getattr file_setattr ftime get_kernel_syms get_tls
+    getpmsg gtty idle io_uring_enter io_uring_register io_uring_setup kexec_file_load kexec_load keyctl lock
+    migrate_pages move_pages mpx nfsservctl nice oldfstat oldlstat oldolduname oldstat olduname open_tree_attr
+    pciconfig_iobase pciconfig_read pciconfig_write pivot_root prof profil putpmsg query_module readdir request_key
+    security sgetmask sigaction signal sigpending sigsuspend ssetmask stty swapoff swapon sysfs tuxcall ulimit uprobe
+    uselib userfaultfd usr26 usr32 ustat vm86 vm86old vserver
 """
 _WITH_CAPABILITY = {
     "BPF": "bpf",
@@ -44,19 +45,14 @@ _ALLOW = "SCMP_ACT_ALLOW"
 
 
 def _allow_if(name: str, operator: str, value: int) -> dict[str, Any]:
+    """Return a profile entry that allows a call if its first argument compares to ``value`` by ``operator``."""
     return {"names": [name], "action": _ALLOW, "args": [{"index": 0, "op": "SCMP_CMP_" + operator, "value": value}]}
 
 
 @cache
 def default_profile() -> dict[str, Any]:
     with_capability = {name: names.split() for name, names in _WITH_CAPABILITY.items()}
-    conditional = {
-        "personality",
-        "socket",
-        "clone",
-        "clone3",
-        *(n for names in with_capability.values() for n in names),
-    }
+    conditional = {"personality", "socket", "clone", "clone3"}.union(*with_capability.values())
     no_admin = {"excludes": {"caps": ["CAP_SYS_ADMIN"]}}
     return {
         "defaultAction": "SCMP_ACT_ERRNO",
@@ -73,7 +69,7 @@ def default_profile() -> dict[str, Any]:
             _allow_if("socket", "EQ", _AF_ALG + 1),
             _allow_if("socket", "GT", _AF_VSOCK),
             {**_allow_if("clone", "MASKED_EQ", _NEW_NAMESPACES), **no_admin},
-            # Its flags lie in memory, where a filter cannot look: programs fall back to clone.
-            {"names": ["clone3"], "action": "SCMP_ACT_ERRNO", "errnoRet": 38, **no_admin},
+            # clone3's flags are in memory, which a filter cannot read. On ENOSYS, programs fall back to clone.
+            {"names": ["clone3"], "action": "SCMP_ACT_ERRNO", "errnoRet": errno.ENOSYS, **no_admin},
         ],
     }

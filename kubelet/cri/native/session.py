@@ -11,8 +11,8 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from minik8s.kubelet.cri.native.spawning import resolve
 
 _CHUNK = 65536
-_MAX_QUEUED = 64  # chunks: then the process has to wait until somebody reads
-_DRAIN_SECONDS = 1.0  # after the process ended: a child of it that keeps the pipe open does not keep the session
+_MAX_QUEUED = 64  # unread chunks at which reading pauses, which blocks the process
+_DRAIN_SECONDS = 1.0  # how long output is still read after the exit, since a child may keep the pipe open
 
 
 class Session:
@@ -44,38 +44,38 @@ class Session:
         self._paused = False
         self._exit = asyncio.ensure_future(wait())
         self._exit.add_done_callback(lambda _done: self._loop.call_later(_DRAIN_SECONDS, self._release))
-        for number, fd in outputs.items():
+        for stream, fd in outputs.items():
             os.set_blocking(fd, False)
-            self._loop.add_reader(fd, self._readable, number, fd)
+            self._loop.add_reader(fd, self._readable, stream, fd)
         if stdin >= 0:
             os.set_blocking(stdin, False)
 
-    def _readable(self, number: int, fd: int) -> None:
+    def _readable(self, stream: int, fd: int) -> None:
         try:
             data = os.read(fd, _CHUNK)
         except BlockingIOError:
             return
-        except OSError:  # EIO: the terminal's last user left
+        except OSError:  # EIO: the terminal's other side is closed
             data = b""
         if data:
-            self._chunks.append((number, data))
+            self._chunks.append((stream, data))
             if len(self._chunks) >= _MAX_QUEUED and not self._paused:
                 self._paused = True
                 for open_fd in self._outputs.values():
                     self._loop.remove_reader(open_fd)
         else:
-            self._close_output(number)
+            self._close_output(stream)
         self._arrived.set()
 
-    def _close_output(self, number: int) -> None:
-        fd = self._outputs.pop(number, -1)
+    def _close_output(self, stream: int) -> None:
+        fd = self._outputs.pop(stream, -1)
         if fd >= 0:
             self._loop.remove_reader(fd)
             os.close(fd)
 
     def _release(self) -> None:
-        for number in list(self._outputs):
-            self._close_output(number)
+        for stream in list(self._outputs):
+            self._close_output(stream)
         self._close_input()
         if self._terminal >= 0:
             os.close(self._terminal)
@@ -96,8 +96,8 @@ class Session:
                 return
             if self._paused:
                 self._paused = False
-                for number, fd in self._outputs.items():
-                    self._loop.add_reader(fd, self._readable, number, fd)
+                for stream, fd in self._outputs.items():
+                    self._loop.add_reader(fd, self._readable, stream, fd)
             self._arrived.clear()
             await self._arrived.wait()
 
@@ -131,7 +131,7 @@ class Session:
             self._release()
             return
         if self._terminal >= 0:
-            await self.write_stdin(b"\x04")  # a terminal has no half-close: ^D says it
+            await self.write_stdin(b"\x04")  # a terminal has no half-close, so send ^D
             return
         self._close_input()
 
@@ -153,13 +153,13 @@ class Session:
 
 def pipes(count: int) -> list[tuple[int, int]]:
     """Create ``count`` pipes as ``(read end, write end)``; on failure none is left open."""
-    made: list[tuple[int, int]] = []
+    created: list[tuple[int, int]] = []
     try:
         for _ in range(count):
-            made.append(os.pipe2(os.O_CLOEXEC))
+            created.append(os.pipe2(os.O_CLOEXEC))
     except OSError:
-        for pair in made:
+        for pair in created:
             for fd in pair:
                 os.close(fd)
         raise
-    return made
+    return created

@@ -10,7 +10,8 @@ from typing import Any
 from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.cri.shim import wire
 
-_ANSWER_SECONDS = 30.0
+_TIMEOUT_SECONDS = 30.0
+_KILLED = 137  # the exit code after SIGKILL
 
 
 class ShimGone(RuntimeServiceError):
@@ -28,9 +29,9 @@ class ShimConnection:
         self._socket = sock
         self._on_event = on_event
         self._loop = asyncio.get_running_loop()
-        self._answers: dict[int, asyncio.Future[tuple[dict[str, Any], list[int]]]] = {}
+        self._pending: dict[int, asyncio.Future[tuple[dict[str, Any], list[int]]]] = {}
         self._exits: dict[int, asyncio.Future[int]] = {}
-        self._last = 0
+        self._last_request_id = 0
         self.ended = asyncio.Event()
         self.on_close: Callable[[], None] = lambda: None
         self._loop.add_reader(sock.fileno(), self._readable)
@@ -56,16 +57,17 @@ class ShimConnection:
         self._loop.remove_reader(self._socket.fileno())
         self._socket.close()
         gone = ShimGone("the container has ended")
-        for answer in self._answers.values():
-            if not answer.done():
-                answer.set_exception(gone)
-        for exit in self._exits.values():
-            if not exit.done():
-                exit.set_result(137)  # with its container
+        for response in self._pending.values():
+            if not response.done():
+                response.set_exception(gone)
+        for exit_code in self._exits.values():
+            if not exit_code.done():
+                exit_code.set_result(_KILLED)  # an exec dies with its container
         self.ended.set()
         self.on_close()
 
     def _readable(self) -> None:
+        """Dispatch all queued messages: responses to their callers, and events to their handlers."""
         while True:
             try:
                 packet = wire.receive(self._socket)
@@ -78,15 +80,15 @@ class ShimConnection:
                 return
             message, fds = packet
             if "id" in message:
-                answer = self._answers.pop(message["id"], None)
-                if answer is not None and not answer.done():
-                    answer.set_result((message, fds))
+                response = self._pending.pop(message["id"], None)
+                if response is not None and not response.done():
+                    response.set_result((message, fds))
                     continue
             elif message["event"] == "exec-exit":
-                # The answer that carries its number comes first, but its reader may not have run yet.
-                exit = self.exec_exit(message["exec"])
-                if not exit.done():
-                    exit.set_result(message["code"])
+                # The response with the exec's number arrives first, but its caller may not have run yet.
+                exit_code = self.exec_exit(message["exec"])
+                if not exit_code.done():
+                    exit_code.set_result(message["code"])
             else:
                 self._on_event(message)
             for fd in fds:
@@ -98,19 +100,19 @@ class ShimConnection:
         """
         if self._socket.fileno() < 0:
             raise ShimGone("the container is not running")
-        self._last += 1
-        number = self._last
-        answer = self._loop.create_future()
-        self._answers[number] = answer
+        self._last_request_id += 1
+        request_id = self._last_request_id
+        response = self._loop.create_future()
+        self._pending[request_id] = response
         try:
-            wire.send(self._socket, {"id": number, "op": op, **arguments}, fds)
-            message, received = await asyncio.wait_for(answer, _ANSWER_SECONDS)
+            wire.send(self._socket, {"id": request_id, "op": op, **arguments}, fds)
+            message, received = await asyncio.wait_for(response, _TIMEOUT_SECONDS)
         except TimeoutError:
             raise RuntimeServiceError(f"the container's shim did not answer {op!r} in time") from None
         except OSError as e:
             raise ShimGone("the container has ended") from e
         finally:
-            self._answers.pop(number, None)
+            self._pending.pop(request_id, None)
         if "error" in message:
             raise RuntimeServiceError(message["error"])
         return message, received
@@ -120,7 +122,7 @@ class ShimConnection:
         if number not in self._exits:
             self._exits[number] = self._loop.create_future()
             if self._socket.fileno() < 0:
-                self._exits[number].set_result(137)
+                self._exits[number].set_result(_KILLED)
         return self._exits[number]
 
     def forget_exec(self, number: int) -> None:

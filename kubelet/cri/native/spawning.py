@@ -20,18 +20,20 @@ _BOOT = "import sys; sys.path.append(sys.argv[1]); from shim import spawner; spa
 
 
 class Spawner:
+    """The kubelet's handle on the spawner process of the node with ``state_dir``."""
+
     def __init__(self, state_dir: str) -> None:
         self._state_dir = state_dir
         self._pid = 0
         self._socket: socket.socket | None = None
 
     def start(self) -> None:
-        ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        parent_end, child_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         arguments = [sys.executable, "-I", "-S", "-c", _BOOT, str(_PACKAGE), MARK, self._state_dir]
         null = os.open("/dev/null", os.O_RDWR | os.O_CLOEXEC)
         # Descriptors move out of the way first: dup2 onto itself would leave close-on-exec set.
-        high = os.dup(theirs.fileno()) if theirs.fileno() == 3 else theirs.fileno()
-        actions = [(os.POSIX_SPAWN_DUP2, null, n) for n in (0, 1)] + [(os.POSIX_SPAWN_DUP2, high, 3)]
+        child_fd = os.dup(child_end.fileno()) if child_end.fileno() == 3 else child_end.fileno()
+        actions = [(os.POSIX_SPAWN_DUP2, null, n) for n in (0, 1)] + [(os.POSIX_SPAWN_DUP2, child_fd, 3)]
         environment = {
             "PATH": os.environ.get("PATH", os.defpath),
             "LC_ALL": "C.UTF-8",
@@ -44,11 +46,11 @@ class Spawner:
             os.close(null)
             if sealed >= 0:
                 os.close(sealed)
-            if high != theirs.fileno():
-                os.close(high)
-            theirs.close()
-        ours.setblocking(False)
-        self._socket = ours
+            if child_fd != child_end.fileno():
+                os.close(child_fd)
+            child_end.close()
+        parent_end.setblocking(False)
+        self._socket = parent_end
 
     def close(self) -> None:
         """Disconnect from the spawner and reap it. The processes that it forked keep running."""
@@ -60,22 +62,22 @@ class Spawner:
     async def spawn(self, operation: str, spec: dict[str, Any]) -> socket.socket:
         """Have the spawner fork a pause process or monitor, and return a non-blocking socket connected to it."""
         for _attempt in range(3):
-            ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-            ours.setblocking(False)
-            asked = 0
+            connection, child_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+            connection.setblocking(False)
+            spawner_pid = 0
             try:
-                with theirs:
-                    await self._request({"op": operation, "spec": spec}, theirs.fileno())
-                    asked = self._pid
-                if await receive(ours) is not None:
-                    return ours
+                with child_end:
+                    await self._request({"op": operation, "spec": spec}, child_end.fileno())
+                    spawner_pid = self._pid
+                if await receive(connection) is not None:
+                    return connection
             except (BrokenPipeError, ConnectionResetError):
                 pass
             except BaseException:
-                ours.close()
+                connection.close()
                 raise
-            ours.close()
-            if asked in (0, self._pid):  # it died before it had forked; perhaps another call has replaced it already
+            connection.close()
+            if spawner_pid in (0, self._pid):  # it died before forking, and no other call has replaced it yet
                 self.close()
         raise RuntimeServiceError("the runtime's spawner process dies as soon as it is started")
 
@@ -93,6 +95,7 @@ class Spawner:
 
 
 def resolve(ready: "asyncio.Future[None]") -> None:
+    """Complete a future unless it is done. For callbacks that may fire more than once."""
     if not ready.done():
         ready.set_result(None)
 

@@ -61,26 +61,26 @@ _PAUSE_CALLS += ["pause", "ppoll"]
 def pause_spec(sandbox: Sandbox, state_dir: str) -> dict[str, Any]:
     """Build the pause process's launch spec, including which namespaces it creates."""
     config = sandbox.config
-    new: list[str] = []
+    namespaces: list[str] = []
     if sandbox.mode != "plain":
-        new = ["mnt", "uts"]  # with the node's network too: nodes have names, and share the machine's
+        namespaces = ["mnt", "uts"]  # with the node's network too: nodes have names, and share the machine's
         if sandbox.mode == "user":
-            new.append("user")
+            namespaces.append("user")
         if sandbox.pod_network or (sandbox.mode == "root" and config.network is not NamespaceMode.NODE):
-            new.append("net")
+            namespaces.append("net")
         if config.ipc is not NamespaceMode.NODE:
-            new.append("ipc")
+            namespaces.append("ipc")
         if config.pid is NamespaceMode.POD:
-            new.append("pid")
+            namespaces.append("pid")
     return {
-        "new": new,
+        "new": namespaces,
         "users": not config.host_users,
         "other_users": other_users() if sandbox.mode == "user" else 0,
         "mark": f"{state_dir}:{sandbox.id}",
         "hostname": config.hostname,
-        "shm_size": SHM_SIZE if "ipc" in new else 0,
-        "sysctls": _sysctls(config.sysctls, new),
-        "default_sysctls": _default_sysctls(sandbox) if "net" in new else [],
+        "shm_size": SHM_SIZE if "ipc" in namespaces else 0,
+        "sysctls": _sysctls(config.sysctls, namespaces),
+        "default_sysctls": _default_sysctls(sandbox) if "net" in namespaces else [],
         "program": program(os.uname().machine),
         "seccomp": _pause_filter(),
     }
@@ -98,9 +98,9 @@ def _default_sysctls(sandbox: Sandbox) -> list[tuple[str, str]]:
     return [("net/ipv4/ip_unprivileged_port_start", "0"), ("net/ipv4/ping_group_range", f"0 {last_group}")]
 
 
-def _sysctls(wanted: dict[str, str], new: list[str]) -> list[tuple[str, str]]:
+def _sysctls(values: dict[str, str], namespaces: list[str]) -> list[tuple[str, str]]:
     try:
-        return sorted(sysctls.namespaced_paths(wanted, new).items())
+        return sorted(sysctls.namespaced_paths(values, namespaces).items())
     except ValueError as e:
         raise RuntimeServiceError(str(e)) from e
 
@@ -145,6 +145,7 @@ def command(config: api.ContainerConfig, image: ImageFiles) -> list[str]:
 
 
 def environment(config: api.ContainerConfig, image: ImageFiles, hostname: str) -> list[str]:
+    """Return the container's ``NAME=value`` entries: the defaults, overridden by the image's, then the container's."""
     values = {"PATH": DEFAULT_PATH, "HOSTNAME": hostname or os.uname().nodename}
     for entry in image.env:
         name, assigned, value = entry.partition("=")
@@ -158,6 +159,62 @@ def environment(config: api.ContainerConfig, image: ImageFiles, hostname: str) -
 
 def _clean(path: str) -> str:
     return os.path.normpath("/" + path.lstrip("/"))
+
+
+def _mounts(
+    config: api.ContainerConfig, image: ImageFiles, pod_files: dict[str, str]
+) -> tuple[list[tuple[str, str, bool, str, str]], list[str]]:
+    """Return the launch spec's ``mounts`` and ``anonymous``. Raises RuntimeServiceError for a target in /proc."""
+    mounted = {_clean(mount.container_path) for mount in config.mounts}
+    anonymous = sorted({_clean(path) for path in image.volumes} - {"/", *mounted, *pod_files})
+    mounts = [
+        (source, target, config.security.readonly_rootfs, "PRIVATE", "")
+        for target, source in pod_files.items()
+        if target not in mounted
+    ]
+    mounts += [("", path, False, "PRIVATE", "") for path in anonymous]
+    mounts += [(m.host_path, m.container_path, m.readonly, m.propagation, m.volume) for m in config.mounts]
+    mounts += [(d.host_path, d.container_path, False, "PRIVATE", "") for d in config.devices]
+
+    for _source, target, *_ in mounts:
+        if (os.path.normpath(target) + "/").startswith(("/proc/", "//proc/")):
+            raise RuntimeServiceError(f'"{target}" cannot be mounted because it is inside /proc')
+    return mounts, anonymous
+
+
+def _image_mounts(config: api.ContainerConfig, volumes: dict[str, ImageFiles]) -> dict[str, tuple[str, list[str], str]]:
+    images = {}
+    for mount in config.mounts:
+        if mount.image:
+            volume = volumes[mount.container_path]
+            images[mount.container_path] = (volume.layers, list(volume.lower), mount.image_sub_path)
+    return images
+
+
+def _capabilities(security: api.SecurityContext, devices_limited: bool) -> int:
+    try:
+        capabilities = capability_mask(security.add_capabilities, security.drop_capabilities)
+    except ValueError as error:
+        raise RuntimeServiceError(str(error)) from error
+    if security.privileged:
+        return ALL
+    if not devices_limited:
+        capabilities &= ~(1 << CAPABILITIES.index("MKNOD"))  # or it could create and open the host's disk device
+    return capabilities
+
+
+def _identity(security: api.SecurityContext, image: ImageFiles, mode: str) -> dict[str, Any]:
+    """Return the launch spec's keys for the user and groups."""
+    user = security.run_as_username or image.user
+    if security.run_as_user is not None:
+        user = str(security.run_as_user)
+    return {
+        "user": user,
+        "group": -1 if security.run_as_group is None else security.run_as_group,
+        "groups": list(security.supplemental_groups),
+        "set_groups": mode == "root" or (mode == "user" and other_users() > 0),
+        "strict_groups": security.strict_groups,
+    }
 
 
 def container_spec(
@@ -175,35 +232,18 @@ def container_spec(
     log_limits: api.LogLimits,
     target: int = 0,
 ) -> dict[str, Any]:
+    """Build a container's launch spec; the module's docstring lists the keys.
+
+    ``volumes`` holds the image volumes by mount path, and ``pod_files`` the host paths of the pod's ``/etc`` files.
+    """
     config = record.config
     pod = sandbox.config
     security = config.security
-    mounted = {_clean(mount.container_path) for mount in config.mounts}
-    anonymous = sorted({_clean(path) for path in image.volumes} - {"/", *mounted, *pod_files})
-    mounts = [
-        (source, target, security.readonly_rootfs, "PRIVATE", "")
-        for target, source in pod_files.items()
-        if target not in mounted
-    ]
-    mounts += [("", path, False, "PRIVATE", "") for path in anonymous]
-    mounts += [(m.host_path, m.container_path, m.readonly, m.propagation, m.volume) for m in config.mounts]
-    mounts += [(d.host_path, d.container_path, False, "PRIVATE", "") for d in config.devices]
-    for _source, place, *_ in mounts:
-        if (os.path.normpath(place) + "/").startswith(("/proc/", "//proc/")):
-            raise RuntimeServiceError(f'"{place}" cannot be mounted because it is inside /proc')
+    mounts, anonymous = _mounts(config, image, pod_files)
     joined = ["user"] if sandbox.users else []
     joined += [kind for kind in pause_spec(sandbox, "")["new"] if kind != "mnt"]
-    user = security.run_as_username or image.user
-    if security.run_as_user is not None:
-        user = str(security.run_as_user)
-    try:
-        capabilities = capability_mask(security.add_capabilities, security.drop_capabilities)
-    except ValueError as e:
-        raise RuntimeServiceError(str(e)) from e
-    if security.privileged:
-        capabilities = ALL
-    elif not devices_limited:
-        capabilities &= ~(1 << CAPABILITIES.index("MKNOD"))  # or it could create and open the host's disk device
+    capabilities = _capabilities(security, devices_limited)
+    default_cwd = directory + "/work" if sandbox.mode == "plain" else "/"
     return {
         "directory": directory,
         "mode": sandbox.mode,
@@ -222,23 +262,11 @@ def container_spec(
         "mounts": mounts,
         "anonymous": anonymous,
         "recursive_readonly": [m.container_path for m in config.mounts if m.recursive_read_only],
-        "images": {
-            m.container_path: (
-                volumes[m.container_path].layers,
-                list(volumes[m.container_path].lower),
-                m.image_sub_path,
-            )
-            for m in config.mounts
-            if m.image
-        },
+        "images": _image_mounts(config, volumes),
         "args": command(config, image),
         "env": environment(config, image, pod.hostname),
-        "cwd": config.working_dir or image.working_dir or (directory + "/work" if sandbox.mode == "plain" else "/"),
-        "user": user,
-        "group": -1 if security.run_as_group is None else security.run_as_group,
-        "groups": list(security.supplemental_groups),
-        "set_groups": sandbox.mode == "root" or (sandbox.mode == "user" and other_users() > 0),
-        "strict_groups": security.strict_groups,
+        "cwd": config.working_dir or image.working_dir or default_cwd,
+        **_identity(security, image, sandbox.mode),
         "capabilities": capabilities,
         "privileged": security.privileged,
         "seccomp": b"" if sandbox.mode == "plain" else seccomp_filter(security, capabilities),

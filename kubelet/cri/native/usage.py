@@ -7,6 +7,11 @@ from typing import NamedTuple
 
 from minik8s.kubelet.cri.native.cgroups import Cgroups
 
+# Indexes into the result of _stat
+_PPID = 1
+_OWN_TIMES = slice(11, 13)  # utime and stime
+_REAPED_TIMES = slice(13, 15)  # cutime and cstime: those of the children that it has waited for
+
 
 class Usage(NamedTuple):
     """A container's usage: ``cpu`` in cumulative nanoseconds, a count of ``processes``, and memory in bytes.
@@ -21,10 +26,10 @@ class Usage(NamedTuple):
     processes: int
 
 
-def of(cgroups: Cgroups, path: str, pid: int) -> Usage | None:
+def measure(cgroups: Cgroups, path: str, pid: int) -> Usage | None:
     """Return the usage of the container with cgroup ``path`` and main process ``pid``, or None if it has exited."""
     try:
-        return _of_cgroup(cgroups, path, pid) if cgroups.available else _of_processes(pid)
+        return _cgroup_usage(cgroups, path, pid) if cgroups.available else _process_usage(pid)
     except OSError as error:
         if error.errno not in (errno.ENOENT, errno.ESRCH, errno.ENODEV):  # ENODEV: an open cgroup was removed
             raise
@@ -34,18 +39,18 @@ def of(cgroups: Cgroups, path: str, pid: int) -> Usage | None:
 # --- cgroups ----------------------------------------------------------------------------------------------------
 
 
-def _of_cgroup(cgroups: Cgroups, path: str, pid: int) -> Usage:
+def _cgroup_usage(cgroups: Cgroups, path: str, pid: int) -> Usage:
     mounts = cgroups.hierarchies.mounts
     if cgroups.hierarchies.version == 2:
         base = Path(mounts[""], cgroups.root, path)
         cpu = _fields(base / "cpu.stat")["usage_usec"] * 1000
         if not (base / "memory.stat").exists():  # no memory controller
-            return _of_processes(pid)._replace(cpu=cpu)
+            return _process_usage(pid)._replace(cpu=cpu)
         memory = _fields(base / "memory.stat")
         used = int((base / "memory.current").read_text())
         return _usage(cpu, used, memory["inactive_file"], memory["anon"], _number(base / "pids.current"))
     if "memory" not in mounts:
-        return _of_processes(pid)
+        return _process_usage(pid)
     base = Path(mounts["memory"], cgroups.root, path)
     cpu = int(Path(mounts["cpuacct"], cgroups.root, path, "cpuacct.usage").read_text()) if "cpuacct" in mounts else 0
     memory = _fields(base / "memory.stat")
@@ -71,39 +76,39 @@ def _fields(path: Path) -> dict[str, int]:
 # --- processes --------------------------------------------------------------------------------------------------
 
 
-def _of_processes(pid: int) -> Usage:
+def _process_usage(pid: int) -> Usage:
     """Sum the usage of all descendants of the container's monitor, which adopts orphans.
 
     Only anonymous memory counts, because file pages are shared and cannot be attributed without a cgroup.
     """
-    monitor = _stat(pid)[1]
-    spent, rss = sum(_stat(monitor)[13:15]), 0  # by its children that have ended
-    todo = _children(monitor)
+    monitor = _stat(pid)[_PPID]
+    ticks = sum(_stat(monitor)[_REAPED_TIMES])
+    rss = 0
+    pending = _children(monitor)
     page = os.sysconf("SC_PAGE_SIZE")
     processes = 0
-    while todo:
-        child = todo.pop()
+    while pending:
+        child = pending.pop()
         try:
-            spent += sum(_stat(child)[11:15])
+            stat = _stat(child)
+            ticks += sum(stat[_OWN_TIMES]) + sum(stat[_REAPED_TIMES])
             resident, shared = Path(f"/proc/{child}/statm").read_text().split()[1:3]
             rss += (int(resident) - int(shared)) * page
-            todo += _children(child)
+            pending += _children(child)
             processes += 1
         except (FileNotFoundError, ProcessLookupError):  # it has just ended
             continue
-    return Usage(spent * 1_000_000_000 // os.sysconf("SC_CLK_TCK"), rss, rss, rss, processes)
+    return Usage(ticks * 1_000_000_000 // os.sysconf("SC_CLK_TCK"), rss, rss, rss, processes)
 
 
 def _stat(pid: int) -> list[int]:
-    """Return the fields of ``/proc/PID/stat`` from the state (index 0) on: 1 ppid, 11 utime, 12 stime, 13 cutime, 14
-    cstime.
-    """
+    """Return the fields of ``/proc/PID/stat`` that follow the command name. The first, the state, is replaced by 0."""
     text = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2]
     return [0, *map(int, text.split()[1:])]
 
 
 def _children(pid: int) -> list[int]:
-    found: list[int] = []
+    children: list[int] = []
     for task in Path(f"/proc/{pid}/task").iterdir():
-        found += map(int, (task / "children").read_text().split())
-    return found
+        children += map(int, (task / "children").read_text().split())
+    return children

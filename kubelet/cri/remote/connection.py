@@ -15,9 +15,10 @@ from minik8s.kubelet.cri.api import NotFound, RuntimeServiceError
 from minik8s.kubelet.cri.portforward import connect
 from minik8s.kubelet.cri.remote.proto import cri_pb2
 
-_MAX_MESSAGE = 16 << 20  # as upstream's kubelet: what a command writes comes in one answer
+_MAX_MESSAGE = 16 << 20  # as upstream's kubelet: ExecSync returns a command's whole output in one message
+_UCRED = struct.Struct("3i")
 _SECONDS = 120.0
-_IMAGES = ("ListImages", "ImageStatus", "PullImage", "RemoveImage")
+_IMAGE_SERVICE_METHODS = ("ListImages", "ImageStatus", "PullImage", "RemoveImage")
 
 
 class Unimplemented(RuntimeServiceError):
@@ -29,6 +30,8 @@ class Deadline(RuntimeServiceError):
 
 
 class Connection:
+    """A gRPC channel to the runtime at ``endpoint``. Call :meth:`open` first."""
+
     def __init__(self, endpoint: str) -> None:
         self.endpoint = endpoint
         self.path = endpoint.removeprefix("unix://")
@@ -55,8 +58,8 @@ class Connection:
         :class:`RuntimeServiceError`.
         """
         name = type(request).__name__.removesuffix("Request")
-        service = "ImageService" if name in _IMAGES else "RuntimeService"
-        method = self._open().unary_unary(
+        service = "ImageService" if name in _IMAGE_SERVICE_METHODS else "RuntimeService"
+        method = self._open_channel().unary_unary(
             f"/runtime.v1.{service}/{name}",
             request_serializer=type(request).SerializeToString,
             response_deserializer=getattr(cri_pb2, f"{name}Response").FromString,
@@ -68,7 +71,7 @@ class Connection:
 
     async def events(self) -> AsyncIterator[Any]:
         """Yield events from the endless ``GetContainerEvents`` stream."""
-        stream = self._open().unary_stream(
+        stream = self._open_channel().unary_stream(
             "/runtime.v1.RuntimeService/GetContainerEvents",
             request_serializer=cri_pb2.GetEventsRequest.SerializeToString,
             response_deserializer=cri_pb2.ContainerEventResponse.FromString,
@@ -79,7 +82,7 @@ class Connection:
         except grpc.aio.AioRpcError as error:
             raise self._to_runtime_error(error) from None
 
-    def _open(self) -> Any:
+    def _open_channel(self) -> Any:
         if self._channel is None:
             raise RuntimeServiceError(f"the connection to the container runtime at {self.endpoint} is not open")
         return self._channel
@@ -105,5 +108,5 @@ class Connection:
         """Return the path of the runtime's network namespace, or "" if its process is not visible from here."""
         with socket.socket(socket.AF_UNIX) as probe:
             probe.connect(self.path)
-            pid = struct.unpack("3i", probe.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))[0]
+            pid, _uid, _gid = _UCRED.unpack(probe.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _UCRED.size))
         return f"/proc/{pid}/ns/net" if pid else ""

@@ -27,45 +27,49 @@ Seen = dict[str, tuple[str, str]]
 
 def changes(before: Seen, now: Seen) -> list[tuple[str, str, str]]:
     """Diff two listings into ``(sandbox id, container id, event type)`` tuples. A sandbox's event has its id twice."""
-    found = [
-        (now[id][0], id, _KINDS.get(now[id][1], "CONTAINER_STOPPED_EVENT")) for id in now if before.get(id) != now[id]
-    ]
-    return found + [(sandbox, id, "CONTAINER_DELETED_EVENT") for id, (sandbox, _) in before.items() if id not in now]
+    events = []
+    for object_id, (sandbox, state) in now.items():
+        if before.get(object_id) != (sandbox, state):
+            events.append((sandbox, object_id, _KINDS.get(state, "CONTAINER_STOPPED_EVENT")))
+    for object_id, (sandbox, _state) in before.items():
+        if object_id not in now:
+            events.append((sandbox, object_id, "CONTAINER_DELETED_EVENT"))
+    return events
 
 
 async def watch(
-    connection: Connection, look: Callable[[], Awaitable[Seen]], hub: EventHub, *, stream: bool = True
+    connection: Connection, relist: Callable[[], Awaitable[Seen]], hub: EventHub, *, stream: bool = True
 ) -> None:
     """Publish the runtime's container events to ``hub`` until cancelled.
 
     Events come from ``GetContainerEvents``, which may include other nodes' containers. If ``stream`` is false or the
-    runtime lacks that call, they are derived by comparing successive results of ``look()``, which lists all
-    sandboxes and containers with their states.
+    runtime lacks that call, they are derived by comparing successive results of ``relist()``, which lists
+    all sandboxes and containers with their states.
     """
     seen: Seen = {}
-    told = stream
+    use_stream = stream
     retries = RetryLog(logger)
     while True:
         try:
-            if told:
+            if use_stream:
                 async for event in connection.events():
                     sandbox = event.pod_sandbox_status.id or event.container_id
                     hub.publish(sandbox, event.container_id, pb.ContainerEventType.Name(event.container_event_type))
         except Unimplemented:
-            told = False
+            use_stream = False
         except RuntimeServiceError as e:
             retries.failed("the container runtime's events broke off", e, logging.WARNING)
         except Exception:
             logger.exception("the container runtime's event stream failed")
         await asyncio.sleep(RELIST)
         try:
-            now = await look()
+            current = await relist()
         except RuntimeServiceError as e:
             retries.failed("relist", e, logging.WARNING)
             continue
         except Exception:
             logger.exception("relist failed")
             continue
-        for change in changes(seen, now):
+        for change in changes(seen, current):
             hub.publish(*change)
-        seen = now
+        seen = current

@@ -1,4 +1,4 @@
-"""The image service of a CRI runtime, and the pause and host images, which are built here and imported into containerd."""
+"""The image service of a CRI runtime. The pause and host images are built here and imported into containerd."""
 
 import asyncio
 import logging
@@ -25,7 +25,7 @@ OURS = hostimage.PREFIX
 PAUSE = f"{OURS}pause:1"
 HOST = hostimage.NAMES
 _PULL_SECONDS = 3600.0
-_LOOK_SECONDS = 30.0
+_LIST_UPDATE_SECONDS = 30.0
 
 
 class RemoteImages:
@@ -36,8 +36,8 @@ class RemoteImages:
     def __init__(self, connection: Connection, scratch: str | None = None) -> None:
         self._connection = connection
         self._scratch = scratch
-        self._making = asyncio.Lock()
-        self._made: set[str] = set()
+        self._build_lock = asyncio.Lock()
+        self._built: set[str] = set()
 
     async def list_images(self) -> list[Image]:
         images = [messages.image(i) for i in (await self._connection.call(pb.ListImagesRequest())).images]
@@ -47,12 +47,12 @@ class RemoteImages:
 
     async def image_status(self, image: str) -> Image | None:
         if image in HOST:
-            await self._make(hostimage.NAME, hostimage.write)
+            await self._build_and_import(hostimage.NAME, hostimage.write)
         return await self._image_status(image)
 
     async def _image_status(self, image: str) -> Image | None:
-        answer = await self._connection.call(pb.ImageStatusRequest(image=pb.ImageSpec(image=image)))
-        return messages.image(answer.image) if answer.HasField("image") else None
+        response = await self._connection.call(pb.ImageStatusRequest(image=pb.ImageSpec(image=image)))
+        return messages.image(response.image) if response.HasField("image") else None
 
     async def own_program_paths(self, image: Image) -> list[str] | None:
         """Decide whether containers of ``image`` need the host's program directories (such as ``/usr``) bind-mounted,
@@ -65,35 +65,36 @@ class RemoteImages:
             return []
         if not hostimage.is_built_on_host(image.repo_tags):
             return None
-        answer = await self._connection.call(pb.ImageStatusRequest(image=pb.ImageSpec(image=image.id), verbose=True))
-        return hostimage.own_paths(orjson.loads(answer.info["info"])["imageSpec"]["config"].get("Labels"))
+        response = await self._connection.call(pb.ImageStatusRequest(image=pb.ImageSpec(image=image.id), verbose=True))
+        return hostimage.own_paths(orjson.loads(response.info["info"])["imageSpec"]["config"].get("Labels"))
 
     async def pull_image(self, image: str, auth: dict[str, str] | None = None) -> str:
         if image.startswith(OURS):
-            if (found := await self.image_status(image)) is None:
+            local = await self.image_status(image)
+            if local is None:
                 raise hostimage.not_in_a_registry(image)
-            return found.id
+            return local.id
         request = pb.PullImageRequest(image=pb.ImageSpec(image=image), auth=pb.AuthConfig(**auth) if auth else None)
         try:
             before = await self._image_status(image)
-            id = (await self._connection.call(request, _PULL_SECONDS)).image_ref
+            image_id = (await self._connection.call(request, _PULL_SECONDS)).image_ref
         except NotFound as e:
             raise ImageNotFound(str(e)) from None
         except RuntimeServiceError as e:
             if "not found" in str(e):  # containerd has no code for it
                 raise ImageNotFound(str(e)) from None
             raise
-        if before is not None and before.repo_tags and before.id != id:
+        if before is not None and before.repo_tags and before.id != image_id:
             await self._free_replaced(before.id)
-        return id
+        return image_id
 
-    async def _free_replaced(self, id: str) -> None:
+    async def _free_replaced(self, image_id: str) -> None:
         """Remove an image if it has no tag left. containerd keeps its layers until their last container is gone."""
         try:
-            if (image := await self._image_status(id)) is not None and not image.repo_tags:
-                await self.remove_image(id)
+            if (image := await self._image_status(image_id)) is not None and not image.repo_tags:
+                await self.remove_image(image_id)
         except RuntimeServiceError as error:
-            log.warning("cannot free the replaced image %s: %s", id, error)
+            log.warning("cannot free the replaced image %s: %s", image_id, error)
 
     async def remove_image(self, image: str) -> None:
         await self._connection.call(pb.RemoveImageRequest(image=pb.ImageSpec(image=image)))
@@ -105,22 +106,22 @@ class RemoteImages:
         has it.
         """
         if await self._image_status(PAUSE) is None:
-            await self._make(PAUSE, _write_pause)
+            await self._build_and_import(PAUSE, _write_pause)
 
-    async def _make(self, name: str, write: Callable[[IO[bytes]], None]) -> None:
+    async def _build_and_import(self, name: str, write: Callable[[IO[bytes]], None]) -> None:
         """Import the image ``name`` from the archive that ``write(file)`` produces.
 
         This happens once per kubelet process, since the host files that the image is built from may have changed,
         and again if the image has been removed.
         """
-        async with self._making:
-            if name in self._made and await self._image_status(name) is not None:
+        async with self._build_lock:
+            if name in self._built and await self._image_status(name) is not None:
                 return
             with tempfile.NamedTemporaryFile(prefix="image-", dir=self._scratch) as archive:
                 await asyncio.to_thread(write, archive.file)
                 archive.flush()
                 await self.load(archive.name)
-            self._made.add(name)
+            self._built.add(name)
 
     async def _import(self, archive: str) -> str:
         """Import ``archive`` with ``ctr images import`` and return the command's output.
@@ -139,10 +140,10 @@ class RemoteImages:
 
     async def load(self, archive: str) -> list[str]:
         """Import an archive with ``ctr``, since CRI has no call for that; return the names of its images."""
-        said = await self._import(archive)
-        names = [line.split(" ")[1] for line in said.splitlines() if line.startswith("unpacking ")]
+        output = await self._import(archive)
+        names = [line.split(" ")[1] for line in output.splitlines() if line.startswith("unpacking ")]
         try:
-            async with asyncio.timeout(_LOOK_SECONDS):
+            async with asyncio.timeout(_LIST_UPDATE_SECONDS):
                 for name in names:  # the CRI image list updates asynchronously
                     while await self._image_status(name) is None:
                         await asyncio.sleep(0.02)
@@ -170,7 +171,7 @@ class RemoteImages:
     async def _references(self) -> dict[str, str]:
         """Return the manifest digest of each image name, from ``ctr``, since CRI's list lags behind an import."""
         rows = [line.split() for line in (await self._ctr("images", "ls")).splitlines()[1:]]
-        return {row[0]: row[2] for row in rows}
+        return {name: digest for name, _media_type, digest, *_ in rows}
 
     async def tag(self, name: str, new: str) -> str:
         """Add the tag ``new`` to an image and return it fully qualified."""
@@ -183,19 +184,19 @@ class RemoteImages:
         await self._ctr("images", "tag", "--force", name, full)
         return full
 
-    async def _ctr(self, *words: str) -> str:
-        command = ["ctr", "--address", self._connection.path, "--namespace", "k8s.io", *words]
+    async def _ctr(self, *arguments: str) -> str:
+        command = ["ctr", "--address", self._connection.path, "--namespace", "k8s.io", *arguments]
         try:
             process = await asyncio.create_subprocess_exec(
                 *command, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.PIPE
             )
         except FileNotFoundError:
             raise RuntimeServiceError("ctr is not installed: it comes with containerd") from None
-        out, errors = await process.communicate()
+        stdout, errors = await process.communicate()
         if process.returncode:
             text = errors.decode(errors="replace").strip().rpartition("\n")[2]
-            raise RuntimeServiceError(f"ctr {' '.join(words[:2])}: {text.removeprefix('ctr: ')}")
-        return out.decode(errors="replace")
+            raise RuntimeServiceError(f"ctr {' '.join(arguments[:2])}: {text.removeprefix('ctr: ')}")
+        return stdout.decode(errors="replace")
 
 
 def _is_tag(name: str) -> bool:
@@ -203,8 +204,8 @@ def _is_tag(name: str) -> bool:
 
 
 def _write_pause(target: IO[bytes]) -> None:
-    with tempfile.TemporaryDirectory(prefix="pause-") as place:
-        binary = Path(place, "pause")
+    with tempfile.TemporaryDirectory(prefix="pause-") as directory:
+        binary = Path(directory, "pause")
         binary.write_bytes(program(platform.machine()))
         binary.chmod(0o755)
-        folder.write(Path(place), PAUSE, folder.Settings(entrypoint=["/pause"]), target)
+        folder.write(Path(directory), PAUSE, folder.Settings(entrypoint=["/pause"]), target)

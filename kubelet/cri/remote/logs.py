@@ -18,10 +18,12 @@ PERIOD = 10.0  # seconds, as upstream's containerLogMonitorInterval
 
 
 class LogRotation:
+    """Checks the logs of one node's containers every ``PERIOD`` seconds, and rotates those over the size limit."""
+
     def __init__(self, connection: Connection, node: str, limits: LogLimits) -> None:
         self._connection = connection
         self._limits = limits
-        self._running = pb.ListContainersRequest(filter=pb.ContainerFilter(label_selector={messages.NODE: node}))
+        self._list_request = pb.ListContainersRequest(filter=pb.ContainerFilter(label_selector={messages.NODE: node}))
         self._paths: dict[str, str] = {}
 
     async def run(self) -> None:
@@ -36,26 +38,29 @@ class LogRotation:
 
     async def look(self) -> None:
         """Rotate each running container's log that has grown too large."""
-        listed = [messages.container(c) for c in (await self._connection.call(self._running)).containers]
+        listed = [messages.container(c) for c in (await self._connection.call(self._list_request)).containers]
         running = [c.id for c in listed if c.state is ContainerState.RUNNING]
-        self._paths = {id: self._paths.get(id) or await self._path(id) for id in running}
-        for id, path in self._paths.items():
+        self._paths = {
+            container_id: self._paths.get(container_id) or await self._log_path(container_id)
+            for container_id in running
+        }
+        for container_id, path in self._paths.items():
             if not path:
                 continue
             # A missing log was renamed, but the runtime never reopened it.
             if not os.path.exists(path) or os.path.getsize(path) > self._limits.max_size:
-                await self._rotate(id, path)
+                await self._rotate(container_id, path)
 
-    async def _rotate(self, id: str, path: str) -> None:
+    async def _rotate(self, container_id: str, path: str) -> None:
         rotated = put_aside(path, self._limits.max_files)
         try:
-            await self._connection.call(pb.ReopenContainerLogRequest(container_id=id))
+            await self._connection.call(pb.ReopenContainerLogRequest(container_id=container_id))
         except RuntimeServiceError:
             # The container may have exited meanwhile. Its log has to stay where readers look for it.
             if os.path.exists(rotated) and not os.path.exists(path):
                 os.rename(rotated, path)
             raise
 
-    async def _path(self, id: str) -> str:
-        answer = await self._connection.call(pb.ContainerStatusRequest(container_id=id))
-        return answer.status.log_path
+    async def _log_path(self, container_id: str) -> str:
+        response = await self._connection.call(pb.ContainerStatusRequest(container_id=container_id))
+        return response.status.log_path

@@ -93,7 +93,7 @@ def security_context(wanted: api.SecurityContext, namespace_options: Any, image_
     """
     if wanted.seccomp_profile.startswith("localhost/"):
         read_profile(wanted.seccomp_profile.removeprefix("localhost/"))  # raises a clearer error
-    found = pb.LinuxContainerSecurityContext(
+    context = pb.LinuxContainerSecurityContext(
         capabilities=pb.Capability(
             add_capabilities=wanted.add_capabilities, drop_capabilities=wanted.drop_capabilities
         ),
@@ -109,19 +109,19 @@ def security_context(wanted: api.SecurityContext, namespace_options: Any, image_
         seccomp=profile(wanted.seccomp_profile),
     )
     if wanted.apparmor_profile:
-        found.apparmor.CopyFrom(profile(wanted.apparmor_profile))
+        context.apparmor.CopyFrom(profile(wanted.apparmor_profile))
     user = wanted.run_as_user
     if user is None and not wanted.run_as_username and wanted.run_as_group is not None:
         name = image_user.partition(":")[0] or "0"
         if name.isascii() and name.isdigit():
             user = int(name)
         else:
-            found.run_as_username = name
+            context.run_as_username = name
     if user is not None:
-        found.run_as_user.value = user
+        context.run_as_user.value = user
     if wanted.run_as_group is not None:
-        found.run_as_group.value = wanted.run_as_group
-    return found
+        context.run_as_group.value = wanted.run_as_group
+    return context
 
 
 def supports_image_volumes(runtime: str, version: str) -> bool:
@@ -132,7 +132,7 @@ def supports_image_volumes(runtime: str, version: str) -> bool:
 
 
 def release(version: str) -> tuple[int, ...]:
-    """The major and minor number of a version such as ``v2.1.4`` or ``1.7.24~ds1``."""
+    """Parse the major and minor number of a version such as ``v2.1.4`` or ``1.7.24~ds1``."""
     return tuple(int(number) for number in re.findall(r"\d{1,9}", version)[:2])
 
 
@@ -190,55 +190,55 @@ def container_config(
 # --- messages to dataclasses ---
 
 
-def _sandbox(found: Any) -> dict[str, Any]:
-    metadata = found.metadata
+def _sandbox_fields(message: Any) -> dict[str, Any]:
+    metadata = message.metadata
     return {
-        "id": found.id,
+        "id": message.id,
         "metadata": api.PodSandboxMetadata(metadata.name, metadata.uid, metadata.namespace, metadata.attempt),
-        "state": api.SandboxState(pb.PodSandboxState.Name(found.state)),
-        "created_at": found.created_at,
-        "labels": _without_internal_keys(found.labels),
-        "annotations": _without_internal_keys(found.annotations),
+        "state": api.SandboxState(pb.PodSandboxState.Name(message.state)),
+        "created_at": message.created_at,
+        "labels": _without_internal_keys(message.labels),
+        "annotations": _without_internal_keys(message.annotations),
     }
 
 
-def sandbox(found: Any) -> api.PodSandbox:
-    return api.PodSandbox(**_sandbox(found))
+def sandbox(message: Any) -> api.PodSandbox:
+    return api.PodSandbox(**_sandbox_fields(message))
 
 
-def sandbox_status(found: Any) -> api.PodSandboxStatus:
-    ips = [found.network.ip, *(more.ip for more in found.network.additional_ips)]
-    return api.PodSandboxStatus(**_sandbox(found), ips=[ip for ip in ips if ip])
+def sandbox_status(message: Any) -> api.PodSandboxStatus:
+    ips = [message.network.ip, *(extra.ip for extra in message.network.additional_ips)]
+    return api.PodSandboxStatus(**_sandbox_fields(message), ips=[ip for ip in ips if ip])
 
 
-def _container(found: Any) -> dict[str, Any]:
+def _container_fields(message: Any) -> dict[str, Any]:
     return {
-        "id": found.id,
-        "pod_sandbox_id": found.labels.get(SANDBOX, ""),
-        "metadata": api.ContainerMetadata(found.metadata.name, found.metadata.attempt),
-        "image": found.image.image,
-        "image_ref": found.image_ref,
-        "state": api.ContainerState(pb.ContainerState.Name(found.state)),
-        "created_at": found.created_at,
-        "labels": _without_internal_keys(found.labels),
-        "annotations": _without_internal_keys(found.annotations),
+        "id": message.id,
+        "pod_sandbox_id": message.labels.get(SANDBOX, ""),
+        "metadata": api.ContainerMetadata(message.metadata.name, message.metadata.attempt),
+        "image": message.image.image,
+        "image_ref": message.image_ref,
+        "state": api.ContainerState(pb.ContainerState.Name(message.state)),
+        "created_at": message.created_at,
+        "labels": _without_internal_keys(message.labels),
+        "annotations": _without_internal_keys(message.annotations),
     }
 
 
-def container(found: Any) -> api.Container:
-    return api.Container(**_container(found))
+def container(message: Any) -> api.Container:
+    return api.Container(**_container_fields(message))
 
 
-def container_status(found: Any) -> api.ContainerStatus:
+def container_status(message: Any) -> api.ContainerStatus:
     return api.ContainerStatus(
-        **_container(found),
-        # containerd notes the start of a short one after its end.
-        started_at=min(found.started_at, found.finished_at or found.started_at),
-        finished_at=found.finished_at,
-        exit_code=found.exit_code,
-        reason=found.reason,
-        message=found.message,
-        log_path=found.log_path,
+        **_container_fields(message),
+        # For a short-lived container, containerd may record a start time after the finish time.
+        started_at=min(message.started_at, message.finished_at or message.started_at),
+        finished_at=message.finished_at,
+        exit_code=message.exit_code,
+        reason=message.reason,
+        message=message.message,
+        log_path=message.log_path,
         mounts=[
             api.Mount(
                 mount.container_path,
@@ -246,30 +246,32 @@ def container_status(found: Any) -> api.ContainerStatus:
                 mount.readonly,
                 pb.MountPropagation.Name(mount.propagation).removeprefix("PROPAGATION_"),
             )
-            for mount in found.mounts
+            for mount in message.mounts
         ],
-        user=_user(found.user),
+        user=_user(message.user),
     )
 
 
-def _user(found: Any) -> api.ContainerUser | None:
-    if not found.HasField("linux"):  # containerd reports it since 2.0
+def _user(message: Any) -> api.ContainerUser | None:
+    if not message.HasField("linux"):  # containerd reports it since 2.0
         return None
-    return api.ContainerUser(found.linux.uid, found.linux.gid, tuple(found.linux.supplemental_groups))
+    return api.ContainerUser(message.linux.uid, message.linux.gid, tuple(message.linux.supplemental_groups))
 
 
-def stats(found: Any) -> api.ContainerStats:
+def stats(message: Any) -> api.ContainerStats:
     return api.ContainerStats(
-        found.attributes.id,
-        found.attributes.metadata.name,
-        found.cpu.timestamp,
-        found.cpu.usage_core_nano_seconds.value,
-        found.memory.working_set_bytes.value,
-        found.memory.usage_bytes.value,
-        found.memory.rss_bytes.value,
+        message.attributes.id,
+        message.attributes.metadata.name,
+        message.cpu.timestamp,
+        message.cpu.usage_core_nano_seconds.value,
+        message.memory.working_set_bytes.value,
+        message.memory.usage_bytes.value,
+        message.memory.rss_bytes.value,
     )
 
 
-def image(found: Any) -> api.Image:
-    user = str(found.uid.value) if found.HasField("uid") else found.username
-    return api.Image(found.id, list(found.repo_tags), list(found.repo_digests), found.size, user, found.pinned)
+def image(message: Any) -> api.Image:
+    user = str(message.uid.value) if message.HasField("uid") else message.username
+    return api.Image(
+        message.id, list(message.repo_tags), list(message.repo_digests), message.size, user, message.pinned
+    )

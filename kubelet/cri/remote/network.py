@@ -36,7 +36,7 @@ class RemoteNetwork:
         self.socket = str(state_dir / "network.sock")
         self.pod_cidr = ""
         self._pods = PodNetwork(state_dir / "network")
-        self._joining = asyncio.Lock()
+        self._setup_lock = asyncio.Lock()
         self._server: asyncio.Server | None = None
 
     async def start(self) -> None:
@@ -47,31 +47,31 @@ class RemoteNetwork:
             listener.bind(f"/proc/self/fd/{folder}/network.sock")  # however long the path is
         finally:
             os.close(folder)
-        self._server = await asyncio.start_unix_server(self._answer, sock=listener, limit=_MAX_REQUEST)
+        self._server = await asyncio.start_unix_server(self._serve, sock=listener, limit=_MAX_REQUEST)
 
     def close(self) -> None:
         if self._server is not None:
             self._server.close()
         self._pods.close()
 
-    async def _answer(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
-            question = await reader.readline()  # empty if the caller only checks that we listen
-            answer = await self._do(orjson.loads(question)) if question else {}
+            request = await reader.readline()  # empty if the caller only checks that we listen
+            response = await self._handle(orjson.loads(request)) if request else {}
         except (RuntimeServiceError, OSError, ValueError, LookupError) as e:
             logger.warning("pod network: %s", e)
-            answer = {"cniVersion": "0.4.0", "code": 11, "msg": str(e)}  # 11: try again later
-        writer.write(orjson.dumps(answer))
+            response = {"cniVersion": "0.4.0", "code": 11, "msg": str(e)}  # 11: try again later
+        writer.write(orjson.dumps(response))
         writer.close()
 
-    async def _do(self, question: dict[str, Any]) -> dict[str, Any]:
+    async def _handle(self, request: dict[str, Any]) -> dict[str, Any]:
         """Handle a CNI ``ADD`` or ``DEL``, given its environment variables and runtime configuration."""
-        sandbox = question["CNI_CONTAINERID"]
-        namespace = question["CNI_NETNS"]
-        if question["CNI_COMMAND"] == "DEL":
+        sandbox = request["CNI_CONTAINERID"]
+        namespace = request["CNI_NETNS"]
+        if request["CNI_COMMAND"] == "DEL":
             await self.leave(sandbox)
             return {}
-        ports = [_port(port) for port in question.get("portMappings") or []]
+        ports = [_port(port) for port in request.get("portMappings") or []]
         pods = await self.joined()
         await pods.attach(sandbox, namespace, ports)
         return {
@@ -93,29 +93,32 @@ class RemoteNetwork:
         return self._pods.addresses_of(sandbox)
 
     async def leave(self, sandbox: str) -> None:
+        """Detach a sandbox from the pod network."""
         if self.pod_cidr:  # otherwise a later reconcile cleans up
-            await (await self.joined()).detach(sandbox)
+            pods = await self.joined()
+            await pods.detach(sandbox)
 
     async def joined(self) -> PodNetwork:
         """Return the pod network, setting it up on first use."""
         if not self.pod_cidr:
             raise RuntimeServiceError("the node has no podCIDR yet")
-        async with self._joining:
-            first = not self._pods.ready[0]
+        async with self._setup_lock:
+            is_first_use = not self._pods.ready[0]
             await self._pods.set_up(self.pod_cidr)
-            if first:
+            if is_first_use:
                 await self._pods.reconcile(await self._living())
         return self._pods
 
 
 def _address(ip: str) -> dict[str, Any]:
-    version, bits = ("6", 128) if ":" in ip else ("4", 32)
-    return {"version": version, "interface": 0, "address": f"{ip}/{bits}"}
+    if ":" in ip:
+        return {"version": "6", "interface": 0, "address": f"{ip}/128"}
+    return {"version": "4", "interface": 0, "address": f"{ip}/32"}
 
 
-def _port(given: dict[str, Any]) -> PortMapping:
+def _port(mapping: dict[str, Any]) -> PortMapping:
     """Parse a CNI port mapping case-insensitively, because containerd capitalises keys differently from the
     specification.
     """
-    port = {key.lower(): value for key, value in given.items()}
+    port = {key.lower(): value for key, value in mapping.items()}
     return PortMapping(port["containerport"], port["hostport"], port["protocol"].upper(), port.get("hostip") or "")

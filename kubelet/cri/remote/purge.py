@@ -11,12 +11,12 @@ from minik8s.kubelet.cri.remote.proto import cri_pb2 as pb
 async def purge(endpoint: str, root_dir: str) -> list[str]:
     """Remove the node's sandboxes from the runtime, and return one message per failure."""
     node = cgroup_key(root_dir)
-    own = pb.PodSandboxFilter(label_selector={messages.NODE: node})
+    node_filter = pb.PodSandboxFilter(label_selector={messages.NODE: node})
     connection = Connection(endpoint)
     connection.open()
     problems = []
     try:
-        for sandbox in (await connection.call(pb.ListPodSandboxRequest(filter=own))).items:
+        for sandbox in (await connection.call(pb.ListPodSandboxRequest(filter=node_filter))).items:
             try:
                 await connection.call(pb.StopPodSandboxRequest(pod_sandbox_id=sandbox.id))
                 await connection.call(pb.RemovePodSandboxRequest(pod_sandbox_id=sandbox.id))

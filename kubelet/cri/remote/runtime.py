@@ -56,10 +56,10 @@ class RemoteRuntime:
         self._state_dir = state_dir
         self._node = node
         self._network = RemoteNetwork(self._state_dir, self._ready_sandbox_ids)
-        self._plugin = False  # whether the runtime uses our CNI plugin
+        self._uses_our_plugin = False  # whether the runtime uses our CNI plugin
         self._supports_cdi = False
-        self._taking = False  # whether sandboxes are moved out of other plugins' networks
-        self._own = {messages.NODE: self._node}
+        self._moves_sandboxes = False  # whether sandboxes are moved out of other plugins' networks
+        self._node_labels = {messages.NODE: self._node}
         self._cgroups = Cgroups(detect_delegated() if other_users() else detect(), self._node)
         # Where the node's cgroups are, as the runtime names it: without root, below the unit that systemd delegates.
         unit = self._cgroups.hierarchies.mounts.get("", "").removeprefix(cgroups.mounted().mounts.get("", ""))
@@ -79,17 +79,19 @@ class RemoteRuntime:
     async def start(self) -> None:
         self._connection.open()
         self._state_dir.mkdir(parents=True, exist_ok=True, mode=0o700)
-        answer = await self._connection.call(pb.VersionRequest(version="v1"))
-        self._version = (answer.runtime_name, answer.runtime_version)
+        response = await self._connection.call(pb.VersionRequest(version="v1"))
+        self._version = (response.runtime_name, response.runtime_version)
         status = await self._connection.call(pb.StatusRequest(verbose=True))
-        self._plugin = '"minik8s"' in status.info.get("cniconfig", "")
-        theirs = await asyncio.to_thread(self._connection.network_namespace)
-        self._taking = not self._plugin and bool(theirs) and not os.path.samefile(theirs, "/proc/thread-self/ns/net")
+        self._uses_our_plugin = '"minik8s"' in status.info.get("cniconfig", "")
+        runtime_namespace = await asyncio.to_thread(self._connection.network_namespace)
+        self._moves_sandboxes = not self._uses_our_plugin and _is_other_network_namespace(runtime_namespace)
         self._strict_groups = status.features.supplemental_groups_policy
         self._supports_cdi = _supports_cdi(*self._version, status.info.get("config", ""))
         default = next((h.features for h in status.runtime_handlers if not h.name), pb.RuntimeHandlerFeatures())
         self._features = api.RuntimeFeatures(recursive_read_only_mounts=default.recursive_read_only_mounts)
-        if self._plugin or PAUSE in status.info.get("config", ""):  # containerd 2 does not name its sandbox image
+        if self._uses_our_plugin or PAUSE in status.info.get(
+            "config", ""
+        ):  # containerd 2 does not name its sandbox image
             await self._images.ensure_pause()
         try:
             driver = (await self._connection.call(pb.RuntimeConfigRequest())).linux.cgroup_driver
@@ -99,13 +101,14 @@ class RemoteRuntime:
         if self._pod_cidr:
             await self.update_runtime_config(self._pod_cidr)
         await self._network.start()
-        self._run(watch(self._connection, self._list_states, self._events), "runtime events")
-        if self._version[0] == "containerd" and messages.release(self._version[1]) == (1, 7):
+        self._start_task(watch(self._connection, self._list_states, self._events), "runtime events")
+        name, version = self._version
+        if name == "containerd" and messages.release(version) == (1, 7):
             # It sends each event to only one of its subscribers, which may be another node.
-            self._run(watch(self._connection, self._list_states, self._events, stream=False), "relist")
-        self._run(self._logs.run(), "log rotation")
+            self._start_task(watch(self._connection, self._list_states, self._events, stream=False), "relist")
+        self._start_task(self._logs.run(), "log rotation")
 
-    def _run(self, work: Coroutine[Any, Any, None], name: str) -> None:
+    def _start_task(self, work: Coroutine[Any, Any, None], name: str) -> None:
         self._tasks.append(asyncio.create_task(work, name=name))
 
     async def close(self) -> None:
@@ -125,17 +128,17 @@ class RemoteRuntime:
 
     async def status(self) -> dict[str, tuple[bool, str]]:
         try:
-            answer = await self._connection.call(pb.StatusRequest())
+            response = await self._connection.call(pb.StatusRequest())
         except RuntimeServiceError as e:
             return {"RuntimeReady": (False, str(e)), "NetworkReady": (False, str(e))}
-        found = {c.type: (c.status, "" if c.status else c.message or c.reason) for c in answer.status.conditions}
-        if (self._plugin or self._taking) and not self._network.pod_cidr:
-            found["NetworkReady"] = (False, "the node has no podCIDR yet")
-        return found
+        conditions = {c.type: (c.status, "" if c.status else c.message or c.reason) for c in response.status.conditions}
+        if (self._uses_our_plugin or self._moves_sandboxes) and not self._network.pod_cidr:
+            conditions["NetworkReady"] = (False, "the node has no podCIDR yet")
+        return conditions
 
     async def update_runtime_config(self, pod_cidr: str) -> None:
         self._network.pod_cidr = pod_cidr
-        if self._taking:
+        if self._moves_sandboxes:
             await self._network.joined()  # it knows the addresses of pods that an earlier kubelet has started
         network = pb.NetworkConfig(pod_cidr=pod_cidr)
         await self._connection.call(
@@ -147,9 +150,8 @@ class RemoteRuntime:
 
     async def _list_states(self) -> Seen:
         sandboxes, containers = await asyncio.gather(self.list_pod_sandbox(), self.list_containers())
-        return {s.id: (s.id, s.state.value) for s in sandboxes} | {
-            c.id: (c.pod_sandbox_id, c.state.value) for c in containers
-        }
+        states = {s.id: (s.id, s.state.value) for s in sandboxes}
+        return states | {c.id: (c.pod_sandbox_id, c.state.value) for c in containers}
 
     async def _ready_sandbox_ids(self) -> set[str]:
         return {s.id for s in await self.list_pod_sandbox() if s.state is api.SandboxState.READY}
@@ -159,48 +161,50 @@ class RemoteRuntime:
     async def run_pod_sandbox(self, config: api.PodSandboxConfig) -> str:
         if not config.host_users:
             raise RuntimeServiceError(api.NO_USER_NAMESPACES)
-        own = [kind for kind, mode in (("net", config.network), ("ipc", config.ipc)) if mode is not NamespaceMode.NODE]
+        private_namespaces = [
+            kind for kind, mode in (("net", config.network), ("ipc", config.ipc)) if mode is not NamespaceMode.NODE
+        ]
         try:
-            sysctls.namespaced_paths(config.sysctls, own)
+            sysctls.namespaced_paths(config.sysctls, private_namespaces)
         except ValueError as e:
             raise RuntimeServiceError(str(e)) from e
         if config.log_directory:
             os.makedirs(config.log_directory, mode=0o755, exist_ok=True)
-        taken = self._taking and config.network is not NamespaceMode.NODE
-        asked = replace(config, port_mappings=[]) if taken else config
-        request = pb.RunPodSandboxRequest(config=self._sandbox_config(asked))
+        move_network = self._moves_sandboxes and config.network is not NamespaceMode.NODE
+        runtime_config = replace(config, port_mappings=[]) if move_network else config
+        request = pb.RunPodSandboxRequest(config=self._sandbox_config(runtime_config))
         if (config.pids_limit or config.cpu_shares) and self._cgroups.available and not self._systemd:
             self._cgroups.create_for_pod(self._cgroup(config.metadata.uid), config)
         try:
-            id = await self._run_sandbox(request)
+            sandbox_id = await self._run_sandbox(request)
         except BaseException:
             await self._remove_cgroup(config.metadata.uid)
             raise
-        if taken:
+        if move_network:
             try:
-                await self._network.take(id, await self._namespace(id), config.port_mappings)
+                await self._network.take(sandbox_id, await self._namespace(sandbox_id), config.port_mappings)
             except BaseException:
-                await self.remove_pod_sandbox(id)
+                await self.remove_pod_sandbox(sandbox_id)
                 raise
-        self._events.publish(id, id, "CONTAINER_STARTED_EVENT")
-        return id
+        self._events.publish(sandbox_id, sandbox_id, "CONTAINER_STARTED_EVENT")
+        return sandbox_id
 
     async def _run_sandbox(self, request: Any) -> str:
         try:
-            answer = await self._connection.call(request)
+            response = await self._connection.call(request)
         except RuntimeServiceError as error:
             if PAUSE not in str(error):
                 raise
             await self._images.ensure_pause()  # the runtime is configured for our pause image and lacks it
-            answer = await self._connection.call(request)
-        return str(answer.pod_sandbox_id)
+            response = await self._connection.call(request)
+        return str(response.pod_sandbox_id)
 
     async def _namespace(self, pod_sandbox_id: str) -> str:
         """Return the path of a running sandbox's network namespace."""
-        answer = await self._connection.call(pb.PodSandboxStatusRequest(pod_sandbox_id=pod_sandbox_id, verbose=True))
-        if answer.status.state != pb.SANDBOX_READY:
+        response = await self._connection.call(pb.PodSandboxStatusRequest(pod_sandbox_id=pod_sandbox_id, verbose=True))
+        if response.status.state != pb.SANDBOX_READY:
             raise RuntimeServiceError(f"sandbox {pod_sandbox_id[:12]} is not running")
-        return f"/proc/{orjson.loads(answer.info['info'])['pid']}/ns/net"
+        return f"/proc/{orjson.loads(response.info['info'])['pid']}/ns/net"
 
     def _sandbox_config(self, config: api.PodSandboxConfig) -> Any:
         # A slice of our own would stay active after the last pod.
@@ -214,9 +218,9 @@ class RemoteRuntime:
         return f"pod{uid}"
 
     async def stop_pod_sandbox(self, pod_sandbox_id: str) -> None:
-        if self._taking:
+        if self._moves_sandboxes:
             await self._network.leave(pod_sandbox_id)
-        await self._gone(pb.StopPodSandboxRequest(pod_sandbox_id=pod_sandbox_id))
+        await self._call_ignoring_not_found(pb.StopPodSandboxRequest(pod_sandbox_id=pod_sandbox_id))
         self._events.publish(pod_sandbox_id, pod_sandbox_id, "CONTAINER_STOPPED_EVENT")
 
     async def remove_pod_sandbox(self, pod_sandbox_id: str) -> None:
@@ -225,7 +229,7 @@ class RemoteRuntime:
         except NotFound:
             return
         await self.stop_pod_sandbox(pod_sandbox_id)
-        await self._gone(pb.RemovePodSandboxRequest(pod_sandbox_id=pod_sandbox_id))
+        await self._call_ignoring_not_found(pb.RemovePodSandboxRequest(pod_sandbox_id=pod_sandbox_id))
         await self._remove_cgroup(uid)
         self._events.publish(pod_sandbox_id, pod_sandbox_id, "CONTAINER_DELETED_EVENT")
 
@@ -235,29 +239,29 @@ class RemoteRuntime:
             with contextlib.suppress(OSError):  # a process may take a moment to end; purge finds what is left
                 self._cgroups.remove(self._cgroup(uid))
 
-    async def _gone(self, request: Any, seconds: float = 0.0) -> None:
+    async def _call_ignoring_not_found(self, request: Any, seconds: float = 0.0) -> None:
         """Send a stop or remove request, treating NotFound as success."""
         with contextlib.suppress(NotFound):
             await self._connection.call(request, seconds + _REQUEST_TIMEOUT)
 
     async def pod_sandbox_status(self, pod_sandbox_id: str) -> api.PodSandboxStatus:
-        answer = await self._connection.call(pb.PodSandboxStatusRequest(pod_sandbox_id=pod_sandbox_id))
-        self._check_own(answer.status)
-        found = messages.sandbox_status(answer.status)
-        if self._taking:
-            found.ips = self._network.addresses_of(pod_sandbox_id)
-        return found
+        response = await self._connection.call(pb.PodSandboxStatusRequest(pod_sandbox_id=pod_sandbox_id))
+        self._check_owner(response.status)
+        status = messages.sandbox_status(response.status)
+        if self._moves_sandboxes:
+            status.ips = self._network.addresses_of(pod_sandbox_id)
+        return status
 
-    def _check_own(self, status: Any) -> None:
+    def _check_owner(self, status: Any) -> None:
         """Raise :class:`NotFound` for another node's object, because a kubelet kills pods that it does not know."""
         if status.labels.get(messages.NODE) != self._node:
             raise NotFound(f"{status.id} is not of this node")
 
     async def list_pod_sandbox(self) -> list[api.PodSandbox]:
-        answer = await self._connection.call(
-            pb.ListPodSandboxRequest(filter=pb.PodSandboxFilter(label_selector=self._own))
+        response = await self._connection.call(
+            pb.ListPodSandboxRequest(filter=pb.PodSandboxFilter(label_selector=self._node_labels))
         )
-        return [messages.sandbox(found) for found in answer.items]
+        return [messages.sandbox(item) for item in response.items]
 
     # Containers
 
@@ -279,24 +283,24 @@ class RemoteRuntime:
 
             config = cdi.inject(config)
         own_paths = await self._images.own_program_paths(image)
-        machine = []
+        program_mounts = []
         if own_paths is not None:
             recursive = self._features.recursive_read_only_mounts
-            machine = hostimage.program_mounts(config.mounts, [*own_paths, *self._hide], recursive=recursive)
+            program_mounts = hostimage.program_mounts(config.mounts, [*own_paths, *self._hide], recursive=recursive)
 
         async def create(mounts: list[api.Mount]) -> str:
-            wanted = replace(config, mounts=[*machine, *mounts])
+            final_config = replace(config, mounts=[*program_mounts, *mounts])
             request = pb.CreateContainerRequest(
                 pod_sandbox_id=pod_sandbox_id,
-                config=messages.container_config(wanted, pod_sandbox_id, sandbox_config, self._node, image),
+                config=messages.container_config(final_config, pod_sandbox_id, sandbox_config, self._node, image),
                 sandbox_config=self._sandbox_config(sandbox_config),
             )
             self._kill_as_group(request.config.linux.resources)
             return (await self._connection.call(request)).container_id
 
-        id = await self._pins.around(create, config.mounts)
-        self._events.publish(pod_sandbox_id, id, "CONTAINER_CREATED_EVENT")
-        return id
+        container_id = await self._pins.around(create, config.mounts)
+        self._events.publish(pod_sandbox_id, container_id, "CONTAINER_CREATED_EVENT")
+        return container_id
 
     def _kill_as_group(self, resources: Any) -> None:
         """Set ``memory.oom.group`` in the CRI message ``resources`` on cgroup v2, so that an OOM kill terminates all of
@@ -318,24 +322,26 @@ class RemoteRuntime:
 
     async def stop_container(self, container_id: str, timeout: float) -> None:
         try:
-            if timeout > 0 and await self._signalled(container_id, timeout):
+            if timeout > 0 and await self._send_custom_stop_signal(container_id, timeout):
                 timeout = 0
-            await self._gone(pb.StopContainerRequest(container_id=container_id, timeout=math.ceil(timeout)), timeout)
+            await self._call_ignoring_not_found(
+                pb.StopContainerRequest(container_id=container_id, timeout=math.ceil(timeout)), timeout
+            )
             await self._publish_event(container_id, "CONTAINER_STOPPED_EVENT")
         except NotFound:
             pass
 
-    async def _signalled(self, container_id: str, seconds: float) -> bool:
+    async def _send_custom_stop_signal(self, container_id: str, seconds: float) -> bool:
         """If a running container has a custom stop signal, send it, wait up to ``seconds`` for the exit and return
         True. Otherwise return False.
 
         The kubelet sends this signal itself because runtimes know only the image's stop signal.
         """
-        answer = await self._connection.call(pb.ContainerStatusRequest(container_id=container_id, verbose=True))
-        name = answer.status.annotations.get(messages.STOP_SIGNAL)
-        if not name or answer.status.state != pb.CONTAINER_RUNNING:
+        response = await self._connection.call(pb.ContainerStatusRequest(container_id=container_id, verbose=True))
+        name = response.status.annotations.get(messages.STOP_SIGNAL)
+        if not name or response.status.state != pb.CONTAINER_RUNNING:
             return False
-        process = syscalls.pidfd_open(orjson.loads(answer.info["info"])["pid"])
+        process = syscalls.pidfd_open(orjson.loads(response.info["info"])["pid"])
         try:
             syscalls.pidfd_send_signal(process, signal.Signals[name])
             ended = asyncio.Event()
@@ -351,19 +357,19 @@ class RemoteRuntime:
         return True
 
     async def remove_container(self, container_id: str) -> None:
-        await self._gone(pb.RemoveContainerRequest(container_id=container_id))
+        await self._call_ignoring_not_found(pb.RemoveContainerRequest(container_id=container_id))
         await self._pins.release(container_id)
 
     async def list_containers(self) -> list[api.Container]:
-        answer = await self._connection.call(
-            pb.ListContainersRequest(filter=pb.ContainerFilter(label_selector=self._own))
+        response = await self._connection.call(
+            pb.ListContainersRequest(filter=pb.ContainerFilter(label_selector=self._node_labels))
         )
-        return [messages.container(found) for found in answer.containers]
+        return [messages.container(item) for item in response.containers]
 
     async def container_status(self, container_id: str) -> api.ContainerStatus:
-        answer = await self._connection.call(pb.ContainerStatusRequest(container_id=container_id))
-        self._check_own(answer.status)
-        return messages.container_status(answer.status)
+        response = await self._connection.call(pb.ContainerStatusRequest(container_id=container_id))
+        self._check_owner(response.status)
+        return messages.container_status(response.status)
 
     async def update_container_resources(self, container_id: str, resources: api.LinuxResources) -> None:
         request = pb.UpdateContainerResourcesRequest(container_id=container_id, linux=messages.resources(resources))
@@ -374,10 +380,10 @@ class RemoteRuntime:
     async def exec_sync(self, container_id: str, command: list[str], timeout: float) -> tuple[bytes, bytes, int]:
         request = pb.ExecSyncRequest(container_id=container_id, cmd=command, timeout=math.ceil(timeout))
         try:
-            answer = await self._connection.call(request, timeout + _REQUEST_TIMEOUT if timeout else None)
+            response = await self._connection.call(request, timeout + _REQUEST_TIMEOUT if timeout else None)
         except Deadline:
             raise TimeoutError(f"command {command!r} timed out after {timeout:g} s") from None
-        return answer.stdout, answer.stderr, answer.exit_code
+        return response.stdout, response.stderr, response.exit_code
 
     async def exec(self, container_id: str, command: list[str], *, stdin: bool, tty: bool) -> StreamingSession:
         request = pb.ExecRequest(
@@ -406,23 +412,27 @@ class RemoteRuntime:
 
     async def container_pid(self, container_id: str) -> int:
         """Return the pid of a container's main process; 0 if it is not running."""
-        answer = await self._connection.call(pb.ContainerStatusRequest(container_id=container_id, verbose=True))
-        running = answer.status.state == pb.CONTAINER_RUNNING
-        return int(orjson.loads(answer.info.get("info") or "{}").get("pid", 0)) if running else 0
+        response = await self._connection.call(pb.ContainerStatusRequest(container_id=container_id, verbose=True))
+        running = response.status.state == pb.CONTAINER_RUNNING
+        return int(orjson.loads(response.info.get("info") or "{}").get("pid", 0)) if running else 0
 
     async def writable_layer_usage(self, container_id: str, *, inodes: bool = False) -> int:
         """Return the bytes or inodes in a container's writable layer, as of the runtime's last measurement."""
         request = pb.ListContainerStatsRequest(filter=pb.ContainerStatsFilter(id=container_id))
-        layers = [found.writable_layer for found in (await self._connection.call(request)).stats]
+        layers = [stats.writable_layer for stats in (await self._connection.call(request)).stats]
         return sum(layer.inodes_used.value if inodes else layer.used_bytes.value for layer in layers)
 
     async def list_container_stats(self) -> list[api.ContainerStats]:
-        request = pb.ListContainerStatsRequest(filter=pb.ContainerStatsFilter(label_selector=self._own))
-        return [messages.stats(found) for found in (await self._connection.call(request)).stats]
+        request = pb.ListContainerStatsRequest(filter=pb.ContainerStatsFilter(label_selector=self._node_labels))
+        return [messages.stats(stats) for stats in (await self._connection.call(request)).stats]
+
+
+def _is_other_network_namespace(path: str) -> bool:
+    return bool(path) and not os.path.samefile(path, "/proc/thread-self/ns/net")
 
 
 def _supports_cdi(name: str, version: str, settings: str) -> bool:
-    """Return whether the runtime resolves CDI devices itself: CRI-O always, containerd 1.7 if enabled, 2.0 by default."""
+    """Return whether the runtime resolves CDI devices: CRI-O always, containerd 1.7 if enabled, 2.0 by default."""
     if name != "containerd":
         return name == "cri-o"
     newer = messages.release(version) >= (2, 0)

@@ -15,10 +15,11 @@ from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.cri.remote.connection import Connection
 from minik8s.kubelet.spdy.connection import SpdyConnection, Stream
 
-_PROTOCOL = "v4.channel.k8s.io"  # the first whose error stream tells the exit code
+_PROTOCOL = "v4.channel.k8s.io"  # the first version whose error stream carries the exit code
 _CHUNK = 64 * 1024
 _MAX_STATUS = 1 << 20
 _OUTPUTS = {"stdout": 1, "stderr": 2}
+_END_OF_STREAM = 0
 _PREFIXES = ("Internal error occurred: ", "error executing command in container: ")
 
 
@@ -53,17 +54,17 @@ class StreamingSession:
         async def pump(name: str) -> None:
             async for data in self._streams[name].read():
                 await merged.put((_OUTPUTS[name], data))
-            await merged.put((0, b""))
+            await merged.put((_END_OF_STREAM, b""))
 
         pumps = [asyncio.create_task(pump(name)) for name in _OUTPUTS if name in self._streams]
         try:
-            open_ = len(pumps)
-            while open_:
-                number, data = await merged.get()
-                if number:
-                    yield number, data
+            open_streams = len(pumps)
+            while open_streams:
+                stream_number, data = await merged.get()
+                if stream_number != _END_OF_STREAM:
+                    yield stream_number, data
                 else:
-                    open_ -= 1
+                    open_streams -= 1
         finally:
             for task in pumps:
                 task.cancel()
@@ -75,13 +76,13 @@ class StreamingSession:
     async def wait(self) -> int:
         if self._ended is not None:
             return await self._ended()
-        told = b""
+        status = b""
         async for data in self._streams["error"].read():
-            told += data
-            if len(told) > _MAX_STATUS:
+            status += data
+            if len(status) > _MAX_STATUS:
                 break
         self.close()
-        return exit_code(told)
+        return exit_code(status)
 
     async def kill(self) -> None:
         """Close the streams, which makes most commands exit. CRI has no call to kill an exec, so a command that ignores
@@ -94,12 +95,12 @@ class StreamingSession:
         self._writer.close()
 
 
-def exit_code(told: bytes) -> int:
+def exit_code(data: bytes) -> int:
     """Parse the exit code from the error stream's Status. Raises :class:`RuntimeServiceError` if the command could not
     run.
     """
     try:
-        status = orjson.loads(told)
+        status = orjson.loads(data)
         if status["status"] == "Success":
             return 0
         if status.get("reason") == "NonZeroExitCode":

@@ -37,20 +37,20 @@ def create(root: str, path: str, directory: str, owner: int) -> int:
     return syscalls.open_tree(directory, recursive=False)
 
 
-def _copy(source: str, target: str, linked: dict[tuple[int, int], str]) -> None:
-    """Copy a tree with its attributes; ``linked`` remembers the first copy of each file that has hard links."""
+def _copy(source: str, target: str, first_copies: dict[tuple[int, int], str]) -> None:
+    """Copy a tree with its attributes; ``first_copies`` maps each hard-linked inode to its first copy."""
     info = posix.lstat(source)
     if stat.S_ISDIR(info.st_mode):
         posix.mkdir(target, 0o700)
         for name in posix.listdir(source):
-            _copy(f"{source}/{name}", f"{target}/{name}", linked)
+            _copy(f"{source}/{name}", f"{target}/{name}", first_copies)
     elif stat.S_ISLNK(info.st_mode):
         posix.symlink(posix.readlink(source), target)
     elif stat.S_ISFIFO(info.st_mode):
         posix.mkfifo(target, 0o600)
     elif not stat.S_ISREG(info.st_mode):
         return  # an image's devices never open: its root is mounted nodev
-    elif info.st_nlink > 1 and (first := linked.setdefault((info.st_dev, info.st_ino), target)) != target:
+    elif info.st_nlink > 1 and (first := first_copies.setdefault((info.st_dev, info.st_ino), target)) != target:
         posix.link(first, target)
         return
     else:

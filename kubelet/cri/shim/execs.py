@@ -18,12 +18,11 @@ class _Exec:
     """The state of one exec process."""
 
     def __init__(self, number: int, request: int, client: Any, sync: Any) -> None:
-        # sync is None once the launch has reported
         self.number = number
         self.request = request
         self.client = client
-        self.sync = sync
-        self.launcher = 0  # 0 once it has exited
+        self.sync = sync  # the handshake socket; None once the launch is reported
+        self.launcher = 0  # the pid of the intermediate process; 0 once it has exited
         self.pid = 0
         self.master = -1
         self.error = ""
@@ -47,22 +46,22 @@ class Execs:
         self._unwatch = unwatch
         self._send = send
         self._running: dict[int, _Exec] = {}
-        self._last = 0
+        self._last_number = 0
 
     def start(self, client: Any, request: int, spec: dict[str, Any], target: int, fds: list[int]) -> None:
-        """Fork a process into the namespaces of ``target``. The client gets a response once it has started or failed."""
-        ours, theirs = handshake.pair()
-        ours.setblocking(False)
-        self._last += 1
-        running = _Exec(self._last, request, client, ours)
+        """Fork a process into the namespaces of ``target``. The client gets a response once the launch is over."""
+        monitor_end, child_end = handshake.pair()
+        monitor_end.setblocking(False)
+        self._last_number += 1
+        running = _Exec(self._last_number, request, client, monitor_end)
         pid = posix.fork()
         if pid == 0:
             stdio = (0, 0, 0) if spec["tty"] else (fds[0], fds[1], fds[2])
-            launch.process(spec, target, theirs, stdio)
-        theirs.close()
+            launch.process(spec, target, child_end, stdio)
+        child_end.close()
         running.launcher = pid
         self._running[running.number] = running
-        self._watch(ours.fileno(), select.POLLIN, lambda _event: self._listen_to(running))
+        self._watch(monitor_end.fileno(), select.POLLIN, lambda _event: self._read_handshake(running))
 
     def kill(self, number: int) -> None:
         running = self._running.get(number)
@@ -72,7 +71,7 @@ class Execs:
     def listen(self) -> None:
         """Read the pending handshake messages of all execs."""
         for running in list(self._running.values()):
-            self._listen_to(running)
+            self._read_handshake(running)
 
     def reaped(self, pid: int, code: int) -> None:
         """Record that the monitor's child ``pid`` exited with ``code``, if it is an exec process or the intermediate
@@ -85,33 +84,35 @@ class Execs:
                 running.code = code
             else:
                 continue
-            self._ended(running)
+            self._report_exit(running)
 
     def finish(self) -> None:
         """Report all remaining execs as killed, because the container has exited."""
         for running in list(self._running.values()):
-            running.code = 137 if running.code is None else running.code
+            if running.code is None:
+                running.code = 128 + _signal.SIGKILL
             running.launcher = 0
-            self._ended(running)
+            self._report_exit(running)
 
-    def _listen_to(self, running: _Exec) -> None:
+    def _read_handshake(self, running: _Exec) -> None:
         """Read an exec's pending handshake messages, and respond to the client when the launch is over."""
         while running.sync is not None:
             try:
-                told = handshake.receive(running.sync)
+                message = handshake.receive(running.sync)
             except BlockingIOError:
                 return
-            if told is None:
-                self._launched(running)
+            if message is None:
+                self._report_launch(running)
                 return
-            running.pid = running.pid or told.pid
-            running.error = running.error or told.error
-            if told.master >= 0:
+            running.pid = running.pid or message.pid
+            running.error = running.error or message.error
+            if message.master >= 0:
                 if running.master >= 0:
                     posix.close(running.master)
-                running.master = told.master
+                running.master = message.master
 
-    def _launched(self, running: _Exec) -> None:
+    def _report_launch(self, running: _Exec) -> None:
+        """Close the handshake, and send the client the exec's pid and terminal, or its error."""
         self._unwatch(running.sync.fileno())
         running.sync.close()
         running.sync = None
@@ -121,18 +122,19 @@ class Execs:
             self._send(running.client, {"id": running.request, "error": running.error})
             self._running.pop(running.number)
         else:
-            give = (running.master,) if running.master >= 0 else ()
-            answer = {"id": running.request, "exec": running.number, "pid": running.pid}
-            self._send(running.client, answer, give)
-            self._ended(running)
+            fds = (running.master,) if running.master >= 0 else ()
+            response = {"id": running.request, "exec": running.number, "pid": running.pid}
+            self._send(running.client, response, fds)
+            self._report_exit(running)
         if running.master >= 0:
             posix.close(running.master)
 
-    def _ended(self, running: _Exec) -> None:
+    def _report_exit(self, running: _Exec) -> None:
+        """Send the exit code to the client, once both the process and its launcher have exited."""
         if running.code is None or running.launcher:  # the launcher may still report an error
             return
         if running.sync is not None:
-            self._launched(running)  # another process holds a copy of the socket
+            self._report_launch(running)  # another process holds a copy of the socket
         else:
             self._send(running.client, {"event": "exec-exit", "exec": running.number, "code": running.code})
             self._running.pop(running.number, None)

@@ -34,9 +34,9 @@ class Message:
 
 def pair() -> tuple[_socket.socket, _socket.socket]:
     """Create a handshake socket pair: ``(the monitor's end, the launched process's end)``."""
-    ours, theirs = _socket.socketpair(_socket.AF_UNIX, _socket.SOCK_SEQPACKET | _socket.SOCK_CLOEXEC)
-    ours.setsockopt(_socket.SOL_SOCKET, _socket.SO_PASSCRED, 1)
-    return ours, theirs
+    monitor_end, child_end = _socket.socketpair(_socket.AF_UNIX, _socket.SOCK_SEQPACKET | _socket.SOCK_CLOEXEC)
+    monitor_end.setsockopt(_socket.SOL_SOCKET, _socket.SO_PASSCRED, 1)
+    return monitor_end, child_end
 
 
 def born(sock: _socket.socket) -> None:
@@ -67,12 +67,12 @@ def receive(sock: _socket.socket) -> Message | None:
     """Receive the next message, or None at EOF. Raises ``BlockingIOError`` if the socket would block."""
     space = _socket.CMSG_SPACE(_CREDENTIALS.size) + _socket.CMSG_SPACE(4)
     data, ancillary, _flags, _address = sock.recvmsg(1 + MAX_TEXT, space, _socket.MSG_CMSG_CLOEXEC)
-    speaker = 0
+    sender_pid = 0
     fds = []
-    for _level, sort, packed in ancillary:
-        if sort == _socket.SCM_CREDENTIALS:
-            speaker = _CREDENTIALS.unpack(packed)[0]
-        elif sort == _socket.SCM_RIGHTS:
+    for _level, control_type, packed in ancillary:
+        if control_type == _socket.SCM_CREDENTIALS:
+            sender_pid = _CREDENTIALS.unpack(packed)[0]
+        elif control_type == _socket.SCM_RIGHTS:
             fds += [fd for (fd,) in struct.iter_unpack("i", packed[: len(packed) // 4 * 4])]
     message = Message()
     kind = data[:1]
@@ -83,8 +83,8 @@ def receive(sock: _socket.socket) -> Message | None:
         posix.close(fd)
     if not data:
         return None
-    if kind == _BORN and _is_our_child(speaker):
-        message.pid = speaker
+    if kind == _BORN and _is_our_child(sender_pid):
+        message.pid = sender_pid
     elif kind == _USER:
         message.user = text
     elif kind == _NOTE:

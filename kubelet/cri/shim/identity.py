@@ -10,6 +10,8 @@ import stat
 
 from . import syscalls
 
+_ENOENT = 2
+_EINVAL = 22
 _LAST_ID = (1 << 31) - 1
 _MAX_TABLE = 1 << 24  # characters
 
@@ -95,11 +97,18 @@ def capability_mask(add: list[str], drop: list[str]) -> int:
     # In containerd's order: add ALL, drop ALL, add single ones, drop single ones.
     added = [bit(name) for name in add]
     dropped = [bit(name) for name in drop]
-    mask = 0 if ALL in dropped else ALL if ALL in added else sum(bit(name) for name in DEFAULT)
+    if ALL in dropped:
+        mask = 0
+    elif ALL in added:
+        mask = ALL
+    else:
+        mask = sum(bit(name) for name in DEFAULT)
     for bits in added:
-        mask |= 0 if bits == ALL else bits
+        if bits != ALL:
+            mask |= bits
     for bits in dropped:
-        mask &= ALL if bits == ALL else ~bits
+        if bits != ALL:
+            mask &= ~bits
     return mask
 
 
@@ -122,7 +131,7 @@ def _number(text: str) -> int | None:
     if not (text.isascii() and text.isdigit()):
         return None
     if int(text) > _LAST_ID:
-        raise OSError(22, f"{text}: uids and gids must be in range 0-{_LAST_ID}")
+        raise OSError(_EINVAL, f"{text}: uids and gids must be in range 0-{_LAST_ID}")
     return int(text)
 
 
@@ -134,34 +143,61 @@ def resolve(user: str, group: int, extra: list[int], *, strict: bool) -> tuple[i
     home ``/``.
     """
     name, _, group_name = user.partition(":")
-    uid = _number(name or "0")
-    gid = 0
-    home = "/"
-    login = ""
-    for row in _table("/etc/passwd"):
-        if len(row) >= 6 and (row[0] == name if uid is None else row[2] == str(uid)):
-            login = row[0]
-            uid = _number(row[2])
-            gid = _number(row[3]) or 0
-            home = row[5] or "/"
-            break
-    if uid is None:
-        raise OSError(2, f"unable to find user {name}: no matching entries in passwd file")
-    groups_by_name = [(row[0], _number(row[2]), row[3:]) for row in _table("/etc/group") if len(row) >= 3]
+    uid, gid, login, home = _find_user(name)
+    group_table = _groups()
     if group_name:
-        found = _number(group_name)
-        numbers = [number for known, number, _ in groups_by_name if known == group_name and number is not None]
-        if found is None and not numbers:
-            raise OSError(2, f"unable to find group {group_name}: no matching entries in group file")
-        gid = numbers[0] if found is None else found
+        gid = _find_group(group_name, group_table)
     if group >= 0:
         gid = group
-    groups = {gid, *extra}  # also its own: else newgrp would get rid of a group that a file's mode shuts out
+
+    # The primary group is included, or newgrp could shed a group that a file's mode denies access to.
+    groups = {gid, *extra}
     if login and not strict:
-        groups |= {
-            n for _, n, members in groups_by_name if n is not None and members and login in members[0].split(",")
-        }
+        groups |= {number for _name, number, members in group_table if login in members}
     return uid, gid, sorted(groups), home
+
+
+def _find_user(name: str) -> tuple[int, int, str, str]:
+    """Return ``(uid, gid, login, home)`` for a user name or uid. The login is "" for a uid that is not listed."""
+    uid = _number(name or "0")
+    gid = 0
+    login = ""
+    home = "/"
+    for row in _table("/etc/passwd"):
+        if len(row) < 6:
+            continue
+        row_login, _password, row_uid, row_gid, _comment, row_home, *_ = row
+        matches = row_login == name if uid is None else row_uid == str(uid)
+        if matches:
+            login = row_login
+            uid = _number(row_uid)
+            gid = _number(row_gid) or 0
+            home = row_home or "/"
+            break
+    if uid is None:
+        raise OSError(_ENOENT, f"unable to find user {name}: no matching entries in passwd file")
+    return uid, gid, login, home
+
+
+def _groups() -> list[tuple[str, int, list[str]]]:
+    """Return the name, gid and members of each valid entry in ``/etc/group``."""
+    groups = []
+    for name, _password, *fields in _table("/etc/group"):
+        gid = _number(fields[0]) if fields else None
+        if gid is not None:
+            groups.append((name, gid, fields[1].split(",") if len(fields) > 1 else []))
+    return groups
+
+
+def _find_group(name: str, groups: list[tuple[str, int, list[str]]]) -> int:
+    """Return the gid for a group name or number."""
+    gid = _number(name)
+    if gid is not None:
+        return gid
+    for group_name, gid, _members in groups:
+        if group_name == name:
+            return gid
+    raise OSError(_ENOENT, f"unable to find group {name}: no matching entries in group file")
 
 
 def become(uid: int, gid: int, groups: list[int], mask: int, *, can_set_groups: bool) -> None:

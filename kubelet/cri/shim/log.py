@@ -29,7 +29,8 @@ class RotatingFile:
         flags = posix.O_WRONLY | posix.O_CREAT | posix.O_APPEND | posix.O_CLOEXEC
         fd = posix.open(self._path, flags, 0o640)
         self.close()
-        self._fd, self._size = fd, posix.fstat(fd).st_size
+        self._fd = fd
+        self._size = posix.fstat(fd).st_size
 
     def close(self) -> None:
         if self._fd >= 0:
@@ -91,16 +92,16 @@ class LogFile:
         stamp = self._stamp() + stream.encode()
         *lines, rest = (self._unfinished[stream] + data).split(b"\n")
         entries: list[bytes] = []
-        if lines and max(map(len, lines)) <= MAX_LINE:  # as nearly always: one step for all of them
+        if lines and max(map(len, lines)) <= MAX_LINE:  # the common case: one join for all lines
             head = stamp + b" F "
             entries += (head, (b"\n" + head).join(lines), b"\n")
         else:
             for line in lines:
                 self._append(entries, stamp, line)
-        whole = len(rest) - len(rest) % MAX_LINE
-        for start in range(0, whole, MAX_LINE):
+        full_parts_end = len(rest) - len(rest) % MAX_LINE
+        for start in range(0, full_parts_end, MAX_LINE):
             entries += (stamp, b" P ", rest[start : start + MAX_LINE], b"\n")
-        self._unfinished[stream] = rest[whole:]
+        self._unfinished[stream] = rest[full_parts_end:]
         self._file.append(b"".join(entries))
 
     def finish(self, stream: str) -> None:
@@ -118,6 +119,7 @@ class LogFile:
         entries += (stamp, b" F ", line, b"\n")
 
     def _stamp(self) -> bytes:
+        """Return the current time as an entry's prefix. The part before the fraction is formatted once a second."""
         seconds, nanoseconds = divmod(time.time_ns(), 1_000_000_000)
         if seconds != self._second:
             self._second = seconds

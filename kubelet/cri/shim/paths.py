@@ -45,16 +45,17 @@ def inside(root: str, path: str, *, make: str = "") -> int:
     With ``make`` (``"directory"`` or ``"file"``), missing components are created, the last one as that type.
     """
     chain = [posix.open(root, O_PATH | posix.O_DIRECTORY | posix.O_CLOEXEC)]
-    todo = _names(path)
+    pending = _names(path)
     links = 0
     try:
-        while todo:
-            name = todo.pop()
+        while pending:
+            name = pending.pop()
             if name == "..":
                 if len(chain) > 1:
                     posix.close(chain.pop())
                 continue
-            fd = _open_inside(chain[-1], name, "" if not make else make if not todo else "directory")
+            create_as = "directory" if make and pending else make
+            fd = _open_inside(chain[-1], name, create_as)
             if not stat.S_ISLNK(posix.fstat(fd).st_mode):
                 chain.append(fd)
                 continue
@@ -68,7 +69,7 @@ def inside(root: str, path: str, *, make: str = "") -> int:
             if target.startswith("/"):
                 while len(chain) > 1:
                     posix.close(chain.pop())
-            todo += _names(target)
+            pending += _names(target)
         return chain.pop()
     finally:
         for fd in chain:
@@ -101,7 +102,7 @@ def _open_inside(parent: int, name: str, make: str) -> int:
         else:
             flags = posix.O_WRONLY | posix.O_CREAT | posix.O_EXCL | posix.O_NOFOLLOW | posix.O_CLOEXEC
             posix.close(posix.open(name, flags, 0o644, dir_fd=parent))
-    except FileExistsError:  # somebody else was faster
+    except FileExistsError:  # created concurrently
         pass
     return _open(parent, name)
 
@@ -116,9 +117,9 @@ def _open_or_make(parent: int, name: str, mode: int) -> int:
     except FileExistsError:
         return _open(parent, name)
     # Override the umask. Use a descriptor, since the name may have been swapped.
-    made = posix.open(name, posix.O_RDONLY | posix.O_DIRECTORY | posix.O_NOFOLLOW | posix.O_CLOEXEC, dir_fd=parent)
+    directory = posix.open(name, posix.O_RDONLY | posix.O_DIRECTORY | posix.O_NOFOLLOW | posix.O_CLOEXEC, dir_fd=parent)
     try:
-        posix.chmod(made, mode)
+        posix.chmod(directory, mode)
     finally:
-        posix.close(made)
+        posix.close(directory)
     return _open(parent, name)

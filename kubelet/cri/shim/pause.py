@@ -38,26 +38,22 @@ def main(spec: dict[str, Any], sync: Any) -> NoReturn:
     """
     try:
         launch.close_all_but(sync)
-        new, alone = spec["new"], "user" in spec["new"] and not spec["other_users"]
+        new = spec["new"]
+        root_only = "user" in new and not spec["other_users"]  # the user namespace maps no other id
         if spec["other_users"]:
             users.enter_with_all(spec["other_users"])
             new = [kind for kind in new if kind != "user"]
-        _namespaces(new, users.enter_new() if spec["users"] else 0, sync)
+        _create_namespaces(new, users.enter_new() if spec["users"] else 0, sync)
         if "uts" in spec["new"] and spec["hostname"]:
             syscalls.sethostname(spec["hostname"])
-        for path, value in spec["default_sysctls"]:
-            try:
-                launch.write("/proc/sys/" + path, value)
-            except OSError as e:  # /proc/sys is read-only in some containers; the pod did not ask for these
-                wire.send(sync, {"note": launch.format_error(e)})
-        for path, value in spec["sysctls"]:
-            launch.write("/proc/sys/" + path, value)
+        _write_sysctls(spec, sync)
+
         null = posix.open("/dev/null", posix.O_RDWR)
         launch.set_stdio((null, null, null))
         if "mnt" in spec["new"]:
-            program: str | int = _root(spec)
-            own = posix.getuid() if alone else _NOBODY
-            identity.become(own, own, [], 0, can_set_groups=not alone)
+            program: str | int = _enter_minimal_root(spec)
+            uid = posix.getuid() if root_only else _NOBODY
+            identity.become(uid, uid, [], 0, can_set_groups=not root_only)
         else:
             program = syscalls.memfd_create("pause")
             _write_program(program, spec["program"])
@@ -72,7 +68,18 @@ def main(spec: dict[str, Any], sync: Any) -> NoReturn:
             posix._exit(launch.EXIT_LAUNCH_FAILED)
 
 
-def _namespaces(new: list[str], first_user: int, sync: Any) -> None:
+def _write_sysctls(spec: dict[str, Any], sync: Any) -> None:
+    for path, value in spec["default_sysctls"]:
+        try:
+            launch.write("/proc/sys/" + path, value)
+        except OSError as error:  # /proc/sys is read-only in some containers; the pod did not ask for these
+            wire.send(sync, {"note": launch.format_error(error)})
+    for path, value in spec["sysctls"]:
+        launch.write("/proc/sys/" + path, value)
+
+
+def _create_namespaces(new: list[str], first_user: int, sync: Any) -> None:
+    """Unshare the namespaces ``new`` and report the pid. With a PID namespace, a new process continues as its PID 1."""
     flags = 0
     for kind in new:
         flags |= launch.KINDS[kind]
@@ -92,7 +99,7 @@ def _namespaces(new: list[str], first_user: int, sync: Any) -> None:
     posix.setsid()
 
 
-def _root(spec: dict[str, Any]) -> str:
+def _enter_minimal_root(spec: dict[str, Any]) -> str:
     """Pivot into a minimal read-only root for the pause process, and return its program's path."""
     mount("", "/", "", MS_REC | MS_PRIVATE)
     mount("pause", "/proc", "tmpfs", MS_NOSUID | MS_NODEV, "mode=755,size=64k")  # any directory that is always there

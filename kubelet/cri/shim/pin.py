@@ -15,6 +15,11 @@ import sys
 
 from . import paths, syscalls
 
+_ESRCH = 3
+_EACCES = 13
+_EINVAL = 22
+_UCRED = struct.Struct("3i")
+
 
 def main(engine: str, place: str, sources: list[str]) -> None:
     """Bind-mount subPaths at ``place/0``, ``place/1`` and so on, and keep them mounted until stdin closes.
@@ -24,16 +29,16 @@ def main(engine: str, place: str, sources: list[str]) -> None:
     """
     if engine:
         _enter_namespace_of(engine)
-    made: list[str] = []
+    mount_points: list[str] = []
     try:
         posix.mkdir(place, 0o700)
         for number, (volume, path) in enumerate(zip(sources[::2], sources[1::2], strict=True)):
-            _mount(volume, path, f"{place}/{number}", made)
+            _mount(volume, path, f"{place}/{number}", mount_points)
         posix.write(1, b"mounted\n")
         while posix.read(0, 4096):
             pass
     finally:
-        for target in reversed(made):
+        for target in reversed(mount_points):
             _remove(target)
         posix.rmdir(place)
 
@@ -41,29 +46,31 @@ def main(engine: str, place: str, sources: list[str]) -> None:
 def _enter_namespace_of(engine: str) -> None:
     connection = _socket.socket(_socket.AF_UNIX, _socket.SOCK_STREAM)
     connection.connect(engine)
-    pid = struct.unpack("3i", connection.getsockopt(_socket.SOL_SOCKET, _socket.SO_PEERCRED, 12))[0]
+    pid, _uid, _gid = _UCRED.unpack(connection.getsockopt(_socket.SOL_SOCKET, _socket.SO_PEERCRED, _UCRED.size))
     connection.close()
     if not pid:
         raise OSError(
-            3, "the engine's processes are not to be seen from here: subPath needs the host's process namespace"
+            _ESRCH, "the engine's processes are not to be seen from here: subPath needs the host's process namespace"
         )
     try:
-        theirs = posix.open(f"/proc/{pid}/ns/mnt", posix.O_RDONLY | posix.O_CLOEXEC)
+        engine_namespace = posix.open(f"/proc/{pid}/ns/mnt", posix.O_RDONLY | posix.O_CLOEXEC)
     except PermissionError:
-        raise OSError(13, "with this engine, subPath needs root: use sudo mk8s up, or the native runtime") from None
-    if posix.fstat(theirs).st_ino != posix.stat("/proc/self/ns/mnt").st_ino:
-        syscalls.setns(theirs, syscalls.CLONE_NEWNS)
-    posix.close(theirs)
+        raise OSError(
+            _EACCES, "with this engine, subPath needs root: use sudo mk8s up, or the native runtime"
+        ) from None
+    if posix.fstat(engine_namespace).st_ino != posix.stat("/proc/self/ns/mnt").st_ino:
+        syscalls.setns(engine_namespace, syscalls.CLONE_NEWNS)
+    posix.close(engine_namespace)
 
 
-def _mount(volume: str, path: str, target: str, made: list[str]) -> None:
+def _mount(volume: str, path: str, target: str, mount_points: list[str]) -> None:
     fd = paths.beneath(volume, path)
     try:
         if stat.S_ISDIR(posix.fstat(fd).st_mode):
             posix.mkdir(target, 0o700)
         else:
             posix.close(posix.open(target, posix.O_WRONLY | posix.O_CREAT | posix.O_EXCL | posix.O_CLOEXEC, 0o600))
-        made.append(target)
+        mount_points.append(target)
         syscalls.mount(paths.by_descriptor(fd), target, "", syscalls.MS_BIND | syscalls.MS_REC)
     finally:
         posix.close(fd)
@@ -73,7 +80,7 @@ def _remove(target: str) -> None:
     try:
         syscalls.umount(target)
     except OSError as e:
-        if e.errno != 22:  # it was not mounted yet
+        if e.errno != _EINVAL:  # EINVAL: it was not mounted yet
             raise
     try:
         posix.rmdir(target)
@@ -86,5 +93,6 @@ def run() -> None:
     try:
         main(sys.argv[2], sys.argv[3], sys.argv[4:])
     except OSError as e:
-        posix.write(2, f"{e.filename + ': ' if e.filename else ''}{e.strerror}\n".encode())
+        prefix = f"{e.filename}: " if e.filename else ""
+        posix.write(2, f"{prefix}{e.strerror}\n".encode())
         posix._exit(1)

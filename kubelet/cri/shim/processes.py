@@ -12,7 +12,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-_HELD = 256  # descriptors at a time
+_MAX_PIDFDS = 256  # open at a time
+_START_TIME_FIELD = 19  # in /proc/PID/stat, counted from the state
 
 
 def start_time(pid: int) -> int:
@@ -23,7 +24,7 @@ def start_time(pid: int) -> int:
     try:
         with open(f"/proc/{pid}/stat", "rb") as file:
             fields = file.read().rpartition(b")")[2].split()
-        return 0 if fields[0] in (b"Z", b"X") else int(fields[19])
+        return 0 if fields[0] in (b"Z", b"X") else int(fields[_START_TIME_FIELD])
     except (OSError, IndexError):
         return 0
 
@@ -51,43 +52,48 @@ def kill_listed(listed: Callable[[], set[int]], seconds: float) -> set[int]:
     To guard against pid reuse, each is opened as a pidfd and listed again before it is killed.
     """
     deadline = time.monotonic() + seconds
-    while (found := listed()) and time.monotonic() < deadline:
-        for chunk in _chunks(sorted(found)):
-            held = {}
-            for pid in chunk:
-                try:
-                    held[pid] = syscalls.pidfd_open(pid)
-                except OSError:  # it ended
-                    continue
-            still = listed()
-            for pid, handle in held.items():
-                try:
-                    if pid in still:
-                        syscalls.pidfd_send_signal(handle, _signal.SIGKILL)
-                except ProcessLookupError:
-                    pass
-                finally:
-                    posix.close(handle)
+    while (pids := listed()) and time.monotonic() < deadline:
+        for chunk in _chunks(sorted(pids)):
+            _kill_if_still_listed(chunk, listed)
         time.sleep(0.002)
-    return found
+    return pids
+
+
+def _kill_if_still_listed(pids: list[int], listed: Callable[[], set[int]]) -> None:
+    pidfds = {}
+    for pid in pids:
+        try:
+            pidfds[pid] = syscalls.pidfd_open(pid)
+        except OSError:  # it has exited
+            continue
+
+    still_listed = listed()
+    for pid, pidfd in pidfds.items():
+        try:
+            if pid in still_listed:
+                syscalls.pidfd_send_signal(pidfd, _signal.SIGKILL)
+        except ProcessLookupError:
+            pass
+        finally:
+            posix.close(pidfd)
 
 
 def _chunks(pids: list[int]) -> list[list[int]]:
-    return [pids[start : start + _HELD] for start in range(0, len(pids), _HELD)]
+    return [pids[start : start + _MAX_PIDFDS] for start in range(0, len(pids), _MAX_PIDFDS)]
 
 
 def kill_all(cgroups: list[str]) -> None:
     """Kill every process in the container's cgroup or, without cgroups, all our children (orphans included, as
     subreaper).
     """
-    own = posix.getpid()
+    own_pid = posix.getpid()
 
     def members() -> set[int]:
         if cgroups:
             words = lines(cgroups[0] + "/cgroup.procs")
         else:
-            words = " ".join(lines(f"/proc/self/task/{own}/children")).split()
-        return {int(word) for word in words} - {0, own}
+            words = " ".join(lines(f"/proc/self/task/{own_pid}/children")).split()
+        return {int(word) for word in words} - {0, own_pid}
 
     kill_listed(members, 1.0 if cgroups else 0.03)  # our children are listed until we reap them
 
@@ -102,6 +108,7 @@ def reap_all() -> None:
 
 
 def lines(path: str) -> list[str]:
+    """Return a file's lines, or none if it cannot be read."""
     try:
         with open(path, encoding="utf-8") as file:
             return file.read().splitlines()

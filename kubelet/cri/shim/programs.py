@@ -107,17 +107,20 @@ def _merge_directory(spec: dict[str, Any], root: str, path: str, layers: list[st
 
 
 def _mount_overlay(spec: dict[str, Any], root: str, path: str, layers: list[str]) -> None:
+    """Cover ``path`` with a read-only overlay, then restore the program directories that were mounted below it."""
     nested = {other: syscalls.open_tree(root + other) for other in spec["programs"] if other.startswith(path + "/")}
     lower = [paths.beneath(base, path) for base in (*layers, root)]
-    options = "lowerdir=" + ":".join(map(paths.by_descriptor, lower)) + (",userxattr" if spec["mode"] == "user" else "")
+    options = "lowerdir=" + ":".join(map(paths.by_descriptor, lower))
+    if spec["mode"] == "user":
+        options += ",userxattr"
     try:
         syscalls.mount(
             "overlay", paths.by_descriptor(lower[-1]), "overlay", syscalls.MS_RDONLY | syscalls.MS_NODEV, options
         )
     except OSError as e:
-        why = "the host's directory is read-only, and an overlay on it failed; without root it may have no submounts"
+        reason = "the host's directory is read-only, and an overlay on it failed; without root it may have no submounts"
         raise OSError(
-            e.errno, f"cannot add files or mount points to {path}: {why} ({posix.strerror(e.errno or 0)})"
+            e.errno, f"cannot add files or mount points to {path}: {reason} ({posix.strerror(e.errno or 0)})"
         ) from e
     for other, tree in nested.items():
         syscalls.move_mount(tree, paths.by_descriptor(paths.inside(root, other)))

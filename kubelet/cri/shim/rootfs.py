@@ -24,21 +24,27 @@ Trees = dict[str, int]
 _DEVICES = ("null", "zero", "full", "random", "urandom", "tty")
 _CGROUPS = "/sys/fs/cgroup"
 _MAX_OPTIONS = 4095  # bytes: the kernel silently cuts mount options at one page
+_EPERM = 1
+_ENOENT = 2
+_ENODEV = 19
+_EINVAL = 22
+_MS_NOATIME = 1024
+_MS_NODIRATIME = 2048
 _OWN_DEVICES = (*_DEVICES, "ptmx", "console", "pts", "shm", "mqueue", "fd")
 
 
 def sandbox_shm(sandbox: int) -> int:
     """Return the pod's ``/dev/shm`` as a detached mount, cloned from the pause process's mount namespace."""
-    theirs = posix.open(f"/proc/{sandbox}/ns/mnt", posix.O_RDONLY | posix.O_CLOEXEC)
-    ours = posix.open("/proc/self/ns/mnt", posix.O_RDONLY | posix.O_CLOEXEC)
+    sandbox_namespace = posix.open(f"/proc/{sandbox}/ns/mnt", posix.O_RDONLY | posix.O_CLOEXEC)
+    own_namespace = posix.open("/proc/self/ns/mnt", posix.O_RDONLY | posix.O_CLOEXEC)
     try:
-        syscalls.setns(theirs, syscalls.CLONE_NEWNS)
+        syscalls.setns(sandbox_namespace, syscalls.CLONE_NEWNS)
         tree = syscalls.open_tree("/dev/shm", recursive=False)
-        syscalls.setns(ours, syscalls.CLONE_NEWNS)
+        syscalls.setns(own_namespace, syscalls.CLONE_NEWNS)
         return tree
     finally:
-        posix.close(theirs)
-        posix.close(ours)
+        posix.close(sandbox_namespace)
+        posix.close(own_namespace)
 
 
 class Sources:
@@ -80,17 +86,17 @@ def build(spec: dict[str, Any], shm: int, sources: Sources | None, note: Callabl
         root = assemble(spec, sources, note)
     for path in spec["hide"]:
         _hide(root, path)
-    _proc(root, spec, note)
-    _sys(root, spec)
-    _dev(root, spec, shm, sources.devices, note)
-    for path in spec["masked"]:  # before any volume: what a pod brings must not stand in their way
+    _mount_proc(root, spec, note)
+    _mount_sys(root, spec)
+    _mount_dev(root, spec, shm, sources.devices, note)
+    for path in spec["masked"]:  # before the volumes, so that a pod's files cannot redirect these mounts
         _hide(root, path, "size=0")
     for path in spec["readonly_paths"]:
         _make_readonly(root, path)
     for _, target, readonly, propagation, _ in sorted(spec["mounts"], key=lambda m: normpath(m[1]).count("/")):
         if target in spec["recursive_readonly"]:
             syscalls.make_readonly(sources.volumes[target], recursive=True)
-        _volume(root, target, sources.volumes[target], readonly, propagation)
+        _mount_volume(root, target, sources.volumes[target], readonly, propagation)
     enter(root)
 
 
@@ -123,7 +129,7 @@ def assemble(spec: dict[str, Any], sources: Sources, note: Callable[[str], None]
     for number, path in enumerate(spec["anonymous"]):
         sources.volumes[path] = anonymous.create(root, path, f"{directory}/volume-{number}", spec["users"])
     for path, tree in sources.programs.items():
-        _volume(root, path, tree, True, "PRIVATE")
+        _mount_volume(root, path, tree, True, "PRIVATE")
     if sources.programs:
         targets = {target: stat.S_ISDIR(posix.fstat(tree).st_mode) for target, tree in sources.volumes.items()}
         programs.merge(spec, root, {spec["cwd"]: True, **targets})
@@ -154,19 +160,19 @@ def _escape(path: str) -> str:
 
 def images(spec: dict[str, Any]) -> Trees:
     """Return the image volumes as detached mounts, keyed by target. Call in a private mount namespace."""
-    place = spec["directory"] + "/rootfs"
-    found = {}
+    mount_point = spec["directory"] + "/rootfs"
+    trees = {}
     options = ",userxattr" if spec["mode"] == "user" else ""
     for target, (layers, lower, path) in spec["images"].items():
-        # An overlay without an upper layer has two lower ones at least: what it is mounted over is empty.
-        _mount_layers(place, MS_RDONLY | MS_NODEV, layers, [*lower, place], options)
+        # An overlay without an upper layer needs two lower ones, so the empty mount point is added as one.
+        _mount_layers(mount_point, MS_RDONLY | MS_NODEV, layers, [*lower, mount_point], options)
         try:
-            found[target] = syscalls.open_tree(inside(place, path) if path else place, recursive=False)
+            trees[target] = syscalls.open_tree(inside(mount_point, path) if path else mount_point, recursive=False)
         except FileNotFoundError:
-            raise OSError(2, f"{path}: the image has no such file or directory") from None
+            raise OSError(_ENOENT, f"{path}: the image has no such file or directory") from None
         finally:
-            syscalls.umount(place)
-    return found
+            syscalls.umount(mount_point)
+    return trees
 
 
 def overlay(spec: dict[str, Any], root: str, note: Callable[[str], None]) -> None:
@@ -177,17 +183,17 @@ def overlay(spec: dict[str, Any], root: str, note: Callable[[str], None]) -> Non
     """
     options = ",userxattr" if spec["mode"] == "user" else ""
 
-    def attempt(place: str) -> None:
+    def attempt(directory: str) -> None:
         if spec["users"]:
-            posix.chown(place + "/upper", spec["users"], spec["users"])
-        upper = f",upperdir={_escape(place)}/upper,workdir={_escape(place)}/work{options}"
+            posix.chown(directory + "/upper", spec["users"], spec["users"])
+        upper = f",upperdir={_escape(directory)}/upper,workdir={_escape(directory)}/work{options}"
         _mount_layers(root, MS_NODEV, spec["layers"], spec["lower"] or [root], upper)
 
     try:
         attempt(spec["directory"])
     except OSError as e:
         # EINVAL: a directory that is on an overlay itself (a node in a container) or on NFS cannot be an upper layer.
-        if e.errno != 22:
+        if e.errno != _EINVAL:
             raise
         scratch = spec["directory"] + "/scratch"
         posix.mkdir(scratch)
@@ -211,11 +217,11 @@ def _source(path: str, volume: str) -> int:
 
 
 def inside(root: str, path: str) -> str:
-    """Resolve ``path`` as if ``root`` were ``/``, and return a ``/proc/self/fd`` path that pins the result until exec."""
+    """Resolve ``path`` as if ``root`` were ``/``. Return a ``/proc/self/fd`` path that pins the result until exec."""
     return paths.by_descriptor(paths.inside(root, path))
 
 
-def _target(root: str, path: str, *, directory: bool) -> str:
+def _create_mount_point(root: str, path: str, *, directory: bool) -> str:
     """Create the mount point ``path`` if it is missing, and return it pinned so that it cannot be swapped for a
     symlink.
     """
@@ -223,19 +229,20 @@ def _target(root: str, path: str, *, directory: bool) -> str:
 
 
 def _hide(root: str, path: str, options: str = "size=4k,mode=000") -> None:
+    """Cover a directory with an empty read-only tmpfs, or a file with ``/dev/null``. A missing path is ignored."""
     try:
-        place = inside(root, path)
+        mount_point = inside(root, path)
     except (FileNotFoundError, NotADirectoryError):
         return
-    mode = posix.stat(place).st_mode
+    mode = posix.stat(mount_point).st_mode
     if stat.S_ISDIR(mode):
-        mount("tmpfs", place, "tmpfs", MS_RDONLY | MS_NOSUID | MS_NODEV | MS_NOEXEC, options)
+        mount("tmpfs", mount_point, "tmpfs", MS_RDONLY | MS_NOSUID | MS_NODEV | MS_NOEXEC, options)
     else:
-        mount("/dev/null", place, "", MS_BIND)
+        mount("/dev/null", mount_point, "", MS_BIND)
 
 
-def _proc(root: str, spec: dict[str, Any], note: Callable[[str], None]) -> None:
-    target = _target(root, "/proc", directory=True)
+def _mount_proc(root: str, spec: dict[str, Any], note: Callable[[str], None]) -> None:
+    target = _create_mount_point(root, "/proc", directory=True)
     try:
         mount("proc", target, "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC)
     except PermissionError:
@@ -246,10 +253,10 @@ def _proc(root: str, spec: dict[str, Any], note: Callable[[str], None]) -> None:
         note("a new /proc is not allowed here: the container sees the processes of the host")
 
 
-def _sys(root: str, spec: dict[str, Any]) -> None:
+def _mount_sys(root: str, spec: dict[str, Any]) -> None:
     """Mount ``/sys`` and ``/sys/fs/cgroup``, read-only unless the container is privileged."""
     flags = MS_NOSUID | MS_NODEV | MS_NOEXEC | (0 if spec["privileged"] else MS_RDONLY)
-    target = _target(root, "/sys", directory=True)
+    target = _create_mount_point(root, "/sys", directory=True)
     views = spec["cgroup_view"]
     try:
         mount("sysfs", target, "sysfs", flags)
@@ -265,13 +272,13 @@ def _sys(root: str, spec: dict[str, Any]) -> None:
             _bind_readonly(_CGROUPS, inside(root, _CGROUPS))
     if not views:
         return
-    place = inside(root, _CGROUPS)
+    mount_point = inside(root, _CGROUPS)
     if views[0][1] == "cgroup2":
-        mount("cgroup", place, "cgroup2", flags)
+        mount("cgroup", mount_point, "cgroup2", flags)
         return
-    mount("tmpfs", place, "tmpfs", flags & ~MS_RDONLY, "mode=755,size=64k")
+    mount("tmpfs", mount_point, "tmpfs", flags & ~MS_RDONLY, "mode=755,size=64k")
     for name, fstype, controllers in views:
-        mount("cgroup", _target(root, f"{_CGROUPS}/{name}", directory=True), fstype, flags, controllers)
+        mount("cgroup", _create_mount_point(root, f"{_CGROUPS}/{name}", directory=True), fstype, flags, controllers)
         if "," in name:  # cpu,cpuacct: programs look for each controller by its own name
             for controller in name.split(","):
                 posix.symlink(name, f"{inside(root, _CGROUPS)}/{controller}")
@@ -288,15 +295,16 @@ def _bind_readonly(source: str, target: str) -> None:
     syscalls.move_mount(tree, target)
 
 
-def _dev(root: str, spec: dict[str, Any], shm: int, devices: Trees, note: Callable[[str], None]) -> None:
-    mount("tmpfs", _target(root, "/dev", directory=True), "tmpfs", MS_NOSUID, "mode=755,size=65536k")
+def _mount_dev(root: str, spec: dict[str, Any], shm: int, devices: Trees, note: Callable[[str], None]) -> None:
+    """Build ``/dev``: the standard devices and links, a new ``devpts``, the pod's ``shm`` and ``mqueue``."""
+    mount("tmpfs", _create_mount_point(root, "/dev", directory=True), "tmpfs", MS_NOSUID, "mode=755,size=65536k")
     dev = inside(root, "/dev")
     for name, tree in devices.items():
-        syscalls.move_mount(tree, _target(root, f"/dev/{name}", directory=False))
-    if spec["privileged"] and spec["mode"] == "root" and not spec["users"]:  # whose root makes no devices
-        _host_devices("/dev", dev, _OWN_DEVICES)
-    for link, to in (("fd", "/proc/self/fd"), ("stdin", "/proc/self/fd/0"), ("stdout", "/proc/self/fd/1")):
-        posix.symlink(to, f"{dev}/{link}")
+        syscalls.move_mount(tree, _create_mount_point(root, f"/dev/{name}", directory=False))
+    if spec["privileged"] and spec["mode"] == "root" and not spec["users"]:  # mknod fails in a user namespace
+        _copy_host_devices("/dev", dev, _OWN_DEVICES)
+    for link, target in (("fd", "/proc/self/fd"), ("stdin", "/proc/self/fd/0"), ("stdout", "/proc/self/fd/1")):
+        posix.symlink(target, f"{dev}/{link}")
     posix.symlink("/proc/self/fd/2", f"{dev}/stderr")
     if posix.access("/proc/kcore", posix.F_OK):
         posix.symlink("/proc/kcore", f"{dev}/core")
@@ -312,39 +320,39 @@ def _dev(root: str, spec: dict[str, Any], shm: int, devices: Trees, note: Callab
     try:
         mount("mqueue", f"{dev}/mqueue", "mqueue", MS_NOSUID | MS_NODEV | MS_NOEXEC)
     except OSError as e:
-        if e.errno not in (1, 19):  # EPERM: hostIPC of a user; ENODEV: a kernel without message queues
+        if e.errno not in (_EPERM, _ENODEV):  # EPERM: rootless with hostIPC; ENODEV: no message queues
             raise
         note(f"no /dev/mqueue: {e.strerror}")
 
 
-def _host_devices(source: str, target: str, skipped: tuple[str, ...] = ()) -> None:
+def _copy_host_devices(source: str, target: str, skipped: tuple[str, ...] = ()) -> None:
     """Give a privileged container every device below the host's ``source``, ``/dev/net/tun`` and the like included."""
     for name in {*posix.listdir(source)}.difference(skipped):
-        theirs = f"{source}/{name}"
-        ours = f"{target}/{name}"
+        host_path = f"{source}/{name}"
+        container_path = f"{target}/{name}"
         try:
-            info = posix.lstat(theirs)
+            info = posix.lstat(host_path)
             if stat.S_ISDIR(info.st_mode) and info.st_dev == posix.stat(source).st_dev:  # not what is mounted there
-                posix.mkdir(ours, 0o755)
-                _host_devices(theirs, ours)
-                if not posix.listdir(ours):
-                    posix.rmdir(ours)
+                posix.mkdir(container_path, 0o755)
+                _copy_host_devices(host_path, container_path)
+                if not posix.listdir(container_path):
+                    posix.rmdir(container_path)
             elif stat.S_ISCHR(info.st_mode) or stat.S_ISBLK(info.st_mode):
-                posix.mknod(ours, info.st_mode, info.st_rdev)
-                posix.chown(ours, info.st_uid, info.st_gid)
-                posix.chmod(ours, stat.S_IMODE(info.st_mode))
+                posix.mknod(container_path, info.st_mode, info.st_rdev)
+                posix.chown(container_path, info.st_uid, info.st_gid)
+                posix.chmod(container_path, stat.S_IMODE(info.st_mode))
         except FileNotFoundError:  # unplugged meanwhile
             continue
 
 
-def _volume(root: str, target: str, tree: int, readonly: bool, propagation: str) -> None:
+def _mount_volume(root: str, target: str, tree: int, readonly: bool, propagation: str) -> None:
     directory = stat.S_ISDIR(posix.fstat(tree).st_mode)
     try:
-        place = _target(root, target, directory=directory)
+        mount_point = _create_mount_point(root, target, directory=directory)
     except OSError as e:
         raise OSError(e.errno, f"create the mount point {target}: {e.strerror}") from e
-    syscalls.move_mount(tree, place)
-    mounted = paths.by_descriptor(tree)  # not by its name, which may be another's by now
+    syscalls.move_mount(tree, mount_point)
+    mounted = paths.by_descriptor(tree)  # not by name, which a pod may have swapped by now
     if readonly:
         _remount_readonly(mounted)
     kind = {"HOST_TO_CONTAINER": syscalls.MS_SLAVE, "BIDIRECTIONAL": syscalls.MS_SHARED}.get(propagation, MS_PRIVATE)
@@ -353,17 +361,17 @@ def _volume(root: str, target: str, tree: int, readonly: bool, propagation: str)
 
 def _remount_readonly(path: str) -> None:
     """Remount a mount read-only, keeping its other flags, which a user namespace may not drop."""
-    kept = posix.statvfs(path).f_flag & (MS_NOSUID | MS_NODEV | MS_NOEXEC | 1024 | 2048)  # noatime, nodiratime
-    mount("", path, "", MS_REMOUNT | MS_BIND | MS_RDONLY | kept)
+    current_flags = posix.statvfs(path).f_flag & (MS_NOSUID | MS_NODEV | MS_NOEXEC | _MS_NOATIME | _MS_NODIRATIME)
+    mount("", path, "", MS_REMOUNT | MS_BIND | MS_RDONLY | current_flags)
 
 
 def _make_readonly(root: str, path: str) -> None:
     try:
-        place = inside(root, path)
+        mount_point = inside(root, path)
     except (FileNotFoundError, NotADirectoryError):  # this kernel does not have it
         return
-    tree = syscalls.open_tree(place)
-    syscalls.move_mount(tree, place)
+    tree = syscalls.open_tree(mount_point)
+    syscalls.move_mount(tree, mount_point)
     _remount_readonly(paths.by_descriptor(tree))
 
 
@@ -371,7 +379,7 @@ def enter(root: str) -> None:
     """Pivot into ``root`` and unmount the old root."""
     posix.chdir(root)
     syscalls.pivot_root(".", ".")
-    # The old root lies over the new one now; take it off.
+    # The old root is now stacked on top of the new one.
     syscalls.umount(".")
     posix.chdir("/")
     assert basename(posix.getcwd()) == ""

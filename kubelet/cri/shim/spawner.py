@@ -18,6 +18,7 @@ _OPEN_FILES = 1 << 20  # the kernel's default fs.nr_open, and what Docker's cont
 
 
 def main(fd: int) -> None:
+    """Serve fork requests from the socket ``fd`` until it closes."""
     # Containers must not depend on how the cluster was started: its session, umask, limits or stray descriptors.
     if posix.getsid(0) != posix.getpid():  # not by posix_spawn(setsid=), which conda's and uv's Pythons lack
         posix.setsid()
@@ -38,7 +39,7 @@ def main(fd: int) -> None:
         if pid == 0:
             control.close()
             peer = _socket.socket(_socket.AF_UNIX, _socket.SOCK_SEQPACKET, 0, fds[0])
-            wire.send(peer, {"born": True})  # without it the kubelet knows that we died first, and asks another
+            wire.send(peer, {"born": True})  # on EOF instead, the kubelet retries with a new spawner
             if message["op"] == "pause":
                 pause.main(message["spec"], peer)
             monitor.main(message["spec"], peer)

@@ -1,6 +1,6 @@
 """The system calls that Python's ``posix`` module lacks (before 3.12 also unshare and setns), by ctypes.
 
-conda's and uv's builds target old kernel headers and C libraries, so pidfds, memfds and close_range are called here too.
+conda's and uv's builds target old kernel headers and C libraries, so pidfds, memfds and close_range are here too.
 
 Every function raises ``OSError`` with the call's name and argument in the text: the message becomes the event that a
 user reads.
@@ -69,6 +69,8 @@ _BY_MACHINE = {
     "riscv64": (220, 41, 279, 219, 134),
     "ppc64le": (120, 203, 360, 271, 173),
 }
+_CLONE, _PIVOT_ROOT, _MEMFD_CREATE, _KEYCTL, _RT_SIGACTION = range(5)  # indexes into those rows
+_ENOSYS = 38
 _SYS_PIDFD_SEND_SIGNAL = 424
 _SYS_PIDFD_OPEN = 434
 _SYS_CLOSE_RANGE = 436
@@ -86,13 +88,14 @@ def _machine_number(index: int) -> int:
     try:
         return _BY_MACHINE[machine][index]
     except KeyError:
-        raise OSError(38, f"the native runtime does not know the system call numbers of {machine}") from None
+        raise OSError(_ENOSYS, f"the native runtime does not know the system call numbers of {machine}") from None
 
 
-def _check(result: int, what: str) -> int:
+def _check(result: int, call: str) -> int:
+    """Return a call's result, or raise OSError from ``errno`` if it is negative."""
     if result < 0:
         number = ctypes.get_errno()
-        raise OSError(number, f"{what}: {posix.strerror(number)}")
+        raise OSError(number, f"{call}: {posix.strerror(number)}")
     return result
 
 
@@ -109,7 +112,9 @@ def pidfd_send_signal(pidfd: int, number: int) -> None:
 
 
 def memfd_create(name: str, flags: int = MFD_CLOEXEC) -> int:
-    result = _syscall(ctypes.c_long(_machine_number(2)), name.encode(errors="surrogateescape"), ctypes.c_long(flags))
+    result = _syscall(
+        ctypes.c_long(_machine_number(_MEMFD_CREATE)), name.encode(errors="surrogateescape"), ctypes.c_long(flags)
+    )
     return _check(result, "memfd_create")
 
 
@@ -120,7 +125,7 @@ def close_range(low: int, high: int) -> None:
 
 
 def join_new_session_keyring() -> None:
-    _check(_call(_machine_number(3), _KEYCTL_JOIN_SESSION_KEYRING, 0), "keyctl")
+    _check(_call(_machine_number(_KEYCTL), _KEYCTL_JOIN_SESSION_KEYRING, 0), "keyctl")
 
 
 def default_signal_action(number: int) -> None:
@@ -128,7 +133,7 @@ def default_signal_action(number: int) -> None:
     ignored.
     """
     action = (ctypes.c_uint64 * 4)()  # struct sigaction, all zero: SIG_DFL
-    _check(_call(_machine_number(4), number, ctypes.addressof(action), 0, 8), f"rt_sigaction({number})")
+    _check(_call(_machine_number(_RT_SIGACTION), number, ctypes.addressof(action), 0, 8), f"rt_sigaction({number})")
 
 
 def raise_open_file_limit(wanted: int) -> None:
@@ -155,7 +160,7 @@ def clone_sibling(flags: int) -> int:
     soon.
     """
     none = ctypes.c_long(0)
-    number = ctypes.c_long(_machine_number(0))
+    number = ctypes.c_long(_machine_number(_CLONE))
     result = _syscall(number, ctypes.c_long(flags | CLONE_PARENT | SIGCHLD), none, none, none, none)
     return _check(result, f"clone({flags:#x})")
 
@@ -176,7 +181,7 @@ def umount(target: str, flags: int = MNT_DETACH) -> None:
 
 
 def pivot_root(new: str, old: str) -> None:
-    number = ctypes.c_long(_machine_number(1))
+    number = ctypes.c_long(_machine_number(_PIVOT_ROOT))
     _check(_syscall(number, new.encode(errors="surrogateescape"), old.encode()), f"pivot_root to {new}")
 
 
@@ -219,9 +224,11 @@ def map_users(tree: int, users: int) -> None:
 
 
 def _mount_setattr(tree: int, flags: int, attributes: int, propagation: int = 0, users: int = 0) -> None:
-    wanted = (ctypes.c_uint64 * 4)(attributes, 0, propagation, users)  # struct mount_attr: set, clear, ...
-    size = ctypes.c_size_t(ctypes.sizeof(wanted))
-    result = _syscall(ctypes.c_long(_SYS_MOUNT_SETATTR), ctypes.c_long(tree), b"", ctypes.c_ulong(flags), wanted, size)
+    mount_attr = (ctypes.c_uint64 * 4)(attributes, 0, propagation, users)  # struct mount_attr: set, clear, ...
+    size = ctypes.c_size_t(ctypes.sizeof(mount_attr))
+    result = _syscall(
+        ctypes.c_long(_SYS_MOUNT_SETATTR), ctypes.c_long(tree), b"", ctypes.c_ulong(flags), mount_attr, size
+    )
     _check(result, "mount_setattr")
 
 
@@ -271,7 +278,7 @@ _CAPABILITY_VERSION_3 = 0x20080522
 
 
 def capget() -> int:
-    """The permitted capabilities of this process, as a bit mask."""
+    """Return the permitted capabilities of this process as a bit mask."""
     header = _CapHeader(_CAPABILITY_VERSION_3, 0)
     data = (_CapData * 2)()
     _check(_libc.capget(ctypes.byref(header), data), "capget")

@@ -21,9 +21,10 @@ if TYPE_CHECKING:
     from typing import Any
 
 COUNT = 1 << 16
-# Without the first, which is the host's own, and up to 2^31: many a program takes ids for signed.
+# The number of ranges. It excludes the host's own, the first, and ends at 2^31, as many programs treat ids as signed.
 _RANGES = (1 << 15) - 1
 _ATTEMPTS = 100
+_EAGAIN = 11
 
 
 def enter_new() -> int:
@@ -33,15 +34,16 @@ def enter_new() -> int:
         # Check after writing our map, so that of two processes that pick the same range the later one notices.
         if _enter(f"0 {first} {COUNT}", lambda holder, first=first: not _is_taken(first, holder)):  # type: ignore[misc]
             return first
-    raise OSError(11, "no range of user ids is free on this machine")
+    raise OSError(_EAGAIN, "no range of user ids is free on this machine")
 
 
 def enter_with_all(others: int) -> None:
     """Become root of a new user namespace that maps all of a rootless cluster's ids."""
-    _enter(f"0 0 1\n1 1 {others}", lambda _: True)  # two ranges, for they are two there
+    _enter(f"0 0 1\n1 1 {others}", lambda _: True)  # two ranges, as in the cluster's own map
 
 
-def _enter(ids: str, may: Callable[[int], bool]) -> bool:
+def _enter(ids: str, is_acceptable: Callable[[int], bool]) -> bool:
+    """Join a new user namespace with the id map ``ids``, unless ``is_acceptable(helper's pid)`` rejects it."""
     wait, release = posix.pipe2(posix.O_CLOEXEC)
     # A process cannot write such a map for itself, so a helper creates the namespace.
     holder = syscalls.clone_sibling(syscalls.CLONE_NEWUSER)
@@ -52,7 +54,7 @@ def _enter(ids: str, may: Callable[[int], bool]) -> bool:
     try:
         for name in ("uid_map", "gid_map"):
             _write(f"/proc/{holder}/{name}", ids)
-        if not may(holder):
+        if not is_acceptable(holder):
             return False
         namespace = posix.open(f"/proc/{holder}/ns/user", posix.O_RDONLY | posix.O_CLOEXEC)
         syscalls.setns(namespace, syscalls.CLONE_NEWUSER)
@@ -81,12 +83,13 @@ def _write(path: str, text: str) -> None:
 
 
 def _is_taken(first: int, holder: int) -> bool:
-    ours = processes.lines("/proc/self/uid_map")
+    """Return whether any process but ``holder`` is in a user namespace that overlaps the range from ``first``."""
+    own_map = processes.lines("/proc/self/uid_map")
     for name in posix.listdir("/proc"):
         if not name.isdigit() or int(name) == holder:
             continue
         mapped = processes.lines(f"/proc/{name}/uid_map")
-        if mapped == ours:
+        if mapped == own_map:
             continue
         for line in mapped:
             _inside, start, count = map(int, line.split())
@@ -99,25 +102,26 @@ def sources(spec: dict[str, Any], note: Callable[[str], None]) -> rootfs.Sources
     """Prepare a container's idmapped mounts in a new mount namespace, and chdir to the mount point of its root."""
     syscalls.unshare(syscalls.CLONE_NEWNS)
     users = posix.open(f"/proc/{spec['sandbox']}/ns/user", posix.O_RDONLY | posix.O_CLOEXEC)
-    found = rootfs.Sources(spec)
+    prepared = rootfs.Sources(spec)
     names = {target: source for source, target, *_ in spec["mounts"]}
-    for place, tree in (*found.volumes.items(), *found.programs.items()):
-        _map(tree, users, names.get(place, place))
+    for mount_point, tree in (*prepared.volumes.items(), *prepared.programs.items()):
+        _map(tree, users, names.get(mount_point, mount_point))
     mount("", "/", "", MS_REC | MS_PRIVATE)
-    for path in {spec["layers"], *(layers for layers, _, _ in spec["images"].values())}:
+    layer_directories = {spec["layers"], *(directory for directory, _, _ in spec["images"].values())}
+    for path in layer_directories:
         layers = syscalls.open_tree(path, recursive=False)
         _map(layers, users, path)
         syscalls.move_mount(layers, path)
-    root = rootfs.assemble(spec, found, note)
+    root = rootfs.assemble(spec, prepared, note)
     posix.chdir(root)
-    found.root = syscalls.open_tree(root)
+    prepared.root = syscalls.open_tree(root)
     posix.close(users)
-    return found
+    return prepared
 
 
 def _map(tree: int, users: int, path: str) -> None:
     try:
         syscalls.map_users(tree, users)
     except OSError as e:
-        why = "its file system, or one that is mounted in it, cannot map user ids, which hostUsers: false needs"
-        raise OSError(e.errno, f"{path}: {why} ({posix.strerror(e.errno or 0)})") from e
+        reason = "its file system, or one that is mounted in it, cannot map user ids, which hostUsers: false needs"
+        raise OSError(e.errno, f"{path}: {reason} ({posix.strerror(e.errno or 0)})") from e

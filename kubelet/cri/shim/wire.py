@@ -20,24 +20,27 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:  # `typing` itself would cost every monitor memory
     from typing import Any
 
-_INLINE = 60_000
+_MAX_INLINE_BYTES = 60_000
 _MAX_FDS = 8
+# A packet's first byte says where the message is.
+_IN_PACKET = b"i"
+_IN_MEMFD = b"m"
 
 
 def send(sock: Any, message: dict[str, Any], fds: tuple[int, ...] = ()) -> None:
     """Send one packet; raises ``OSError`` when the other side is gone (``BlockingIOError`` when it does not read)."""
     data = marshal.dumps(message, 2)
-    if len(data) <= _INLINE:
-        _send(sock, b"i" + data, fds)
+    if len(data) <= _MAX_INLINE_BYTES:
+        _send(sock, _IN_PACKET + data, fds)
         return
-    memory = syscalls.memfd_create("message")
+    memfd = syscalls.memfd_create("message")
     try:
         view = memoryview(data)
         while view:
-            view = view[posix.write(memory, view) :]
-        _send(sock, b"m", (memory, *fds))
+            view = view[posix.write(memfd, view) :]
+        _send(sock, _IN_MEMFD, (memfd, *fds))
     finally:
-        posix.close(memory)
+        posix.close(memfd)
 
 
 def _send(sock: Any, data: bytes, fds: tuple[int, ...]) -> None:
@@ -48,10 +51,21 @@ def _send(sock: Any, data: bytes, fds: tuple[int, ...]) -> None:
     sock.sendmsg([data], ancillary, _socket.MSG_NOSIGNAL)
 
 
+def _read_and_close(memfd: int) -> bytes:
+    try:
+        size = posix.fstat(memfd).st_size
+        data = b""
+        while len(data) < size:
+            data += posix.pread(memfd, size - len(data), len(data))
+        return data
+    finally:
+        posix.close(memfd)
+
+
 def receive(sock: Any) -> tuple[dict[str, Any], list[int]] | None:
-    """The next packet and its descriptors (close-on-exec); None at the end of the connection."""
+    """Return the next message and its descriptors (close-on-exec), or None at the end of the connection."""
     space = _socket.CMSG_SPACE(4 * _MAX_FDS)
-    data, ancillary, _flags, _address = sock.recvmsg(_INLINE + 16, space, _socket.MSG_CMSG_CLOEXEC)
+    data, ancillary, _flags, _address = sock.recvmsg(_MAX_INLINE_BYTES + 16, space, _socket.MSG_CMSG_CLOEXEC)
     fds: list[int] = []
     for level, kind, packed in ancillary:
         if level == _socket.SOL_SOCKET and kind == _socket.SCM_RIGHTS:
@@ -60,17 +74,5 @@ def receive(sock: Any) -> tuple[dict[str, Any], list[int]] | None:
         for fd in fds:
             posix.close(fd)
         return None
-    if data[:1] == b"m":
-        memory = fds.pop(0)
-        try:
-            size = posix.fstat(memory).st_size
-            data = b""
-            offset = 0
-            while offset < size:
-                data += posix.pread(memory, size - offset, offset)
-                offset = len(data)
-        finally:
-            posix.close(memory)
-    else:
-        data = data[1:]
-    return marshal.loads(data), fds
+    payload = _read_and_close(fds.pop(0)) if data[:1] == _IN_MEMFD else data[1:]
+    return marshal.loads(payload), fds
