@@ -60,7 +60,8 @@ def purge_warning(home: Home) -> str:
         account = account_name(record["id"])
         member_list = f"its members ({names})"
     lines = [
-        f"Warning: {home.name} was a federation hub. The copies in {member_list} keep running, and each still has the hub's",
+        f"Warning: {home.name} was a federation hub. The copies in {member_list} keep running, and each still has the "
+        "hub's",
         "cluster-admin account. For each member, either let a new hub adopt the copies, which also removes the "
         "account:",
         f"  mk8s federation join MEMBER --adopt {short_id}",

@@ -102,14 +102,18 @@ def _by_file_name(objects: list[Object]) -> list[tuple[str, Object]]:
     """
     from minik8s.cli.kustomize.resources import NO_NAMESPACE, ResourceId
 
-    ids = [ResourceId.of(obj) for obj in objects]
-    several = len({one.effective_namespace for one in ids} - {NO_NAMESPACE}) > 1
+    ids = [ResourceId.from_object(obj) for obj in objects]
+    has_several_namespaces = len({resource_id.effective_namespace for resource_id in ids} - {NO_NAMESPACE}) > 1
     names = []
-    for one in ids:
-        namespace = one.effective_namespace if several and one.effective_namespace != NO_NAMESPACE else ""
-        names.append("_".join(filter(None, (namespace, *one.gvk, one.name))).lower() + ".yaml")
+    for resource_id in ids:
+        namespace = (
+            resource_id.effective_namespace
+            if has_several_namespaces and resource_id.effective_namespace != NO_NAMESPACE
+            else ""
+        )
+        names.append("_".join(filter(None, (namespace, *resource_id.gvk, resource_id.name))).lower() + ".yaml")
         if "/" in names[-1] or "\0" in names[-1]:
-            raise CliError(f"cannot write {one} to a file of its own: {names[-1]!r} is not a file name")
+            raise CliError(f"cannot write {resource_id} to a file of its own: {names[-1]!r} is not a file name")
     return list(zip(names, objects, strict=True))
 
 

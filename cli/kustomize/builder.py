@@ -18,10 +18,10 @@ _LOCAL_CONFIG = "config.kubernetes.io/local-config"
 def build(folder: str) -> list[Object]:
     """Return the objects that ``kubectl kustomize`` prints for a directory. Raises CliError."""
     try:
-        built = _Accumulator()
-        kustomization = built.add_directory(files.Root(folder))
+        accumulator = _Accumulator()
+        kustomization = accumulator.add_directory(files.Root(folder))
         with within(folder):
-            return built.finish(kustomization["sortOptions"])
+            return accumulator.finish(kustomization["sortOptions"])
     except BuildError as error:
         raise CliError(str(error)) from None
     except RecursionError:
@@ -114,14 +114,17 @@ class _Accumulator:
             if resource.needs_hash:
                 generators.add_hash(resource)
         fix_references(self.resources, self.config)
-        kept = [one for one in self.resources if one.annotations.get(_LOCAL_CONFIG, "false") == "false"]
-        check_unique(kept)
+        output = [
+            resource for resource in self.resources if resource.annotations.get(_LOCAL_CONFIG, "false") == "false"
+        ]
+        check_unique(output)
         objects = []
-        for resource in ordering.ordered(kept, sort_options):
+        for resource in ordering.ordered(output, sort_options):
             with within(resource):
                 objects.append(resource.finished())
         return objects
 
 
 def _entries(kustomization: Spec, *fields: str) -> Iterator[tuple[str, Any]]:
+    """Yield each entry of these list fields, with its place for error messages, such as ``patches[0]``."""
     return ((f"{field}[{index}]", entry) for field in fields for index, entry in enumerate(kustomization[field]))

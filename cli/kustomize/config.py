@@ -34,7 +34,7 @@ class Config(NamedTuple):
 
 
 def _sorted(specs: list[FieldSpec]) -> list[FieldSpec]:
-    return sorted(specs, key=lambda one: kind_rank(one.gvk))
+    return sorted(specs, key=lambda field_spec: kind_rank(field_spec.gvk))
 
 
 def load(root: files.Root, paths: list[str]) -> Config:
@@ -42,11 +42,13 @@ def load(root: files.Root, paths: list[str]) -> Config:
     config = DEFAULT
     for path in paths:
         with within(path):
-            written = spec.decode(files.single_document(root.read(path), ""), spec.CONFIGURATION)
-            for entry in written.pop("nameReference"):
-                config = config.merged(Config({}, {Gvk.of(entry): fieldspecs.from_specs(entry["fieldSpecs"])}))
-            del written["varReference"]  # used only by 'vars', which is refused
-            config = config.merged(Config({name: fieldspecs.from_specs(one) for name, one in written.items()}, {}))
+            configuration = spec.decode(files.single_document(root.read(path), ""), spec.CONFIGURATION)
+            for entry in configuration.pop("nameReference"):
+                config = config.merged(Config({}, {Gvk.from_spec(entry): fieldspecs.from_specs(entry["fieldSpecs"])}))
+            del configuration["varReference"]  # used only by 'vars', which is refused
+            config = config.merged(
+                Config({name: fieldspecs.from_specs(entries) for name, entries in configuration.items()}, {})
+            )
     return config
 
 
@@ -57,6 +59,7 @@ def _gvk(text: str) -> Gvk:
 
 
 def _at(kinds: str, *paths: str, create: bool = False) -> list[FieldSpec]:
+    """Return a field spec for each of the space-separated kinds and each path."""
     return [FieldSpec(path, _gvk(kind), create) for kind in kinds.split() for path in paths]
 
 
@@ -71,6 +74,7 @@ def _in_pods(kinds: str, paths: Iterable[str]) -> list[FieldSpec]:
 
 
 def _metadata(field: str, stateful_set: str) -> list[FieldSpec]:
+    """Return the field specs of ``labels`` or ``annotations`` in objects and in their templates."""
     workloads = f"ReplicationController.v1 Deployment ReplicaSet DaemonSet {stateful_set} Job..batch"
     jobs = (f"spec/jobTemplate/metadata/{field}", f"spec/jobTemplate/spec/template/metadata/{field}")
     return [
@@ -81,6 +85,7 @@ def _metadata(field: str, stateful_set: str) -> list[FieldSpec]:
 
 
 def _environment(source: str) -> list[str]:
+    """Return the pod spec paths at which variables and projected volumes name a ``configMap`` or a ``secret``."""
     uses = (f"env/valueFrom/{source}KeyRef/name", f"envFrom/{source}Ref/name")
     paths = [f"{containers}/{use}" for containers in ("containers", "initContainers") for use in uses]
     return [*paths, f"volumes/projected/sources/{source}/name"]
@@ -131,21 +136,21 @@ _FIELDS = {
 _RBAC = "rbac.authorization.k8s.io"
 _ADMISSION = "admissionregistration.k8s.io"
 _NGINX = r"metadata/annotations/nginx.ingress.kubernetes.io\/"
-_CONFIGURED = "Pod.v1 PodTemplate Deployment ReplicaSet DaemonSet StatefulSet Job CronJob"
-_RUNNING = "Pod StatefulSet Deployment ReplicationController CronJob Job DaemonSet"
+_CONFIG_CONSUMERS = "Pod.v1 PodTemplate Deployment ReplicaSet DaemonSet StatefulSet Job CronJob"
+_POD_OWNERS = "Pod StatefulSet Deployment ReplicationController CronJob Job DaemonSet"
 _REFERENCES = {
     **dict.fromkeys(
         ("Deployment", "ReplicationController", "ReplicaSet", "StatefulSet"),
         _at("HorizontalPodAutoscaler", "spec/scaleTargetRef/name"),
     ),
     "ConfigMap.v1": [
-        *_in_pods(_CONFIGURED, ["volumes/configMap/name", *_environment("configMap")]),
+        *_in_pods(_CONFIG_CONSUMERS, ["volumes/configMap/name", *_environment("configMap")]),
         *_at("Node", "spec/configSource/configMap"),
         *_at("Role ClusterRole", "rules/resourceNames"),
         *_at("Ingress", f"{_NGINX}fastcgi-params-configmap"),
     ],
     "Secret.v1": [
-        *_in_pods(_CONFIGURED, ["volumes/secret/secretName", "imagePullSecrets/name", *_environment("secret")]),
+        *_in_pods(_CONFIG_CONSUMERS, ["volumes/secret/secretName", "imagePullSecrets/name", *_environment("secret")]),
         # kustomize has this field twice, so it follows two renamings in a row.
         *_at("Ingress", "spec/tls/secretName", "spec/tls/secretName"),
         *_at("Ingress", r"metadata/annotations/ingress.kubernetes.io\/auth-secret"),
@@ -169,18 +174,23 @@ _REFERENCES = {
     f"ClusterRole..{_RBAC}": _at(f"RoleBinding..{_RBAC} ClusterRoleBinding..{_RBAC}", "roleRef/name"),
     "ServiceAccount.v1": [
         *_at(f"RoleBinding..{_RBAC} ClusterRoleBinding..{_RBAC}", "subjects"),
-        *_in_pods(_RUNNING, ["serviceAccountName"]),
+        *_in_pods(_POD_OWNERS, ["serviceAccountName"]),
     ],
-    "PersistentVolumeClaim.v1": _in_pods(_RUNNING, ["volumes/persistentVolumeClaim/claimName"]),
-    "PersistentVolume.v1": [*_at("PersistentVolumeClaim", "spec/volumeName"), *_at("ClusterRole", "rules/resourceNames")],
+    "PersistentVolumeClaim.v1": _in_pods(_POD_OWNERS, ["volumes/persistentVolumeClaim/claimName"]),
+    "PersistentVolume.v1": [
+        *_at("PersistentVolumeClaim", "spec/volumeName"),
+        *_at("ClusterRole", "rules/resourceNames"),
+    ],
     "StorageClass.v1.storage.k8s.io": [
         *_at("PersistentVolume PersistentVolumeClaim", "spec/storageClassName"),
         *_at("StatefulSet", "spec/volumeClaimTemplates/spec/storageClassName"),
     ],
-    "PriorityClass.v1.scheduling.k8s.io": _in_pods(_RUNNING, ["priorityClassName"]),
+    "PriorityClass.v1.scheduling.k8s.io": _in_pods(_POD_OWNERS, ["priorityClassName"]),
     # An Ingress's ingressClassName is not here: kustomize's entry has a mistyped group and never matches.
-    f"ValidatingAdmissionPolicy..{_ADMISSION}": _at(f"ValidatingAdmissionPolicyBinding..{_ADMISSION}", "spec/policyName"),
-}  # fmt: skip
+    f"ValidatingAdmissionPolicy..{_ADMISSION}": _at(
+        f"ValidatingAdmissionPolicyBinding..{_ADMISSION}", "spec/policyName"
+    ),
+}
 
 EMPTY = Config({}, {})
 DEFAULT = EMPTY.merged(Config(_FIELDS, {_gvk(kind): specs for kind, specs in _REFERENCES.items()}))

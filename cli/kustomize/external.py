@@ -42,18 +42,18 @@ class Program(NamedTuple):
         command = f"{self.path} {self.tool.build}"
         hint = f"({CHOICE}=builtin uses the built-in builder instead)"
         try:
-            done = self._run(self.tool.build, f"./{folder}" if folder.startswith("-") else folder)
+            process = self._run(self.tool.build, f"./{folder}" if folder.startswith("-") else folder)
         except (OSError, ValueError) as error:
             raise CliError(f"cannot run {command}: {getattr(error, 'strerror', error)} {hint}") from None
-        said = done.stderr.decode(errors="replace")
-        if done.returncode:
-            ended = f"exit status {done.returncode}" if done.returncode > 0 else f"signal {-done.returncode}"
-            if diagnosis := re.search(r"^[Ee]rror: ", said, re.MULTILINE):
-                sys.stderr.write(said[: diagnosis.start()])
-                raise CliError(said[diagnosis.end() :].strip())
-            raise CliError(f"{command} failed with {ended} {hint}\n{said}".strip())
-        sys.stderr.write(said)
-        return done.stdout
+        stderr = process.stderr.decode(errors="replace")
+        if process.returncode:
+            ending = f"exit status {process.returncode}" if process.returncode > 0 else f"signal {-process.returncode}"
+            if diagnosis := re.search(r"^[Ee]rror: ", stderr, re.MULTILINE):
+                sys.stderr.write(stderr[: diagnosis.start()])
+                raise CliError(stderr[diagnosis.end() :].strip())
+            raise CliError(f"{command} failed with {ending} {hint}\n{stderr}".strip())
+        sys.stderr.write(stderr)
+        return process.stdout
 
     def objects(self, folder: str) -> list[Object]:
         source = f"the output of {self.path} {self.tool.build}"
@@ -67,15 +67,16 @@ class Program(NamedTuple):
         return [document.value for document in documents]
 
     def outdated_version(self) -> str:
-        """Return the program's version if it is too old to use, else an empty string. An unknown version counts as
-        usable.
-        """
+        """Return the program's version if it is too old, else an empty string. An unknown one counts as usable."""
         try:
-            said = self._run(*self.tool.version, timeout=_VERSION_TIMEOUT).stdout.decode(errors="replace")
+            output = self._run(*self.tool.version, timeout=_VERSION_TIMEOUT).stdout.decode(errors="replace")
         except (OSError, subprocess.TimeoutExpired):
             return ""
-        found = re.search(r"(\d{1,4})\.(\d{1,4})\.\d+", said)
-        return found[0] if found and (1, 0) <= (int(found[1]), int(found[2])) < self.tool.oldest else ""
+        match = re.search(r"(\d{1,4})\.(\d{1,4})\.\d+", output)
+        if not match:
+            return ""
+        major_minor = (int(match[1]), int(match[2]))
+        return match[0] if (1, 0) <= major_minor < self.tool.oldest else ""
 
     def _run(self, *words: str, timeout: float | None = None) -> "subprocess.CompletedProcess[bytes]":
         environment = {**os.environ, _CALLERS: os.pathsep.join([*_callers(), self.path])}
@@ -85,7 +86,7 @@ class Program(NamedTuple):
 
 
 def find() -> Program | None:
-    """Return the first usable ``kustomize`` on the PATH, else the first usable ``kubectl``. Warn about outdated ones."""
+    """Return the first usable ``kustomize`` on the PATH, else the first such ``kubectl``. Warn about outdated ones."""
     choice = os.environ.get(CHOICE, "")
     if choice == "builtin":
         return None

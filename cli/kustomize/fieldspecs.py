@@ -25,12 +25,12 @@ class FieldSpec(NamedTuple):
 
 
 def from_specs(entries: list[Spec]) -> list[FieldSpec]:
-    """Convert field specs from a user's file to FieldSpecs. Raises Unsupported for path syntax that is not implemented."""
+    """Convert field specs from a user's file. Raises Unsupported for path syntax that is not implemented."""
     for entry in entries:
         for step in split_path(entry["path"], "/"):
             if re.fullmatch(r"[-+]?\d+|[-*]|\[.*\]|\s.*|.*\s|(\[\])?", step):
                 raise Unsupported(f"the step {step!r} in the field spec path {entry['path']!r}")
-    return [FieldSpec(entry["path"], Gvk.of(entry), entry["create"]) for entry in entries]
+    return [FieldSpec(entry["path"], Gvk.from_spec(entry), entry["create"]) for entry in entries]
 
 
 def merged(existing: Iterable[FieldSpec], incoming: Iterable[FieldSpec]) -> list[FieldSpec]:
@@ -75,6 +75,7 @@ def update(
 
 
 def _visit(node: Node, path: tuple[str, ...], change: Callable[[Node], None], create: type | None) -> None:
+    """Call ``change`` on each node that ``path`` reaches from ``node``, creating missing fields if allowed."""
     if not path:
         change(node)
     elif isinstance(node, list):

@@ -1,4 +1,7 @@
-"""A kustomization's directory, and the objects in its files. Upstream: ``api/internal/loader`` and ``resource.Factory``."""
+"""A kustomization's directory, and the objects in its files.
+
+Upstream: ``api/internal/loader`` and ``resource.Factory``.
+"""
 
 import os
 import re
@@ -37,8 +40,8 @@ class Root:
         self.path: Path = _resolve(parent.path if parent else Path(), path)
         self.parent = parent
         if not os.path.isdir(self.path):
-            why = "not a directory" if os.path.exists(self.path) else "no such file or directory"
-            raise BuildError(f"'{path}': {why}")
+            problem = "not a directory" if os.path.exists(self.path) else "no such file or directory"
+            raise BuildError(f"'{path}': {problem}")
         if parent and os.path.isabs(path):
             raise BuildError(f"new root '{path}' cannot be absolute")
         self._ancestors: tuple[Path, ...] = (*parent._ancestors, parent.path) if parent else ()
@@ -88,14 +91,14 @@ def documents(data: bytes | str, source: str) -> list[reader.Document]:
         raise BuildError(f"{source}: line {line}: invalid document separator: only a comment may follow ---")
     if _SCHEMA_COMMENT.search(text):
         raise Unsupported(f"merge strategies in OpenAPI comments (in {source})")
-    found = []
+    parsed = []
     for document in reader.documents(text, source, _AS_WRITTEN):
         for line, key, merged in document.duplicates:
             if not merged:
                 raise BuildError(f"{source}: line {line}: duplicate key {key!r}")
         with within(f"{source}: line {document.line}"):
-            found.append(document._replace(value=_nodes(document.value)))
-    return [document for document in found if not _is_empty(document.value)]
+            parsed.append(document._replace(value=_nodes(document.value)))
+    return [document for document in parsed if not _is_empty(document.value)]
 
 
 def _nodes(value: Any) -> Node:
@@ -105,13 +108,15 @@ def _nodes(value: Any) -> Node:
         return list(map(_nodes, value))
     if isinstance(value, _Folded):
         return nodes.Scalar(str(value), "str", quoted=True, folded=True)
-    return nodes.plain(str(value), isinstance(value, _InFlow)) if isinstance(value, _Plain) else nodes.from_json(value)
+    if isinstance(value, _Plain):
+        return nodes.plain(str(value), in_flow=isinstance(value, _InFlow))
+    return nodes.from_json(value)
 
 
-def objects(found: list[reader.Document], source: str) -> list[Map]:
+def objects(parsed: list[reader.Document], source: str) -> list[Map]:
     """Return the objects in these documents, with the items of Lists last. Each must have a kind and a name."""
     result = []
-    queue = deque((document.value, document.line) for document in found)
+    queue = deque((document.value, document.line) for document in parsed)
     while queue:
         obj, line = queue.popleft()
         with within(f"{source}: line {line}"):
@@ -119,7 +124,7 @@ def objects(found: list[reader.Document], source: str) -> list[Map]:
             if not kind:
                 raise BuildError("missing kind in object")
             if kind.endswith("List") and "items" in obj:
-                items = _items(obj["items"], as_written=len(found) == 1 and kind in ("List", "ResourceList"))
+                items = _items(obj["items"], as_written=len(parsed) == 1 and kind in ("List", "ResourceList"))
                 queue.extend((item, line) for item in items if not _is_empty(item))
             elif text_of(child(obj, "metadata", "name")):
                 result.append(obj)

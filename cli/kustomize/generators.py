@@ -1,4 +1,7 @@
-"""``configMapGenerator`` and ``secretGenerator``. Upstream: ``api/internal/generators``, ``api/kv`` and ``api/hasher``."""
+"""``configMapGenerator`` and ``secretGenerator``.
+
+Upstream: ``api/internal/generators``, ``api/kv`` and ``api/hasher``.
+"""
 
 import base64
 import hashlib
@@ -48,6 +51,7 @@ def generate(kind: str, entry: Spec, common: Spec, read: Callable[[str], bytes])
 
 
 def _pairs(entry: Spec, read: Callable[[str], bytes]) -> Iterator[tuple[str, bytes]]:
+    """Yield the keys and values of a generator entry's env files, literals and files."""
     for path in [*entry["envs"], *filter(None, [entry["env"]])]:
         data = read(path)
         if any(len(line) >= _MAX_ENV_LINE for line in data.split(b"\n")):
@@ -85,26 +89,33 @@ def absorb(resources: list[Resource], new: Resource, behavior: str) -> None:
     With ``merge`` or ``replace``, it updates the one object that has its ID, or had it before a rename. Otherwise it
     is appended. Raises BuildError if there is no single object to update, or if an appended object's ID is taken.
     """
-    found = with_id(resources, new.id)
+    existing = with_id(resources, new.id)
     if behavior not in ("merge", "replace"):
-        if found:
+        if existing:
             raise BuildError(f"{new} exists; behavior must be merge or replace")
         resources.append(new)
         return
-    if len(found) != 1:
-        raise BuildError(f"{new} {'is ambiguous' if found else 'does not exist'}; cannot merge or replace")
-    [old] = found
+    if len(existing) != 1:
+        raise BuildError(f"{new} {'is ambiguous' if existing else 'does not exist'}; cannot merge or replace")
+    [old] = existing
     # Only names, labels, annotations and, for a merge, the data are taken over from the old object.
     nodes.set_strings(new.metadata, "labels", old.labels | new.labels)
     nodes.set_strings(new.metadata, "annotations", old.annotations | new.annotations)
     new.set_identity("name", old.id.name)
     new.set_identity("namespace", old.id.namespace)
-    for field in ("data", "binaryData") if behavior == "merge" else ():
-        items = [item for one in (old, new) if isinstance(one.obj.get(field), dict) for item in one.obj[field].items()]
-        nodes.set_strings(new.obj, field, {nodes.checked_key(key): nodes.text_of(value) for key, value in items})
+    if behavior == "merge":
+        for field in ("data", "binaryData"):
+            nodes.set_strings(new.obj, field, _data(old, field) | _data(new, field))
     old.obj = new.obj
     old.needs_hash = old.needs_hash and new.needs_hash
     old.mark_history()
+
+
+def _data(resource: Resource, field: str) -> dict[str, str]:
+    data = resource.obj.get(field)
+    if not isinstance(data, dict):
+        return {}
+    return {nodes.checked_key(key): nodes.text_of(value) for key, value in data.items()}
 
 
 def add_hash(resource: Resource) -> None:
@@ -133,7 +144,7 @@ def content_hash(content: Object) -> str:
 
 
 def digest(obj: Object, name: str = "") -> str:
-    """Return the hash suffix of a generated object's name. ``kubectl create --append-hash`` also hashes the ``name``."""
+    """Return the hash suffix of a generated object's name. ``kubectl create --append-hash`` also hashes ``name``."""
     content = {"kind": obj["kind"], "name": name, "data": obj.get("data") or ({} if name else "")}
     if name and obj["kind"] == "Secret":
         content["type"] = ""

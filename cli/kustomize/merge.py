@@ -30,7 +30,7 @@ def merge(old: Node, patch: Node, schema: "Schema | MergedList | None" = None) -
     return value
 
 
-def _checked(directive: Node) -> str:
+def _checked_directive(directive: Node) -> str:
     if text_of(directive) not in ("merge", "replace", "delete"):
         raise BuildError(f"unknown patch strategy '{text_of(directive)}'")
     return text_of(directive)
@@ -40,7 +40,7 @@ def _merge_map(old: Node, patch: Map | None, schema: "Schema | None") -> Map | N
     for source in (old, patch):  # an object of a known kind is recognized at any depth
         if schema is None and isinstance(source, dict):
             schema = openapi.schema_of(text_of(source.get("apiVersion")), text_of(source.get("kind")))
-    directive = _checked(patch.pop(_DIRECTIVE)) if patch and _DIRECTIVE in patch else "merge"
+    directive = _checked_directive(patch.pop(_DIRECTIVE)) if patch and _DIRECTIVE in patch else "merge"
     if directive == "delete":
         return None
     result: Map = patch if patch is not None and (is_null(old) or directive == "replace") else old
@@ -63,7 +63,7 @@ def _merge_list(old: Node, patch: list[Node] | None, schema: MergedList) -> list
     elif patch:
         first = next((item for item in patch if isinstance(item, dict) and _DIRECTIVE in item), {})
         if len(first) == 1:
-            directive = _checked(first[_DIRECTIVE])
+            directive = _checked_directive(first[_DIRECTIVE])
             if directive == "delete":
                 return None
             patch[:] = [item for item in patch if text_of(nodes.child(item, _DIRECTIVE)) != directive]
@@ -77,17 +77,13 @@ def _merge_list(old: Node, patch: list[Node] | None, schema: MergedList) -> list
 
 
 def _merge_by_key(old: list[Map], patch: list[Map], schema: MergedList) -> list[Map]:
-    for item in (*patch, *old):
-        for key in schema.keys:
-            if not text_of(nodes.child(item, key)) and (key == schema.keys[0] or key in item):
-                raise Unsupported(f"patching an object with an item in this list that has no '{key}'")
-    keys = [key for key in schema.keys if any(key in item for item in (*patch, *old))]
+    """Merge two lists of mappings whose items are identified by the schema's merge keys."""
+    keys = _keys_in_use([*patch, *old], schema)
     merged: list[Map] = []
     for identity in _identities([*patch, *old], keys):
-        given = {key: value for key, value in identity.items() if value}
-        pair = [next((item for item in source if _matches(item, given)), None) for source in (old, patch)]
-        if item := merge(pair[0], pair[1], schema.items):
-            item |= {key: Scalar(value) for key, value in given.items() if key not in item}
+        known = {key: value for key, value in identity.items() if value}
+        if item := merge(_first_match(old, known), _first_match(patch, known), schema.items):
+            item |= {key: Scalar(value) for key, value in known.items() if key not in item}
             _put(merged, identity, item)
         else:
             old[:] = [item for item in old if not _matches(item, identity)]
@@ -100,19 +96,34 @@ def _merge_by_key(old: list[Map], patch: list[Map], schema: MergedList) -> list[
     return merged
 
 
+def _keys_in_use(items: list[Map], schema: MergedList) -> list[str]:
+    """Return the merge keys that any item has. Raises Unsupported if one is empty, or an item lacks the first."""
+    for item in items:
+        for key in schema.keys:
+            if not text_of(nodes.child(item, key)) and (key == schema.keys[0] or key in item):
+                raise Unsupported(f"patching an object with an item in this list that has no '{key}'")
+    return [key for key in schema.keys if any(key in item for item in items)]
+
+
+def _first_match(items: list[Map], identity: dict[str, str]) -> Map | None:
+    return next((item for item in items if _matches(item, identity)), None)
+
+
 def _identities(items: list[Map], keys: list[str]) -> list[dict[str, str]]:
     """Return the merge key values that identify the list items, each as a mapping from key to value.
 
     With two keys, such as port and protocol, an item that lacks the second takes it from an item with the same
     first.
     """
-    rows = [list(row) for row in dict.fromkeys(tuple(text_of(item.get(key)) for key in keys) for item in items)]
+    values = [tuple(text_of(item.get(key)) for key in keys) for item in items]
+    rows = [list(row) for row in dict.fromkeys(values)]
     if len(keys) > 1:
         for index in range(len(rows)):
             first, second = rows[index]
             for other, (other_first, other_second) in enumerate(rows):
                 if first == other_first and (second == other_second or not second or not other_second):
-                    rows[index] = rows[other] = [first, second or other_second]
+                    rows[index] = [first, second or other_second]
+                    rows[other] = rows[index]
     return [dict(zip(keys, row, strict=True)) for row in rows]
 
 

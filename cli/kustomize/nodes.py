@@ -62,19 +62,19 @@ def _tag_of(text: str) -> str:
 
 def _timestamp(text: str) -> str:
     """Convert a YAML timestamp to RFC 3339 as Go prints it. Return an empty string if the text is not a timestamp."""
-    found = _TIMESTAMP.fullmatch(text)
-    if not found:
+    match = _TIMESTAMP.fullmatch(text)
+    if not match:
         return ""
-    year, month, day, separator, hour, minute, second, fraction, zone = found.groups("")
+    year, month, day, separator, hour, minute, second, fraction, zone = match.groups("")
     if bool(zone) != (separator in ("T", "t")):
         return ""
     try:
         moment = datetime(int(year), int(month), int(day), int(hour or 0), int(minute or 0), int(second or 0))
     except ValueError:
         return ""
-    return (
-        moment.isoformat() + f".{fraction[:9]}".rstrip("0").rstrip(".") + ("Z" if zone[1:] in ("", "00:00") else zone)
-    )
+    decimals = f".{fraction[:9]}".rstrip("0").rstrip(".")
+    is_utc = zone[1:] in ("", "00:00")
+    return moment.isoformat() + decimals + ("Z" if is_utc else zone)
 
 
 def checked_key(key: str) -> str:
@@ -113,8 +113,8 @@ def expect(node: Node, kind: type) -> Node:
     """Return the node if it has the given type (``dict``, ``list`` or ``Scalar``), else raise BuildError."""
     if not isinstance(node, kind):
         names = {dict: "a mapping", list: "a list", Scalar: "a scalar"}
-        found = f"the scalar {node.text!r}" if isinstance(node, Scalar) else names.get(type(node), "nothing")
-        raise BuildError(f"expected {names[kind]}, found {found}")
+        actual = f"the scalar {node.text!r}" if isinstance(node, Scalar) else names.get(type(node), "nothing")
+        raise BuildError(f"expected {names[kind]}, found {actual}")
     return node
 
 

@@ -4,6 +4,7 @@ Upstream: ``kyaml/openapi``, which embeds the schema of Kubernetes 1.21. Our own
 to kustomize, a kind or field added since then is like that of a custom resource.
 """
 
+from itertools import product
 from typing import NamedTuple, TypeAlias
 
 
@@ -19,18 +20,18 @@ Schema: TypeAlias = "dict[str, Schema | MergedList]"
 
 
 def _by(*keys: str, **items: "Schema | MergedList") -> MergedList:
+    """Return a list that merges by ``keys``. The keyword arguments are the schema of its items."""
     return MergedList(keys, items)
 
 
 def _kinds(table: dict[str, str]) -> frozenset[tuple[str, str]]:
     """Expand rows of ``"group version...": "Kind..."`` to ``(apiVersion, kind)`` pairs. The core group is ``-``."""
-    return frozenset(
-        (f"{group}/{version}".removeprefix("-/"), kind)
-        for row, kinds in table.items()
-        for group, *versions in [row.split()]
-        for version in versions
-        for kind in kinds.split()
-    )
+    pairs: list[tuple[str, str]] = []
+    for row, kinds in table.items():
+        group, *versions = row.split()
+        api_versions = [f"{group}/{version}".removeprefix("-/") for version in versions]
+        pairs += product(api_versions, kinds.split())
+    return frozenset(pairs)
 
 
 CLUSTER_SCOPED = _kinds(
@@ -92,7 +93,8 @@ _CONDITIONS: Schema = {"conditions": _by("type")}
 _STATUS: Schema = {"status": _CONDITIONS}
 _WORKLOAD: Schema = {"spec": _TEMPLATE, **_STATUS}
 _SCHEMAS: dict[str, Schema] = {
-    **dict.fromkeys(("DaemonSet", "Deployment", "Job", "ReplicaSet", "ReplicationController", "StatefulSet"), _WORKLOAD),
+    **dict.fromkeys(("DaemonSet", "Deployment", "Job", "ReplicaSet", "ReplicationController"), _WORKLOAD),
+    "StatefulSet": _WORKLOAD,
     **dict.fromkeys(("APIService", "Namespace", "PersistentVolumeClaim", "PodDisruptionBudget"), _STATUS),
     "MutatingWebhookConfiguration": {"webhooks": _by("name")},
     "ValidatingWebhookConfiguration": {"webhooks": _by("name")},

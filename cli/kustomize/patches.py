@@ -78,11 +78,12 @@ def _text(inline: str, path: str, root: files.Root) -> tuple[str, str]:
 
 
 def _named_by(resources: list[Resource], patch: Resource) -> Resource:
-    found = with_id(resources, patch.id)
-    if len(found) != 1:
-        problem = "more than one resource matches" if found else "no resource matches"
+    """Return the one resource that has, or once had, the patch's own kind and name."""
+    matches = with_id(resources, patch.id)
+    if len(matches) != 1:
+        problem = "more than one resource matches" if matches else "no resource matches"
         raise BuildError(f'{problem} strategic merge patch "{patch}"; failed to find unique target for patch')
-    return found[0]
+    return matches[0]
 
 
 def _apply_to_each(resources: list[Resource], targets: list[Resource], patch: Resource, allowed: set[str]) -> None:
@@ -97,6 +98,7 @@ def _apply_to_each(resources: list[Resource], targets: list[Resource], patch: Re
 
 
 def _apply_strategic(resources: list[Resource], target: Resource, patch: Resource, allowed: set[str]) -> None:
+    """Merge a patch into its target. ``allowed`` holds the options that let it change the name or the kind."""
     before = target.id
     if allowed:
         target.remember_id()
@@ -115,6 +117,7 @@ def _apply_strategic(resources: list[Resource], target: Resource, patch: Resourc
 
 
 def _operations(text: str, source: str) -> list[Any]:
+    """Parse and check a JSON patch, which may be written in YAML."""
     if text.startswith("["):
         try:
             operations = orjson.loads(text)

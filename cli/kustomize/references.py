@@ -3,6 +3,7 @@
 from collections import defaultdict
 from collections.abc import Callable
 from functools import cache, partial
+from operator import attrgetter
 from typing import NamedTuple
 
 from minik8s.cli.kustomize import nodes
@@ -14,11 +15,17 @@ from minik8s.cli.kustomize.resources import NO_NAMESPACE, Gvk, Resource, Resourc
 
 
 class _Candidate(NamedTuple):
+    """An object that a reference may name. Its two namespaces are effective ones."""
+
     resource: Resource
     id: ResourceId
     namespace: str
     original_namespace: str
     previous: list[ResourceId]
+
+    def was_of_kinds(self, kinds: list[Gvk]) -> bool:
+        """Return whether each of the kinds selects one of the object's earlier IDs."""
+        return all(any(kind.selects(old.gvk) for old in self.previous) for kind in kinds)
 
 
 class _Index:
@@ -30,15 +37,15 @@ class _Index:
         self.moved_from: dict[str, dict[tuple[str, str], _Candidate]] = defaultdict(dict)
         for resource in resources:
             ids = resource.ids
-            one = _Candidate(resource, resource.id, ids[-1].namespace, ids[0].namespace, ids[:-1])
-            self.moved_from[one.original_namespace][one.namespace, one.id.namespace] = one
-            for name in {old.name for old in one.previous}:
-                self.by_previous_name[name].append(one)
+            candidate = _Candidate(resource, resource.id, ids[-1].namespace, ids[0].namespace, ids[:-1])
+            self.moved_from[candidate.original_namespace][candidate.namespace, candidate.id.namespace] = candidate
+            for name in {old.name for old in candidate.previous}:
+                self.by_previous_name[name].append(candidate)
 
 
 def fields_of(gvk: Gvk, config: Config) -> list[tuple[Gvk, str]]:
     """Return the name reference fields of this kind, as pairs of the referenced kind and the field path."""
-    return [(kind, one.path) for kind, specs in config.references.items() for one in specs if one.gvk.selects(gvk)]
+    return [(kind, spec.path) for kind, specs in config.references.items() for spec in specs if spec.gvk.selects(gvk)]
 
 
 def fix_references(resources: list[Resource], config: Config) -> None:
@@ -80,9 +87,9 @@ class _Referrer:
             if isinstance(item, dict):
                 self._fix_mapping(kinds, item)
             elif not nodes.is_null(item):
-                found = self._find(kinds, nodes.expect(item, Scalar).text, lambda _: True, lambda one: one.name)
-                if found and found.name != item.text:
-                    item.assign(Scalar(found.name))
+                target = self._find(kinds, nodes.expect(item, Scalar).text, lambda _: True, attrgetter("name"))
+                if target and target.name != item.text:
+                    item.assign(Scalar(target.name))
 
     def _fix_mapping(self, kinds: list[Gvk], mapping: Map) -> None:
         if "name" not in mapping:
@@ -91,19 +98,29 @@ class _Referrer:
         # The namespace is read as an original one if any visible object was there, else as a current one.
         original = any(map(self._can_refer_to, self._index.moved_from.get(namespace, {}).values()))
 
-        def in_namespace(one: _Candidate) -> bool:
-            return "namespace" not in mapping or namespace == (one.original_namespace if original else one.namespace)
+        def in_namespace(candidate: _Candidate) -> bool:
+            return "namespace" not in mapping or namespace == (
+                candidate.original_namespace if original else candidate.namespace
+            )
 
-        if found := self._find(kinds, text_of(mapping["name"]), in_namespace, lambda one: (one.name, one.namespace)):
-            nodes.set_field(mapping, "name", Scalar(found.name))
-            if found.namespace:
-                nodes.set_field(mapping, "namespace", Scalar(found.namespace))
+        if target := self._find(kinds, text_of(mapping["name"]), in_namespace, attrgetter("name", "namespace")):
+            nodes.set_field(mapping, "name", Scalar(target.name))
+            if target.namespace:
+                nodes.set_field(mapping, "namespace", Scalar(target.namespace))
 
-    def _in_same_namespace(self, one: _Candidate) -> bool:
-        return self._namespace == NO_NAMESPACE or one.namespace in (NO_NAMESPACE, self._namespace)
+    def _in_same_namespace(self, candidate: _Candidate) -> bool:
+        return self._namespace == NO_NAMESPACE or candidate.namespace in (NO_NAMESPACE, self._namespace)
 
-    def _can_refer_to(self, one: _Candidate) -> bool:
-        return self._in_same_namespace(one) or one.id.namespace in self._subject_namespaces
+    def _can_refer_to(self, candidate: _Candidate) -> bool:
+        return self._in_same_namespace(candidate) or candidate.id.namespace in self._subject_namespaces
+
+    def _is_visible(self, candidate: _Candidate) -> bool:
+        """Return whether the object is in the referrer's namespace, or is a ServiceAccount in that of a subject."""
+        return (
+            self._can_refer_to(candidate)
+            if candidate.id.gvk.kind == "ServiceAccount"
+            else self._in_same_namespace(candidate)
+        )
 
     def _find(
         self,
@@ -118,30 +135,34 @@ class _Referrer:
         refer to. ``result`` extracts the part of an ID that the caller will write; if several matches differ in it,
         raise BuildError.
         """
-        found = [
-            one
-            for one in self._index.by_previous_name.get(name, ())
-            if (self._in_same_namespace(one) or (one.id.gvk.kind == "ServiceAccount" and self._can_refer_to(one)))
-            and all(any(kind.selects(old.gvk) for old in one.previous) for kind in kinds)
-            and accepts(one)
+        matches = [
+            candidate
+            for candidate in self._index.by_previous_name.get(name, ())
+            if self._is_visible(candidate) and candidate.was_of_kinds(kinds) and accepts(candidate)
         ]
         # Among several, prefer those that went through the same overlays as the referrer.
         for allow_empty in (True, False):
-            if len(found) > 1:
-                found = [one for one in found if _same_affixes(one.resource, self._resource, allow_empty)]
-        if len({result(one.id) for one in found}) > 1:
-            raise BuildError(f"found multiple possible referrals: {', '.join(str(one.id) for one in found)}")
-        return found[0].id if found else None
+            if len(matches) > 1:
+                matches = [
+                    candidate for candidate in matches if _same_affixes(candidate.resource, self._resource, allow_empty)
+                ]
+        if len({result(candidate.id) for candidate in matches}) > 1:
+            raise BuildError(
+                f"found multiple possible referrals: {', '.join(str(candidate.id) for candidate in matches)}"
+            )
+        return matches[0].id if matches else None
 
 
-def _same_affixes(one: Resource, other: Resource, allow_empty: bool) -> bool:
+def _same_affixes(resource: Resource, other: Resource, allow_empty: bool) -> bool:
     """Return whether two resources were last given the same name prefixes and suffixes.
 
     The lists are compared from the outermost overlay inwards, for the length of the shorter one. An empty list
     matches a non-empty one only with ``allow_empty``.
     """
-    for ours, theirs in ((one.prefixes, other.prefixes), (one.suffixes, other.suffixes)):
-        shared = min(len(ours), len(theirs))
-        if not (ours[-shared:] == theirs[-shared:] if shared else allow_empty or ours == theirs):
+    for own_affixes, other_affixes in ((resource.prefixes, other.prefixes), (resource.suffixes, other.suffixes)):
+        shared = min(len(own_affixes), len(other_affixes))
+        if shared and own_affixes[-shared:] != other_affixes[-shared:]:
+            return False
+        if not shared and not allow_empty and own_affixes != other_affixes:
             return False
     return True

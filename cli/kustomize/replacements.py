@@ -24,9 +24,9 @@ def apply(resources: list[Resource], entry: Spec, root: files.Root) -> None:
             raise BuildError("cannot specify both path and inline replacement")
         with within(entry["path"]):
             document = files.single_document(root.read(entry["path"]), "")
-            several = isinstance(document.value, list)
-            found = spec.decode(document, [spec.REPLACEMENT] if several else spec.REPLACEMENT)
-            replacements = found if several else [found]
+            is_list = isinstance(document.value, list)
+            decoded = spec.decode(document, [spec.REPLACEMENT] if is_list else spec.REPLACEMENT)
+            replacements = decoded if is_list else [decoded]
     for replacement in replacements:
         if (replacement["source"] is None) == (replacement["sourceValue"] is None) or not replacement["targets"]:
             raise BuildError("replacements must specify one source and at least one target")
@@ -47,21 +47,21 @@ def _has_id(resource: Resource, selector: Spec) -> bool:
     """
     current = resource.id
     return any(
-        Gvk.of(selector).selects(one.gvk)
-        and selector["name"] in ("", one.name)
-        and selector["namespace"] in ("", one.namespace or "default")
-        for one in (*resource.ids[:-1], current)
+        Gvk.from_spec(selector).selects(resource_id.gvk)
+        and selector["name"] in ("", resource_id.name)
+        and selector["namespace"] in ("", resource_id.namespace or "default")
+        for resource_id in (*resource.ids[:-1], current)
     )
 
 
 def _source_value(resources: list[Resource], source: Spec) -> Node:
-    found = [resource for resource in resources if _has_id(resource, source)]
-    if len(found) != 1:
+    matches = [resource for resource in resources if _has_id(resource, source)]
+    if len(matches) != 1:
         selector = ", ".join(f"{field}={source[field]}" for field in _ID_FIELDS if source[field])
-        raise BuildError(f"{'multiple matches for' if found else 'nothing selected by'} the source {selector}")
+        raise BuildError(f"{'multiple matches for' if matches else 'nothing selected by'} the source {selector}")
     path = source["fieldPath"] or _DEFAULT_PATH
-    with within(f"{found[0]}: {path}"):
-        node: Node = found[0].obj
+    with within(f"{matches[0]}: {path}"):
+        node: Node = matches[0].obj
         for step in filter(None, map(str.strip, _steps(path))):
             node = None if is_null(node) else _lookup(node, step)
         if is_null(node) or node in ({}, []):
@@ -77,6 +77,7 @@ def _source_value(resources: list[Resource], source: Spec) -> Node:
 
 
 def _lookup(node: Node, step: str) -> Node:
+    """Follow one step of a source's path: a field, an index, ``-`` for the last item, or ``[field=value]``."""
     if step == "-" or _INDEX.fullmatch(step):
         items = expect(node, list)[-1:] if step == "-" else expect(node, list)[int(step) :]
     elif condition := _condition(step):
@@ -119,11 +120,15 @@ def _targets(resources: list[Resource], target: Spec) -> Iterator[Resource]:
         raise BuildError("target must specify resources to select")
     matches = metadata_matcher(target["select"])
     by_metadata = [
-        metadata_matcher(one) for one in target["reject"] if one["labelSelector"] or one["annotationSelector"]
+        metadata_matcher(selector)
+        for selector in target["reject"]
+        if selector["labelSelector"] or selector["annotationSelector"]
     ]
-    by_id = [one for one in target["reject"] if any(one[field] for field in _ID_FIELDS)]
+    by_id = [selector for selector in target["reject"] if any(selector[field] for field in _ID_FIELDS)]
     for resource in resources:
-        rejected = any(test(resource) for test in by_metadata) or any(_has_id(resource, one) for one in by_id)
+        rejected = any(matcher(resource) for matcher in by_metadata) or any(
+            _has_id(resource, selector) for selector in by_id
+        )
         if _has_id(resource, target["select"]) and matches(resource) and not rejected:
             yield resource
 
@@ -200,11 +205,11 @@ def _matching_places(
             if search(field.text):
                 yield from _places(items, index, rest if key else [], create)
 
-    found = list(places())
-    if create and not found:
+    reached = list(places())
+    if create and not reached:
         items.append({key: Scalar(pattern)} if key else Scalar(pattern))
-        found = list(places())
-    return found
+        reached = list(places())
+    return reached
 
 
 def _empty(rest: list[str], create: type) -> Node:

@@ -40,7 +40,7 @@ class Gvk(NamedTuple):
         return cls(group, version, kind) if slash else cls("", api_version, kind)
 
     @classmethod
-    def of(cls, spec: Spec) -> "Gvk":
+    def from_spec(cls, spec: Spec) -> "Gvk":
         return cls(spec["group"], spec["version"], spec["kind"])
 
     @property
@@ -58,7 +58,7 @@ class ResourceId(NamedTuple):
     namespace: str
 
     @classmethod
-    def of(cls, obj: Object) -> "ResourceId":
+    def from_object(cls, obj: Object) -> "ResourceId":
         """Return the ID of a plain JSON object."""
         gvk = Gvk.parse(str(obj.get("apiVersion") or ""), str(obj["kind"]))
         meta = obj.get("metadata") or {}
@@ -81,6 +81,8 @@ class ResourceId(NamedTuple):
 
 
 class Resource:
+    """An object being built, with the IDs, name prefixes and name suffixes that it has had."""
+
     def __init__(self, obj: Map) -> None:
         self.obj = obj
         #: Earlier IDs, oldest first, with effective namespaces.
@@ -116,7 +118,7 @@ class Resource:
     def ids(self) -> list[ResourceId]:
         """Every ID that the object has had, from the original to the current one, with effective namespaces."""
         current = self.id.key
-        return [*(one._replace(gvk=current.gvk._replace(kind=one.gvk.kind)) for one in self.previous), current]
+        return [*(old._replace(gvk=current.gvk._replace(kind=old.gvk.kind)) for old in self.previous), current]
 
     def __str__(self) -> str:
         return str(self.id)
@@ -134,12 +136,13 @@ class Resource:
         self.mark_history()
 
     def mark_history(self) -> None:
+        """Add the annotation whose loss tells :meth:`check_history` that all annotations were replaced."""
         if nodes.is_null(self.metadata.get("annotations")):
             self.metadata["annotations"] = {}
         nodes.expect(self.metadata["annotations"], dict)[_HISTORY] = nodes.string(str(id(self)))
 
     def check_history(self) -> None:
-        """Forget the earlier IDs if a change replaced all annotations, as kustomize does. Call after any such change."""
+        """Forget the earlier IDs if a change replaced all annotations, as kustomize does. Call after such a change."""
         mark = text_of(child(self.obj, "metadata", "annotations", _HISTORY))
         if not mark:
             self.previous = []
@@ -201,7 +204,8 @@ def regex(pattern: str) -> Callable[[str], object]:
 def metadata_matcher(selector: Spec) -> Callable[[Resource], bool]:
     """Return a predicate that matches resources against a selector's ``labelSelector`` and ``annotationSelector``."""
     try:
-        labels, annotations = parse_labels(selector["labelSelector"]), parse_labels(selector["annotationSelector"])
+        labels = parse_labels(selector["labelSelector"])
+        annotations = parse_labels(selector["annotationSelector"])
     except SelectorError as error:
         raise BuildError(f"invalid selector: {error}") from None
     return lambda resource: labels.matches(resource.labels) and annotations.matches(resource.annotations)

@@ -14,6 +14,8 @@ from minik8s.componentbase.formats.reader import Document
 
 #: A checked mapping in which every field of its shape is present.
 Spec: TypeAlias = dict[str, Any]
+#: The keys and indexes that lead to a value in a document.
+_Path: TypeAlias = tuple[str | int, ...]
 
 
 class _Optional(NamedTuple):
@@ -23,6 +25,8 @@ class _Optional(NamedTuple):
 
 
 class _MapOf(NamedTuple):
+    """Marks a mapping with arbitrary keys, whose values have this shape."""
+
     shape: Any
 
 
@@ -103,12 +107,12 @@ _TYPE_NAMES = {
 
 def find(root: files.Root) -> str:
     """Return the name of the directory's kustomization file. Raises BuildError unless there is exactly one."""
-    found = [name for name in NAMES if os.path.isfile(root.path / name)]
-    if not found:
+    names = [name for name in NAMES if os.path.isfile(root.path / name)]
+    if not names:
         raise BuildError(f"unable to find one of '{NAMES[0]}', '{NAMES[1]}' or '{NAMES[2]}' in directory '{root.path}'")
-    if len(found) > 1:
+    if len(names) > 1:
         raise BuildError(f"Found multiple kustomization files under: {root.path}")
-    return found[0]
+    return names[0]
 
 
 def load(root: files.Root, name: str) -> Spec:
@@ -142,35 +146,50 @@ def decode(document: Document, shape: Any) -> Any:
     ``shape`` is a schema such as ``KUSTOMIZATION``: a Python type, a one-item list for a list of that shape, or a
     dict of field names to shapes. Raises BuildError with the line and the field.
     """
+    return _decode(document, document.value, shape, ())
 
-    def fail(path: tuple[str | int, ...], cause: str) -> BuildError:
-        field = "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in path).lstrip(".")
-        return BuildError(": ".join(filter(None, (f"line {document.line_of(*path)}", field, cause))))
 
-    def visit(value: Any, shape: Any, path: tuple[str | int, ...]) -> Any:
-        if shape is object:
-            return value
-        if isinstance(shape, _Optional):
-            return None if value is None else visit(value, shape.shape, path)
-        kind: Any = shape if isinstance(shape, type) else list if isinstance(shape, list) else dict
-        value = kind() if value is None else value
-        if type(value) is not kind:
-            hint = "; put it in quotes" if kind is str and not isinstance(value, list) else ""
-            raise fail(path, f"expected {_TYPE_NAMES[kind]}, found {_TYPE_NAMES[type(value)]}{hint}")
-        if isinstance(shape, _MapOf):
-            return {key: visit(item, shape.shape, (*path, key)) for key, item in value.items()}
-        if isinstance(shape, list):
-            return [visit(item, shape[0], (*path, index)) for index, item in enumerate(value)]
-        if not isinstance(shape, dict):
-            return value
-        fields = {field.lower(): field for field in shape}
-        written: dict[str, str] = {}
-        for key in value:
-            if key.lower() not in fields:
-                raise fail((*path, key), f'unknown field "{key}"')
-            if (first := written.setdefault(fields[key.lower()], key)) != key:
-                raise fail((*path, key), f'the same field as "{first}"')
-        keys = {field: written.get(field, field) for field in fields.values()}
-        return {field: visit(value.get(key), shape[field], (*path, key)) for field, key in keys.items()}
+def _decode(document: Document, value: Any, shape: Any, path: _Path) -> Any:
+    if shape is object:
+        return value
+    if isinstance(shape, _Optional):
+        return None if value is None else _decode(document, value, shape.shape, path)
+    expected = _type_of(shape)
+    if value is None:
+        value = expected()
+    if type(value) is not expected:
+        hint = "; put it in quotes" if expected is str and not isinstance(value, list) else ""
+        raise _error(document, path, f"expected {_TYPE_NAMES[expected]}, found {_TYPE_NAMES[type(value)]}{hint}")
 
-    return visit(document.value, shape, ())
+    if isinstance(shape, _MapOf):
+        return {key: _decode(document, item, shape.shape, (*path, key)) for key, item in value.items()}
+    if isinstance(shape, list):
+        return [_decode(document, item, shape[0], (*path, index)) for index, item in enumerate(value)]
+    if isinstance(shape, dict):
+        return _decode_fields(document, value, shape, path)
+    return value
+
+
+def _decode_fields(document: Document, mapping: Spec, shape: dict[str, Any], path: _Path) -> Spec:
+    """Decode a mapping with fixed fields, whose keys may be written in any case."""
+    fields = {field.lower(): field for field in shape}
+    written_as: dict[str, str] = {}
+    for key in mapping:
+        if key.lower() not in fields:
+            raise _error(document, (*path, key), f'unknown field "{key}"')
+        first = written_as.setdefault(fields[key.lower()], key)
+        if first != key:
+            raise _error(document, (*path, key), f'the same field as "{first}"')
+    keys = {field: written_as.get(field, field) for field in fields.values()}
+    return {field: _decode(document, mapping.get(key), shape[field], (*path, key)) for field, key in keys.items()}
+
+
+def _type_of(shape: Any) -> Any:
+    if isinstance(shape, type):
+        return shape
+    return list if isinstance(shape, list) else dict
+
+
+def _error(document: Document, path: _Path, cause: str) -> BuildError:
+    field = "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in path).lstrip(".")
+    return BuildError(": ".join(filter(None, (f"line {document.line_of(*path)}", field, cause))))

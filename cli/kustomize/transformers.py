@@ -102,13 +102,13 @@ def _set_pair(key: str, value: Scalar, node: Node) -> None:
 
 
 def set_replicas(resources: list[Resource], entry: Spec, config: Config) -> None:
-    found = False
+    has_matched = False
     for spec in config.fields["replicas"]:
         for resource in resources:
-            if any(one.name == entry["name"] and spec.gvk.selects(one.gvk) for one in resource.ids):
-                found = True
+            if any(known.name == entry["name"] and spec.gvk.selects(known.gvk) for known in resource.ids):
+                has_matched = True
                 update(resource, [spec], partial(_assign, Scalar(str(entry["count"]), "int")), Scalar)
-    if not found:
+    if not has_matched:
         kinds = ", ".join(spec.gvk.kind for spec in config.fields["replicas"])
         raise BuildError(f"no resource with the name '{entry['name']}' is one of {kinds}")
 

@@ -78,7 +78,7 @@ def _group(word: str) -> tuple[str, ...]:
 
 
 def _rates(text: str) -> list[tuple[str, float]]:
-    found = []
+    chances = []
     for word in _words(text) or [text]:
         name, _, number = word.partition("=")
         invalid = argparse.ArgumentTypeError(f"{word!r}: expected a fault and a chance from 0 to 1, such as delay=0.3")
@@ -88,5 +88,5 @@ def _rates(text: str) -> list[tuple[str, float]]:
             raise invalid from None
         if not 0 <= chance <= 1:
             raise invalid
-        found += [(kind, chance) for kind in _group(name)]
-    return found
+        chances += [(kind, chance) for kind in _group(name)]
+    return chances

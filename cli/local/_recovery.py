@@ -32,8 +32,8 @@ def save(argv: list[str]) -> int:
 
 
 def restore(argv: list[str]) -> int:
-    about = "Make a stopped cluster from a file that mk8s backup save wrote."
-    parser = Parser(prog="mk8s backup restore", description=about, allow_abbrev=False)
+    description = "Make a stopped cluster from a file that mk8s backup save wrote."
+    parser = Parser(prog="mk8s backup restore", description=description, allow_abbrev=False)
     parser.add_argument("file", type=Path, metavar="FILE", help="the backup")
     parser.add_argument("--name", help="name of the cluster to make (default: that of the saved one)")
     parser.add_argument("--replace", action="store_true", help="stop a cluster of that name, and move it aside")
@@ -41,14 +41,14 @@ def restore(argv: list[str]) -> int:
 
 
 def check(argv: list[str]) -> int:
-    about = "Name the store's damaged members and corrupt objects. The exit code is 0 only if there are none."
-    return _run(_check, parser_of("store check", about).parse_args(argv))
+    description = "Name the store's damaged members and corrupt objects. The exit code is 0 only if there are none."
+    return _run(_check, parser_of("store check", description).parse_args(argv))
 
 
 def repair(argv: list[str]) -> int:
     parser = parser_of("store repair", "Replace damaged store members with the newest sound data.")
-    about = "give this member's data to all; or the client URL of a member on another machine, to copy from"
-    parser.add_argument("--from", dest="source", default="", metavar="MEMBER", help=about)
+    description = "give this member's data to all; or the client URL of a member on another machine, to copy from"
+    parser.add_argument("--from", dest="source", default="", metavar="MEMBER", help=description)
     return _run(_repair, parser.parse_args(argv))
 
 

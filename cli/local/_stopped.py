@@ -15,13 +15,13 @@ def components(config: Config) -> dict[str, str]:
     home = home_of(config)
     try:
         problem = disk.problem(home) if home else ""
-        full = {"disk": f"full: {problem}"} if problem else {}
+        disk_state = {"disk": f"full: {problem}"} if problem else {}
         if home is None or not faults.is_running(home):
-            return full
+            return disk_state
         records = {name: pidfile.load(home.run / f"{name}.pid") for name in faults.components(home)}
         states = {name: "running" if record.alive else "down" for name, record in records.items() if record}
         states |= dict.fromkeys(faults.paused(home), "paused")
-        return full | states | dict.fromkeys(faults.partitioned(home), "partitioned")
+        return disk_state | states | dict.fromkeys(faults.partitioned(home), "partitioned")
     except (ClusterError, OSError):
         return {}
 

@@ -43,7 +43,8 @@ async def find(session: Session, options: LogsOptions) -> Path | None:
             raise CliError("the cluster is not one of this user's on this machine; under Compose: docker compose logs")
         return None
     known = sorted(path.stem for path in home.logs.glob("*.log"))
-    if not explicit and (not any(f"{each}-".startswith(f"{name}-") for each in known) or await _is_pod(session, name)):
+    is_component = any(f"{component}-".startswith(f"{name}-") for component in known)
+    if not explicit and (not is_component or await _is_pod(session, name)):
         return None
     try:
         name = faults.resolve(name, known)
@@ -87,7 +88,7 @@ async def _is_pod(session: Session, name: str) -> bool:
     except (ApiError, TransportError, TimeoutError) as error:
         if isinstance(error, ApiError) and error.code < 500:
             return not error.not_found
-        why = str(error) or "the API server does not answer"
-        print(f"cannot look for a pod named {name} ({why}); this is the component's log", file=sys.stderr)
+        reason = str(error) or "the API server does not answer"
+        print(f"cannot look for a pod named {name} ({reason}); this is the component's log", file=sys.stderr)
         return False
     return True

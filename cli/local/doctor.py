@@ -20,8 +20,8 @@ if TYPE_CHECKING:
 
 def main(argv: list[str]) -> int:
     """Print the host checks. Return 1 if ``up`` would refuse to start or, with ``--strict``, if there are warnings."""
-    about = "Check which cluster features this machine supports, and print the command that fixes each problem."
-    parser = Parser(prog="mk8s doctor", description=about, allow_abbrev=False)
+    description = "Check which cluster features this machine supports, and print the command that fixes each problem."
+    parser = Parser(prog="mk8s doctor", description=description, allow_abbrev=False)
     parser.add_argument("--runtime", choices=tuple(RUNTIMES), help="the runtime to check (default: native)")
     parser.add_argument("--container-runtime-endpoint", default="", metavar="SOCKET", help="as for mk8s up")
     parser.add_argument("--strict", action="store_true", help="exit with 1 for warnings, too")
@@ -48,7 +48,10 @@ def main(argv: list[str]) -> int:
             print(f"         {line}")
     findings = [finding for _, finding in results if finding]
     fatal = any(finding.fatal for finding in findings)
-    summary = "will not start a cluster" if fatal else "will run with less" if findings else "has all that it needs"
+    if fatal:
+        summary = "will not start a cluster"
+    else:
+        summary = "will run with less" if findings else "has all that it needs"
     print(f"\nmk8s up{'' if system.LINUX else ' --hollow-nodes 1'} {summary} here")
     return int(fatal or (options.strict and bool(findings)))
 
@@ -60,13 +63,14 @@ def _host(runtime: str | None, endpoint: str) -> hostchecks.Host:
             raise ClusterError(system.NO_CONTAINERS)
         return hostchecks.Host(Spec("doctor", nodes=0, bridged=False))
     chosen = runtime or ("containerd" if endpoint else "native")
-    why_not = network.netns_error()
+    network_error = network.netns_error()
     if chosen != "docker" and not has_root():
         os.environ["PATH"] = rootless.search_path()
-        why_not = f"{why_not}, and {error}" if (error := rootless.probe()) else ""
-    spec = Spec("doctor", runtime=chosen, endpoint=endpoint, bridged=not why_not, iptables=network.has_iptables())
+        rootless_error = rootless.probe()
+        network_error = f"{network_error}, and {rootless_error}" if rootless_error else ""
+    spec = Spec("doctor", runtime=chosen, endpoint=endpoint, bridged=not network_error, iptables=network.has_iptables())
     spec.rootless = spec.bridged and not has_root()
-    return hostchecks.Host(spec, why_not, accept_less=runtime is not None)
+    return hostchecks.Host(spec, network_error, accept_less=runtime is not None)
 
 
 def _firewall_detail() -> str:

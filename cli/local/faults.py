@@ -67,9 +67,9 @@ async def partition(session: Session, options: PartitionOptions) -> int:
 def _cluster(options: FaultOptions) -> Iterator[Home]:
     """Yield the running cluster that the options select, and turn a ClusterError in the block into a CliError."""
     # Ignoring one of these would break the local cluster when the user meant another.
-    if other := sorted(options.given & {"kubeconfig", "context", "server", "cluster"}):
+    if remote_flags := sorted(options.given & {"kubeconfig", "context", "server", "cluster"}):
         raise UsageError(
-            f"--{other[0]} does not apply: this command acts on a cluster of this machine, chosen by --name"
+            f"--{remote_flags[0]} does not apply: this command acts on a cluster of this machine, chosen by --name"
         )
     named = options.name or options.cluster_name or None
     try:

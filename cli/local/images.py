@@ -32,7 +32,7 @@ async def load(session: Session, options: ImageLoadOptions) -> int:
     if options.tag and len(options.words) > 1:
         raise UsageError("--tag requires a single image")
     try:
-        return max(images.load(_home(options), what, options.tag) for what in options.words)
+        return max(images.load(_home(options), source, options.tag) for source in options.words)
     except ClusterError as error:
         raise CliError(str(error)) from None
 

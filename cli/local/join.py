@@ -20,6 +20,9 @@ if TYPE_CHECKING:
     from minik8s.cli.options.local import JoinFlags, NameOptions, TokenCreateOptions, TokenDeleteOptions
     from minik8s.cluster.spec import Settings
 
+_TOKEN_TTL = 24 * 3600.0
+_CONTROL_PLANE_TOKEN_TTL = 2 * 3600.0
+
 
 def _run_reporting_errors(command: Callable[[Any], None], options: object) -> int:
     try:
@@ -131,28 +134,29 @@ def _create(options: TokenCreateOptions) -> None:
     server = tokens.joinable(spec)
     token = options.token or tokens.generate()
     credentials.write(spec, home, full_plan(spec, home))  # so that no machine is handed a damaged CA
-    ttl = options.ttl if options.ttl is not None else 7200.0 if options.control_plane else 86400.0
-    made = tokens.secret(token, ttl, options.description, time.time())
-    wanted: Settings = {"machines": True}
+    default_ttl = _CONTROL_PLANE_TOKEN_TTL if options.control_plane else _TOKEN_TTL
+    ttl = default_ttl if options.ttl is None else options.ttl
+    secret = tokens.secret(token, ttl, options.description, time.time())
+    settings: Settings = {"machines": True}
     if options.control_plane:
-        wanted["store"] = tokens.address(spec)
+        settings["store"] = tokens.address(spec)
     if options.wireguard:
         wireguard.require()
         wireguard.public_key(home)  # create the key before the host agent needs it
-        wanted["wireguard"] = True
-    if any(spec.settings.get(name) != value for name, value in wanted.items()):
+        settings["wireguard"] = True
+    if any(spec.settings.get(name) != value for name, value in settings.items()):
         from minik8s.cluster.lifecycle.up import UpOptions, up
 
-        spec = up(UpOptions(home.name, settings=wanted), Progress(quiet=True)).spec
+        spec = up(UpOptions(home.name, settings=settings), Progress(quiet=True)).spec
     key = ""
     if options.control_plane:
         key = uploadcerts.new_key()
         asyncio.run(store.update_peer_urls(home, spec, spec.settings["store"]))
-    asyncio.run(tokens.create(home, spec, made, key))
+    asyncio.run(tokens.create(home, spec, secret, key))
     if options.print_join_command:
         pin = discovery.pin(x509.load_pem_x509_certificate((home.pki / "ca.crt").read_bytes()))
-        more = f" --control-plane --certificate-key {key}" if key else ""
-        print(f"mk8s join {server} --token {token} --discovery-token-ca-cert-hash {pin}{more}")
+        control_plane_flags = f" --control-plane --certificate-key {key}" if key else ""
+        print(f"mk8s join {server} --token {token} --discovery-token-ca-cert-hash {pin}{control_plane_flags}")
     else:
         print(token)
 

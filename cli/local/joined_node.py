@@ -41,10 +41,10 @@ def resume(home: Home, progress: Progress, timeout: float, *, boot: bool) -> int
 
 
 def up(options: UpFlags, progress: Progress) -> int:
-    """Resume the joined node. Flags that configure a cluster are rejected, since it is configured on its first machine."""
-    given = (options.nodes, options.etcd, options.apiservers, options.runtime, options.api_port, options.config)
+    """Resume the joined node. Flags that configure a cluster are rejected: that is done on its first machine."""
+    values = (options.nodes, options.etcd, options.apiservers, options.runtime, options.api_port, options.config)
     switches = (options.filename, options.listen, options.merge_kubeconfig, up_config.upstream(options))
-    if any(value is not None for value in given) or any(switches):
+    if any(value is not None for value in values) or any(switches):
         raise ClusterError(
             "this machine is a node of a cluster on another one: up resumes it, and takes no flag but --boot"
         )

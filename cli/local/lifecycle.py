@@ -37,6 +37,7 @@ def parser_of(command: str, description: str, name: str | None = None) -> Parser
 
 
 def seconds(text: str) -> float:
+    """Parse a flag's value that is a duration or a plain number of seconds."""
     from minik8s.componentbase.flags import duration
 
     try:
@@ -96,16 +97,16 @@ def parse_up(parser: Parser, argv: list[str]) -> argparse.Namespace:
     hollow.add_flags(parser)
     parser.add_argument(
         "--etcd",
-        type=_store,
+        type=_parse_etcd,
         metavar="N|URLS",
         help="number of store members (1, 3, 5 or 7; default: 1), or external etcd URLs: https://10.0.0.5:2379,...",
     )
-    for kind, what in (
+    for kind, description in (
         ("ca", "CA of the external etcd"),
         ("cert", "client certificate for it"),
         ("key", "key of that certificate"),
     ):
-        parser.add_argument(f"--etcd-{kind}file", metavar="FILE", help=what)
+        parser.add_argument(f"--etcd-{kind}file", metavar="FILE", help=description)
     parser.add_argument("--apiservers", type=int, metavar="N", help="number of API servers (default: 1)")
     parser.add_argument(
         "--runtime", choices=("native", "docker", "containerd"), help="container runtime (default: native)"
@@ -157,7 +158,7 @@ def parse_up(parser: Parser, argv: list[str]) -> argparse.Namespace:
     return options
 
 
-def _store(text: str) -> int | str:
+def _parse_etcd(text: str) -> int | str:
     if "://" not in text and not text.isdecimal():
         raise argparse.ArgumentTypeError(f"{text!r}: expected a number, or a URL such as https://10.0.0.5:2379")
     return text if "://" in text else int(text)
@@ -171,8 +172,9 @@ def up_options(options: ClusterFlags) -> UpOptions:
     settings: Settings = {}
     if isinstance(etcd, str):
         files = {f"etcd_{kind}file": getattr(options, f"etcd_{kind}file") for kind in ("ca", "cert", "key")}
-        given = {flag: os.path.abspath(file) for flag, file in files.items() if file}
-        etcd, settings = 0, {"store-elsewhere": {"etcd_servers": etcd, **given}}
+        paths = {flag: os.path.abspath(file) for flag, file in files.items() if file}
+        settings["store-elsewhere"] = {"etcd_servers": etcd, **paths}
+        etcd = 0
     if behavior := hollow.given(options):
         settings["hollow"] = behavior
     shape = (options.nodes, etcd, options.apiservers, options.runtime, options.api_port)
@@ -188,6 +190,7 @@ def up_options(options: ClusterFlags) -> UpOptions:
 
 
 def interrupt(*_: object) -> NoReturn:
+    """Handle a signal as if it were Ctrl-C."""
     raise KeyboardInterrupt
 
 
@@ -195,11 +198,11 @@ def _up(options: UpFlags) -> int:
     from minik8s.cli.local import joined_node, up_config
 
     progress = Progress()
-    begin = up_config.read(options)
+    start = up_config.read(options)
     if joined_node.has_joined(Home(options.name)):
         return joined_node.up(options, progress)
     deadline = deadline_of(options)
-    result = begin(up_options(options), progress)
+    result = start(up_options(options), progress)
     update_hub(result.home)
     code = 0
     if options.filename:
@@ -211,7 +214,7 @@ def _up(options: UpFlags) -> int:
             )
             raise
     if options.merge_kubeconfig:
-        _merge(result, progress)
+        _merge_kubeconfig(result, progress)
     up_config.finish(options, result, progress)
     _print_next_steps(result, merged=options.merge_kubeconfig)
     return code
@@ -245,6 +248,7 @@ def deadline_of(options: ClusterFlags) -> float | None:
 
 
 def apply_and_wait(options: ClusterFlags, result: Result, progress: Progress, deadline: float | None) -> int:
+    """Apply the manifests of ``-f``, wait for their workloads unless ``--no-wait``, and return the exit code."""
     from minik8s.cli.cmd import apply
     from minik8s.cli.kustomize import apply_arguments
     from minik8s.cli.local import readiness
@@ -258,7 +262,7 @@ def apply_and_wait(options: ClusterFlags, result: Result, progress: Progress, de
     return 0
 
 
-def _merge(result: Result, progress: Progress) -> None:
+def _merge_kubeconfig(result: Result, progress: Progress) -> None:
     import orjson
 
     from minik8s.cluster.certs import kubeconfig
@@ -315,7 +319,8 @@ def down(argv: list[str]) -> int:
     from minik8s.cluster.lifecycle.down import down as take_down
 
     try:
-        named, options.name = options.name, selection.cluster(options.name, also_stopped=options.purge)
+        named = options.name
+        options.name = selection.cluster(named, also_stopped=options.purge)
         home = Home(options.name)
         existed = os.path.exists(home.path)
         if not (existed and options.purge):
@@ -324,7 +329,7 @@ def down(argv: list[str]) -> int:
             options.purge = joined_node.leave(home) or options.purge
         warning = _purge_warning(home) if options.purge else ""
         try:
-            did = take_down(options.name, Progress(), purge=options.purge, grace_period=options.grace_period)
+            was_running = take_down(options.name, Progress(), purge=options.purge, grace_period=options.grace_period)
         finally:
             if not options.keep_boot:
                 up_config.remove_boot_unit(home)
@@ -337,9 +342,9 @@ def down(argv: list[str]) -> int:
         if warning:
             print(warning, file=sys.stderr)
     else:
-        said = "is down" if did else "was not running"
+        outcome = "is down" if was_running else "was not running"
         name = _name_flag(options.name)
-        print(f"cluster {options.name} {said}; its data are kept in {home.path}")
+        print(f"cluster {options.name} {outcome}; its data are kept in {home.path}")
         print(f"  {_invocation()} up{name}             resumes it")
         print(f"  {_invocation()} down{name} --purge   removes them")
     return 0
@@ -351,8 +356,8 @@ def _refuse_if_elsewhere(home: Home, named: str | None, verb: str) -> None:
     """
     from minik8s.cluster.processes import control
 
-    ours = os.access(home.run, os.W_OK)
-    if ours and control.supervisor_alive(home):
+    is_own = os.access(home.run, os.W_OK)
+    if is_own and control.supervisor_alive(home):
         return
     if advice := sudo.running_elsewhere(named, verb):
         raise ClusterError(advice)
@@ -378,47 +383,57 @@ def status(argv: list[str]) -> int:
         name = selection.cluster(options.name)
         if not os.path.exists(Home(name).spec_file):
             _refuse_if_elsewhere(Home(name), options.name, "status")
-        found = collect(name)
+        cluster_status = collect(name)
     except Exception as error:
         return report(error)
-    if not found.processes and (advice := sudo.running_elsewhere(options.name, "status")):
-        found.problems.append(advice)
+    if not cluster_status.processes and (advice := sudo.running_elsewhere(options.name, "status")):
+        cluster_status.problems.append(advice)
     if options.output == "json":
         import orjson
 
-        sys.stdout.write(orjson.dumps(found.as_dict(), option=orjson.OPT_INDENT_2).decode() + "\n")
+        sys.stdout.write(orjson.dumps(cluster_status.as_dict(), option=orjson.OPT_INDENT_2).decode() + "\n")
     else:
-        _print_status(found)
-    return 0 if found.healthy else 1
+        _print_status(cluster_status)
+    return 0 if cluster_status.healthy else 1
 
 
-def _print_status(found: Status) -> None:
-    if found.processes:
-        rows: list[list[Any]] = [["PROCESS", "PID", "ADDRESS", "HEALTH", "MEMORY", "RESTARTS", "AGE"]]
-        for row in found.processes:
-            memory = f"{row.memory / 1e6:.1f} MB" if row.memory else "-"
-            address = row.address or "-"
-            age = _age(row.age) if row.pid else "-"
-            health = row.health if len(row.health) <= 60 else f"{row.health[:57]}..."
-            rows.append([row.name, row.pid or "-", address, health, memory, row.restarts, age])
-        total = sum(row.memory for row in found.processes)
-        rows.append(["", "", "", "", f"{total / 1e6:.1f} MB", "", ""])
-        if any(row.upstream for row in found.processes):
-            for cells, program in zip(rows, ["UPSTREAM", *(row.upstream for row in found.processes), ""], strict=True):
-                cells.append(program)
-        print_columns(rows)
-    if found.nodes or found.hollow_nodes:
+def _print_status(cluster: Status) -> None:
+    if cluster.processes:
+        print_columns(_process_table(cluster))
+    if cluster.nodes or cluster.hollow_nodes:
         print()
-        nodes: list[list[Any]] = [["NODE", "STATUS", "ADDRESS", "PODS"]]
-        nodes += [[n.name, "Ready" if n.ready else "NotReady", n.address, n.pod_cidr or "-"] for n in found.nodes]
-        if found.hollow_nodes:
-            nodes.append([f"{found.hollow_nodes} hollow", f"{found.hollow_nodes_ready} Ready", "-", "240.0.0.0/8"])
-        print_columns(nodes)
-        print("", *sudo.kubeconfig_steps(found.cluster, found.kubeconfig), sep="\n")
-    if found.without:
-        print(f"\n{found.without}")
-    for problem in found.problems:
-        print(f"cluster {found.cluster}: {problem}", file=sys.stderr)
+        print_columns(_node_table(cluster))
+        print("", *sudo.kubeconfig_steps(cluster.cluster, cluster.kubeconfig), sep="\n")
+    if cluster.without:
+        print(f"\n{cluster.without}")
+    for problem in cluster.problems:
+        print(f"cluster {cluster.cluster}: {problem}", file=sys.stderr)
+
+
+def _process_table(cluster: Status) -> list[list[Any]]:
+    rows: list[list[Any]] = [["PROCESS", "PID", "ADDRESS", "HEALTH", "MEMORY", "RESTARTS", "AGE"]]
+    for process in cluster.processes:
+        memory = f"{process.memory / 1e6:.1f} MB" if process.memory else "-"
+        age = _age(process.age) if process.pid else "-"
+        health = process.health if len(process.health) <= 60 else f"{process.health[:57]}..."
+        rows.append([process.name, process.pid or "-", process.address or "-", health, memory, process.restarts, age])
+    total = sum(process.memory for process in cluster.processes)
+    rows.append(["", "", "", "", f"{total / 1e6:.1f} MB", "", ""])
+
+    programs = [process.upstream for process in cluster.processes]
+    if any(programs):
+        for row, program in zip(rows, ["UPSTREAM", *programs, ""], strict=True):
+            row.append(program)
+    return rows
+
+
+def _node_table(cluster: Status) -> list[list[Any]]:
+    rows: list[list[Any]] = [["NODE", "STATUS", "ADDRESS", "PODS"]]
+    for node in cluster.nodes:
+        rows.append([node.name, "Ready" if node.ready else "NotReady", node.address, node.pod_cidr or "-"])
+    if cluster.hollow_nodes:
+        rows.append([f"{cluster.hollow_nodes} hollow", f"{cluster.hollow_nodes_ready} Ready", "-", "240.0.0.0/8"])
+    return rows
 
 
 def print_columns(rows: list[list[Any]]) -> None:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from typing import TYPE_CHECKING
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.local.lifecycle import parser_of
 from minik8s.cluster import ClusterError, selection
@@ -32,10 +33,9 @@ def remove(argv: list[str]) -> int:
     return _run_reporting_errors(_remove, parser.parse_args(argv))
 
 
-def _run_reporting_errors(command: object, options: NameOptions) -> int:
-    assert callable(command)
+def _run_reporting_errors(command: Callable[[Home, Any], int], options: NameOptions) -> int:
     try:
-        return int(command(Home(selection.cluster(options.name)), options))
+        return command(Home(selection.cluster(options.name)), options)
     except ClusterError as error:
         print(f"error: {error}", file=sys.stderr)
         return 1
@@ -60,10 +60,10 @@ def _remove(home: Home, options: NodeRemoveOptions) -> int:
         asyncio.run(membership.delete_node(home, node))
         print(f"node/{node} removed")
         return 0
-    held = asyncio.run(membership.volumes(home, node))
-    if held and not options.force:
+    claims = asyncio.run(membership.volumes(home, node))
+    if claims and not options.force:
         raise ClusterError(
-            f"{node} holds the data of {', '.join(held)}: delete these claims first, or lose the data with --force"
+            f"{node} holds the data of {', '.join(claims)}: delete these claims first, or lose the data with --force"
         )
     flags = ["--ignore-daemonsets", "--delete-emptydir-data", "--force", f"--timeout={options.timeout}"]
     if run("drain", [node, *flags, f"--kubeconfig={home.own_kubeconfig}"]):

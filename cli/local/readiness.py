@@ -26,14 +26,14 @@ def wait_and_show(files: list[str], result: "Result", progress: Progress, timeou
 
 
 def _workloads(manifests: list[dict[str, Any]], *, has_nodes: bool) -> list[workloads.Workload]:
-    found = []
+    awaited = []
     for manifest in manifests:
         meta = manifest.get("metadata") or {}
         api_version = manifest["apiVersion"]
         kind = manifest["kind"]
         if (api_version, kind) in workloads.KINDS and meta.get("name") and (has_nodes or kind == "Deployment"):
-            found.append(workloads.Workload(api_version, kind, meta.get("namespace") or "default", meta["name"]))
-    return found
+            awaited.append(workloads.Workload(api_version, kind, meta.get("namespace") or "default", meta["name"]))
+    return awaited
 
 
 async def _wait_and_show(files: list[str], result: "Result", progress: Progress, deadline: Deadline) -> int:
@@ -50,25 +50,36 @@ async def _wait_and_show(files: list[str], result: "Result", progress: Progress,
             name = meta.get("name", "")
             namespace = meta.get("namespace") or "default"
             if manifest.get("kind") == "Service":
-                async with progress.spinning(f"waiting for service {name} to answer"):
-                    address, port = await _service_address(client, result, name, namespace, deadline)
-                    if not address:
-                        continue
-                    outcome = await wait_for_port(address, port, deadline)
-                url = f"http://{address}{'' if port == 80 else f':{port}'}/"
-                if outcome is Outcome.REPLIED:
-                    progress.done(f"service {name} answers at {url}")
-                elif outcome is Outcome.REFUSED:
-                    progress.note(f"service {name} does not answer yet at {url}: see mk8s get pods")
-                else:
-                    progress.done(f"service {name} accepts connections at {address}:{port}, and sends no reply to HTTP")
+                await _show_service(client, result, name, namespace, progress, deadline)
             elif manifest.get("kind") == "Ingress":
                 async with progress.spinning(f"waiting for ingress {name} to answer"):
                     line = await _ingress_hint(client, name, namespace, deadline)
-                progress.done(line) if line else progress.note(
-                    f"ingress {name} has no address: see mk8s describe ingress {name}"
-                )
+                if line:
+                    progress.done(line)
+                else:
+                    progress.note(f"ingress {name} has no address: see mk8s describe ingress {name}")
     return 0
+
+
+def _url(address: str, port: int) -> str:
+    return f"http://{address}/" if port == 80 else f"http://{address}:{port}/"
+
+
+async def _show_service(
+    client: "Client", result: "Result", name: str, namespace: str, progress: Progress, deadline: Deadline
+) -> None:
+    """Wait until a Service that is reachable from this machine answers, and print where."""
+    async with progress.spinning(f"waiting for service {name} to answer"):
+        address, port = await _service_address(client, result, name, namespace, deadline)
+        if not address:
+            return
+        outcome = await wait_for_port(address, port, deadline)
+    if outcome is Outcome.REPLIED:
+        progress.done(f"service {name} answers at {_url(address, port)}")
+    elif outcome is Outcome.REFUSED:
+        progress.note(f"service {name} does not answer yet at {_url(address, port)}: see mk8s get pods")
+    else:
+        progress.done(f"service {name} accepts connections at {address}:{port}, and sends no reply to HTTP")
 
 
 async def _service_address(
@@ -83,9 +94,9 @@ async def _service_address(
     address = result.spec.reached_at(result.spec.node_names[0])
     port = ports[0]["nodePort"]
     if spec["type"] == "LoadBalancer" and not spec.get("loadBalancerClass"):
-        point = await _load_balancer_ingress(client, "v1", "services", name, namespace, deadline)
-        if point:
-            address = point["ip"]
+        entry = await _load_balancer_ingress(client, "v1", "services", name, namespace, deadline)
+        if entry:
+            address = entry["ip"]
             port = ports[0]["port"]
     return address, port
 
@@ -93,11 +104,11 @@ async def _service_address(
 async def _ingress_hint(client: "Client", name: str, namespace: str, deadline: Deadline) -> str:
     """Return a line with the curl command that reaches an Ingress, or an empty string if it gets no address in time."""
     ingress = await client.resource("networking.k8s.io/v1", "ingresses").get(name, namespace)
-    point = await _load_balancer_ingress(client, "networking.k8s.io/v1", "ingresses", name, namespace, deadline)
-    if not point:
+    entry = await _load_balancer_ingress(client, "networking.k8s.io/v1", "ingresses", name, namespace, deadline)
+    if not entry:
         return ""
-    port = (point.get("ports") or [{"port": 80}])[0]["port"]
-    url = f"http://{point['ip']}{'' if port == 80 else f':{port}'}/"
+    port = (entry.get("ports") or [{"port": 80}])[0]["port"]
+    url = _url(entry["ip"], port)
     hosts = [rule["host"].replace("*", "www") for rule in ingress["spec"].get("rules") or () if rule.get("host")]
     return f"ingress {name} answers: curl {url}" + (f" -H 'Host: {hosts[0]}'" if hosts else "")
 
@@ -108,9 +119,9 @@ async def _load_balancer_ingress(
     """Wait for an entry of ``status.loadBalancer.ingress`` that has an IP address. Return an empty dict on timeout."""
     latest = time.monotonic() + _ADDRESS_TIMEOUT
     while True:
-        found = await client.resource(api_version, plural).get(name, namespace)
-        points = ((found.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
-        point = next((point for point in points if point.get("ip")), None)
-        if point or deadline.expired or time.monotonic() > latest:
-            return point or {}
+        obj = await client.resource(api_version, plural).get(name, namespace)
+        entries = ((obj.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
+        entry = next((entry for entry in entries if entry.get("ip")), None)
+        if entry or deadline.expired or time.monotonic() > latest:
+            return entry or {}
         await asyncio.sleep(0.05)

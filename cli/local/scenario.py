@@ -83,12 +83,12 @@ class _Display:
         self._steps = len(scenario.steps)
         self.run = Run(client, scenario, on_progress=self._advance, on_step=self._finish)
 
-    def _advance(self, what: str, done: int, total: int) -> None:
-        filled = _BAR_WIDTH * done // max(total, 1)
+    def _advance(self, activity: str, completed: int, total: int) -> None:
+        filled = _BAR_WIDTH * completed // max(total, 1)
         steps = self.run.result.steps
         running = bool(steps) and steps[-1].ended == float("inf")
         stage = f"step {len(steps)}/{self._steps}, {escaped(steps[-1].title)}" if running else "cleaning up"
-        self.progress.update(f"[{'#' * filled}{'.' * (_BAR_WIDTH - filled)}] {done}/{total} {what} ({stage})")
+        self.progress.update(f"[{'#' * filled}{'.' * (_BAR_WIDTH - filled)}] {completed}/{total} {activity} ({stage})")
 
     def _finish(self, step: StepResult) -> None:
         if not step.error:

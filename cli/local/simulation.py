@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from minik8s.cli.options.commands import ScenarioSimulateOptions
     from minik8s.cli.util.session import Session
 
-_VALUES = ("seed", "seeds", "faults", "etcd", "apiservers", "start")
+_FORWARDED_FLAGS = ("seed", "seeds", "faults", "etcd", "apiservers", "start")
 
 
 async def simulate(session: Session, options: ScenarioSimulateOptions) -> int:
@@ -22,6 +22,8 @@ async def simulate(session: Session, options: ScenarioSimulateOptions) -> int:
     """
     if len(options.words) != 1:
         raise UsageError("exactly one scenario FILE is required")
-    flags = [f"--{name}={getattr(options, name)}" for name in _VALUES] + ["--trace"] * options.trace
+    flags = [f"--{name}={getattr(options, name)}" for name in _FORWARDED_FLAGS]
+    if options.trace:
+        flags.append("--trace")
     command = [sys.executable, "-P", "-m", "minik8s.simulation", *flags, "--", options.words[0]]
     os.execve(sys.executable, command, {**environment(), "PYTHONHASHSEED": "0"})

@@ -50,13 +50,13 @@ def _run(verb: str, about: str, argv: list[str]) -> int:
         if not home.exists():
             raise ClusterError(f"there is no cluster {home.name}")
         with failure.explained(home):
-            return _do(verb, home, options)
+            return _perform(verb, home, options)
     except ClusterError as error:
         print(f"error: {error}", file=sys.stderr)
         return 1
 
 
-def _do(verb: str, home: Home, options: SnapshotRestoreOptions) -> int:
+def _perform(verb: str, home: Home, options: SnapshotRestoreOptions) -> int:
     from minik8s.cluster.lifecycle import repair, snapshots
 
     if verb == "ls":
@@ -83,6 +83,6 @@ def _save(home: Home, name: str) -> int:
     snapshots.file(home, name)  # validates the name
     if not control.supervisor_alive(home):
         raise ClusterError(f"cluster {home.name} is not running")
-    taken = repair.take_snapshot(home)
-    snapshots.save(home, name, taken)
-    return len(taken)
+    snapshot = repair.take_snapshot(home)
+    snapshots.save(home, name, snapshot)
+    return len(snapshot)

@@ -19,11 +19,13 @@ _SUPERVISORS = (b"minik8s.cluster.supervisor", b"minik8s.cluster.machines.superv
 
 
 def invoking_user() -> int | None:
-    """Return the uid of the user who ran this command through sudo. None without sudo, and in a root shell that sudo opened."""
+    """Return the uid of the user who ran this command through sudo. None without sudo, and in sudo's root shell."""
     uid = os.environ.get("SUDO_UID", "")
     command = os.environ.get("SUDO_COMMAND", "").split()
     in_shell = bool(command) and os.path.basename(command[0]) in _SHELLS and set(command[1:]) <= {"-", "-l", "root"}
-    return int(uid) if os.geteuid() == 0 and uid.isdecimal() and int(uid) and not in_shell else None
+    if os.geteuid() != 0 or in_shell or not uid.isdecimal():
+        return None
+    return int(uid) or None
 
 
 def command() -> str:
@@ -70,15 +72,20 @@ def running_elsewhere(name: str | None, verb: str) -> str:
     if other is None:
         return ""
     for home in _running_as(other):
-        meant = not os.environ.get("MK8S_HOME") or home.path.parent in (homes.root(), _default_home(other))
-        if meant and name in (None, home.name) and not home.temporary:
+        is_in_expected_home = not os.environ.get("MK8S_HOME") or home.path.parent in (
+            homes.root(),
+            _default_home(other),
+        )
+        if is_in_expected_home and name in (None, home.name) and not home.temporary:
             flag = "" if home.name == "default" else f" --name {home.name}"
             owner = "root" if other == 0 else f"{os.environ.get('SUDO_USER', other)}, without sudo,"
-            return f"cluster {home.name} runs as {owner} in {home.path}; use: {_command_for(other, home.path.parent)} {verb}{flag}"
+            program = _command_for(other, home.path.parent)
+            return f"cluster {home.name} runs as {owner} in {home.path}; use: {program} {verb}{flag}"
     return ""
 
 
 def _running_as(uid: int) -> Iterator[Home]:
+    """Yield the clusters whose supervisor runs as this user: ``python -P -m MODULE ... HOME``."""
     for process in Path("/proc").glob("[0-9]*"):
         try:
             words = (process / "cmdline").read_bytes().split(b"\0")[:-1] if process.stat().st_uid == uid else []

@@ -30,8 +30,11 @@ _LISTED_FAULTS = 60
 
 
 def main(argv: list[str]) -> int:
-    """Run the command after ``--`` with a temporary cluster and return its exit code. Progress goes to standard error."""
-    about = "Start a cluster, run COMMAND with KUBECONFIG set to it, remove the cluster, and exit with the command's exit code."
+    """Run the command after ``--`` with a temporary cluster and return its exit code. Progress goes to stderr."""
+    about = (
+        "Start a cluster, run COMMAND with KUBECONFIG set to it, remove the cluster, and exit with the command's exit "
+        "code."
+    )
     usage = "mk8s with [flags] -- COMMAND [ARGUMENT...]"
     parser = Parser(prog="mk8s with", usage=usage, description=about, allow_abbrev=False)
     parser.set_defaults(name=temporary.NAME, boot=False, listen=[])
@@ -44,18 +47,18 @@ def main(argv: list[str]) -> int:
         help="disturb the command's requests and watches with random faults that a real cluster can produce",
     )
     _faultflags.add(parser, default_kinds="all")
-    middle = argv.index("--") if "--" in argv else len(argv)
-    command = argv[middle + 1 :]
+    dash = argv.index("--") if "--" in argv else len(argv)
+    command = argv[dash + 1 :]
     if not command and not {"-h", "--help"} & {*argv}:
         parser.error("a command is required after --")
-    options: WithFlags = parse_up(parser, argv[:middle])
+    options: WithFlags = parse_up(parser, argv[:dash])
     _faultflags.check(parser, options)
     if shutil.which(command[0]) is None:
         print(f"error: {command[0]}: there is no such command", file=sys.stderr)
         return _NOT_FOUND
     signal.signal(signal.SIGTERM, interrupt)
     try:
-        return _with_cluster(options, command, argv[:middle])
+        return _with_cluster(options, command, argv[:dash])
     except Exception as error:
         return report(error)
 
@@ -64,13 +67,13 @@ def _with_cluster(options: WithFlags, command: list[str], flags: list[str]) -> i
     from minik8s.cli.local import up_config
     from minik8s.cluster.lifecycle.up import Result
 
-    begin = up_config.read(options)
+    start = up_config.read(options)
     progress = Progress(sys.stderr)
     deadline = deadline_of(options)
     wanted = up_options(options)
     if options.faults is not None:
         wanted.settings["fault-injection"] = True
-    cluster = temporary.start(wanted, progress, begin)
+    cluster = temporary.start(wanted, progress, start)
     try:
         if options.filename:
             with contextlib.redirect_stdout(sys.stderr):
@@ -105,25 +108,25 @@ def _run_with_faults(
     else:
         lines = [apifaults._summarize(faults, sum(status["injected"] for status in statuses), seed)]
         if not faults:
-            lines.append(_why_none_struck(sum(status["requests"] for status in statuses), spared))
+            lines.append(_explain_no_faults(sum(status["requests"] for status in statuses), spared))
         elif code:
             lines += ["The latest:", *map(str, faults[-_LISTED_FAULTS:])]
     if code:
-        others = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
-        others.add_argument("--faults", nargs="?")
+        parser = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
+        parser.add_argument("--faults", nargs="?")
         program = os.environ.get("MK8S_COMMAND", "mk8s")
-        again = shlex.join([program, "with", f"--faults={seed}", *others.parse_known_args(flags)[1], "--", *command])
-        lines.append(f"To repeat: {again}")
+        repeat = shlex.join([program, "with", f"--faults={seed}", *parser.parse_known_args(flags)[1], "--", *command])
+        lines.append(f"To repeat: {repeat}")
     print("\n".join(lines), file=sys.stderr)
     return code
 
 
-def _why_none_struck(requests: int, spared: list[str]) -> str:
+def _explain_no_faults(requests: int, spared: list[str]) -> str:
     if requests:
         return f"None of {requests} requests drew one. Try another seed, or raise --fault-rates."
-    apart = f", apart from the spared clients (--fault-spare={','.join(spared)})" if spared else ""
+    exception = f", apart from the spared clients (--fault-spare={','.join(spared)})" if spared else ""
     return (
-        f"No program used this cluster{apart}.\n"
+        f"No program used this cluster{exception}.\n"
         'An envtest suite starts its own API server: run it with KUBEBUILDER_ASSETS="$(mk8s envtest --faults)".'
     )
 

@@ -26,7 +26,7 @@ def read(options: ClusterFlags) -> Callable[[UpOptions, Progress], Result]:
         from minik8s.cluster.host import boot
 
         boot.possible()
-    begin = up
+    start = up
     if options.config is not None:
         from minik8s.cluster.config.launcher import ClusterConfigFile
 
@@ -34,18 +34,18 @@ def read(options: ClusterFlags) -> Callable[[UpOptions, Progress], Result]:
         if options.name is None and configured.name:
             options.name = configured.name
         options.filename = [*configured.manifests, *options.filename]
-        begin = configured.up
+        start = configured.up
     if options.name is None:
         options.name = selection.DEFAULT
     if not options.listen:
-        return begin
+        return start
     from minik8s.cluster.certs import remote_access
 
     hosts = remote_access.names(options.listen)
 
     def listening(requested: UpOptions, progress: Progress) -> Result:
         requested.settings["hosts"] = hosts
-        return begin(requested, progress)
+        return start(requested, progress)
 
     return listening
 

@@ -18,8 +18,9 @@ if TYPE_CHECKING:
 
 def main(argv: list[str]) -> int:
     about = (
-        "Upgrade a running cluster to this version of minik8s, one process at a time. Pods keep running and the API stays available. "
-        "Run it with the new version's mk8s, or with the old one's to roll back. Run it on every machine of the cluster."
+        "Upgrade a running cluster to this version of minik8s, one process at a time. Pods keep running and the API "
+        "stays available. Run it with the new version's mk8s, or with the old one's to roll back. Run it on every "
+        "machine of the cluster."
     )
     parser = parser_of("upgrade", about)
     parser.add_argument(

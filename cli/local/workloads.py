@@ -30,8 +30,9 @@ KINDS = {
     ("batch/v1", "Job"): "jobs",
     ("v1", "Pod"): "pods",
 }
-#: Reason -> seconds for which it may last, while nothing else progresses, before we give up. Each covers a retry or two: a registry
-#: may recover, and an application often crashes until its database is up. Other reasons are reported and waited out.
+#: Reason -> seconds for which it may last, while nothing else progresses, before we give up. Each covers a retry or
+#: two: a registry may recover, and an application often crashes until its database is up. Other reasons are reported
+#: and waited out.
 _GRACE = {
     "InvalidImageName": 0.0,
     "ErrImageNeverPull": 0.0,
@@ -49,7 +50,7 @@ _GRACE = {
     "SchedulingGated": 30.0,
     "CrashLoopBackOff": 45.0,
 }
-#: Usual for a moment while a cluster or a volume comes up, so they are only reported after some seconds without progress.
+#: Usual for a moment while a cluster or a volume comes up, so reported only after some seconds without progress.
 _TRANSIENT = ("Unschedulable", "SchedulingGated", "FailedCreate", "FailedMount", "Unhealthy", "NetworkNotReady")
 _TRANSIENT_SECONDS = 3.0
 #: Findings that every workload has on its way up.
@@ -115,7 +116,8 @@ class _Waiter:
                         return False
                     inspected = time.monotonic()
             except (ApiError, TransportError) as error:
-                if self._deadline.expired or (isinstance(error, ApiError) and error.code < 500 and error.code != 429):
+                is_permanent = isinstance(error, ApiError) and error.code < 500 and error.code != 429
+                if is_permanent or self._deadline.expired:
                     raise
             # Poll less often the longer it takes: on a slow machine each request takes CPU from the pods.
             await asyncio.sleep(min(max(0.05, (time.monotonic() - began) / 20), 3.0))
@@ -130,10 +132,10 @@ class _Waiter:
             elif workload.kind == "Pod" and has_started(live):
                 self._finish(workload, "has started")
 
-    def _finish(self, workload: Workload, how: str) -> None:
+    def _finish(self, workload: Workload, outcome: str) -> None:
         del self._pending[workload]
         self._deadline.extend()
-        self._progress.done(f"{workload} {how}")
+        self._progress.done(f"{workload} {outcome}")
 
     async def _inspect(self) -> bool:
         """Check the pods of every pending workload and report their problems. Return False if the wait should be
@@ -148,19 +150,19 @@ class _Waiter:
                 continue
             self._deadline.observe(*(milestone for pod in pods for milestone in _milestones(workload, pod)))
             pulls += [message for pod in pods for message in _pull_messages(pod)]
-            found = find_problems(live, pods, await self._warnings(workload.namespace))
-            if workload.kind != "Deployment" and self._is_left_pending(found):
+            its_problems = find_problems(live, pods, await self._warnings(workload.namespace))
+            if workload.kind != "Deployment" and self._is_left_pending(its_problems):
                 await self._explain(workload, "is pending")
                 del self._pending[workload]
                 continue
-            problems[workload] = found
+            problems[workload] = its_problems
         if pulls:  # the kubelet fails a pull that stalls
             self._deadline.extend()
             self._progress.update(escaped("; ".join(dict.fromkeys(pulls))))
         elif problems:
             self._progress.update(f"waiting for {next(iter(problems))}", log=False)
-        for workload, found in problems.items():
-            if not self._keep_waiting(workload, found):
+        for workload, its_problems in problems.items():
+            if not self._keep_waiting(workload, its_problems):
                 state = "is not available" if workload.kind == "Deployment" else "is not running"
                 await self._explain(workload, f"{state} after {self._deadline}" if self._deadline.expired else state)
                 return False
@@ -171,7 +173,9 @@ class _Waiter:
 
         That may be intended, so it counts as a failure only for a Deployment.
         """
-        unscheduled = bool(problems) and all(each.reason in ("Unschedulable", "SchedulingGated") for each in problems)
+        unscheduled = bool(problems) and all(
+            problem.reason in ("Unschedulable", "SchedulingGated") for problem in problems
+        )
         return unscheduled and self._deadline.stalled >= _TRANSIENT_SECONDS
 
     async def _pods(self, workload: Workload, live: Object) -> list[Object]:
@@ -183,8 +187,12 @@ class _Waiter:
         if workload.kind == "Pod":
             return [live]
         if workload.kind == "Deployment":
-            sets = await self._owned("apps/v1", "replicasets", live)
-            current = [each for each in sets if workload_rules.revision(each) == workload_rules.revision(live)]
+            replica_sets = await self._owned("apps/v1", "replicasets", live)
+            current = [
+                replica_set
+                for replica_set in replica_sets
+                if workload_rules.revision(replica_set) == workload_rules.revision(live)
+            ]
             return await self._owned("v1", "pods", current[0]) if current and workload_rules.is_observed(live) else []
         return await self._owned("v1", "pods", live)
 
@@ -202,6 +210,7 @@ class _Waiter:
         return listed["items"]
 
     def _keep_waiting(self, workload: Workload, problems: list[Problem]) -> bool:
+        """Report a workload's new problems. Return False if one has outlasted its grace period, or time is up."""
         now = time.monotonic()
         stalled = self._deadline.stalled
         if not any(problem.reason in _GRACE for problem in problems):
@@ -243,10 +252,12 @@ def has_started(pod: Object) -> bool:
     A running init container also counts, because it may run for arbitrarily long.
     """
     status = pod.get("status") or {}
-    if any("running" in (each.get("state") or {}) for each in status.get("initContainerStatuses") or ()):
+    if any("running" in (container.get("state") or {}) for container in status.get("initContainerStatuses") or ()):
         return True
     states = [container.get("state") or {} for container in status.get("containerStatuses") or ()]
-    running = bool(states) and all("running" in s or s.get("terminated", {}).get("exitCode") == 0 for s in states)
+    running = bool(states) and all(
+        "running" in state or state.get("terminated", {}).get("exitCode") == 0 for state in states
+    )
     return status.get("phase") == "Succeeded" or running
 
 
@@ -265,6 +276,7 @@ def _pods_have_started(live: Object, pods: list[Object]) -> bool:
 
 
 def _milestones(workload: Workload, pod: Object) -> Iterator[tuple[object, ...]]:
+    """Yield a key for each stage that the pod has reached. A new key counts as progress."""
     name = pod["metadata"]["name"]
     yield workload, name
     for condition in (pod.get("status") or {}).get("conditions") or ():
@@ -282,17 +294,17 @@ def _pull_messages(pod: Object) -> list[str]:
 
 def find_problems(live: Object, pods: list[Object], warnings: list[Object]) -> list[Problem]:
     """Return the problems that keep the workload's pods from running, from their status or else from Warning events."""
-    found = []
+    findings = []
     for listed in pods:
         pod = {"kind": "Pod", "spec": {}, **listed}  # the items of a list have no kind
         for finding in pod_rules.findings(pod, events_about(pod, warnings), current_world().time()):
             # A controller replaces a failed pod, so that is a crash loop. A bare pod stays failed.
             replaced = finding.reason == "Failed" and pod["metadata"].get("ownerReferences")
-            found.append(replace(finding, reason="CrashLoopBackOff") if replaced else finding)
+            findings.append(replace(finding, reason="CrashLoopBackOff") if replaced else finding)
     if live["kind"] != "Pod":
-        found += workload_rules.findings(live, events_about(live, warnings), len(pods))
+        findings += workload_rules.findings(live, events_about(live, warnings), len(pods))
     return [
-        Problem(f"{each.path[0].kind.lower()} {each.path[0].name}", each.reason, each.message)
-        for each in found
-        if each.reason not in _STARTING
+        Problem(f"{finding.path[0].kind.lower()} {finding.path[0].name}", finding.reason, finding.message)
+        for finding in findings
+        if finding.reason not in _STARTING
     ]

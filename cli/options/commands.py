@@ -50,17 +50,17 @@ def _attributes(command: Command) -> dict[str, type]:
 
 
 def _option_types() -> dict[str, dict[str, type]]:
-    """Return the attributes of each type, by its name. Raises TypeError if commands share a type but not their flags."""
-    found: dict[str, dict[str, type]] = {GlobalOptions.__name__: {}}
+    """Return the attributes of each type, by its name. Raises TypeError if a type's commands differ in their flags."""
+    by_name: dict[str, dict[str, type]] = {GlobalOptions.__name__: {}}
     for command in COMMANDS.values():
         if command.function and command.flags is not None:
             function = pkgutil.resolve_name(f"minik8s.cli.{command.function}")
             name = inspect.signature(function).parameters["options"].annotation
             attributes = _attributes(command)
-            if found.setdefault(name, attributes) != attributes:
+            if by_name.setdefault(name, attributes) != attributes:
                 raise TypeError(f"'{command.name}' has other flags than {name}: give its options a type of their own")
-    del found[GlobalOptions.__name__]
-    return found
+    del by_name[GlobalOptions.__name__]
+    return by_name
 
 
 def _stub() -> str:

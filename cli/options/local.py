@@ -11,7 +11,7 @@ class NameOptions(Protocol):
 
 
 class ClusterFlags(Protocol):
-    """The flags that ``mk8s up`` and ``mk8s with`` share. ``name`` is None until the configuration file has been read."""
+    """The flags that ``mk8s up`` and ``mk8s with`` share. ``name`` is None until the configuration file is read."""
 
     name: Any
     nodes: int | None

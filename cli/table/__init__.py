@@ -83,8 +83,9 @@ def find(arguments: list[str]) -> tuple[str, list[str]]:
             name = longer
         elif word.startswith("-") and word != "--":
             others.append(word)
-            if _takes_value(word):
-                others += [value for value in [next(rest, None)] if value is not None]
+            value = next(rest, None) if _takes_value(word) else None
+            if value is not None:
+                others.append(value)
         else:
             return name, [*others, word, *rest]
     return name, others

@@ -61,7 +61,8 @@ LOCAL = (
         """
         mk8s operator check --setup config/crd --apply config/samples -- ./bin/manager
         mk8s operator check --setup config/default --apply config/samples -- ./bin/manager   # with webhooks and RBAC
-        mk8s operator check --setup config/default --apply config/samples --junit check.xml  # run the Deployment's image
+        mk8s operator check --setup config/default --apply config/samples --junit check.xml  \
+# run the Deployment's image
         """,
     ),
     Command("snapshot", "", "Save and restore all API objects of a cluster"),

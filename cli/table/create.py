@@ -142,7 +142,8 @@ GENERATED = (
         "create rolebinding",
         "generators.access:role_binding",
         "Grant a Role or ClusterRole in one namespace",
-        "NAME --clusterrole=NAME|--role=NAME [--user=username] [--group=groupname] [--serviceaccount=namespace:serviceaccountname]",
+        "NAME --clusterrole=NAME|--role=NAME [--user=username] [--group=groupname] "
+        "[--serviceaccount=namespace:serviceaccountname]",
         f"{_CREATED}{SUBJECTS}\n--clusterrole='': ClusterRole to grant\n--role='': Role to grant",
     ),
     Command(
@@ -265,7 +266,8 @@ BEGINNER = (
         "expose",
         "cmd.expose:expose",
         "Create a Service in front of a workload or pod",
-        "(-f FILENAME | TYPE NAME) [--port=port] [--protocol=TCP|UDP|SCTP] [--target-port=number-or-name] [--name=name]",
+        "(-f FILENAME | TYPE NAME) [--port=port] [--protocol=TCP|UDP|SCTP] [--target-port=number-or-name] "
+        "[--name=name]",
         f"""
         {FILES}{OUTPUT}{DRY_RUN}{SAVE_CONFIG}{manager("kubectl-expose")}
         --cluster-ip='': cluster IP to request, or None for a headless Service
@@ -377,7 +379,8 @@ BEGINNER = (
         "set subject",
         "cmd.set:set_subject",
         "Add users, groups or ServiceAccounts to a role binding",
-        "(-f FILENAME | TYPE NAME) [--user=username] [--group=groupname] [--serviceaccount=namespace:serviceaccountname]",
+        "(-f FILENAME | TYPE NAME) [--user=username] [--group=groupname] "
+        "[--serviceaccount=namespace:serviceaccountname]",
         _CHANGED + SUBJECTS,
     ),
 )

@@ -158,7 +158,8 @@ ADVANCED = (
         "wait",
         "cmd.wait:wait",
         "Block until objects meet a condition, exist or are deleted",
-        "(-f FILENAME | TYPE/NAME | TYPE [(-l label | --all)]) --for=create|delete|condition=NAME|jsonpath='{}'[=value]",
+        "(-f FILENAME | TYPE/NAME | TYPE [(-l label | --all)]) "
+        "--for=create|delete|condition=NAME|jsonpath='{}'[=value]",
         f"""
         {FILES}{SELECTOR}{FIELDS}{ALL_NAMESPACES}{ALL}{LOCAL}{OUTPUT}
         --for='': condition=NAME[=VALUE], jsonpath='{{...}}'[=VALUE], create or delete

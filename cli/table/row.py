@@ -72,7 +72,8 @@ TEMPLATE = """
 """
 OUTPUT = f"""
     {TEMPLATE}
-    -o, --output='': format: json, yaml, name, wide, go-template[-file]=..., jsonpath[-file]=..., custom-columns[-file]=...
+    -o, --output='': format: json, yaml, name, wide, go-template[-file]=..., jsonpath[-file]=..., \
+custom-columns[-file]=...
 """
 CHUNKS = """
     --chunk-size=500: fetch lists in pages of this many objects (0: no paging)

@@ -1,4 +1,4 @@
-"""Declares the flags and help of the commands for labels, annotations, kubeconfig, discovery, versions and completion."""
+"""Declares the flags and help of the commands for metadata, kubeconfig, discovery, versions and completion."""
 
 from minik8s.cli.table.row import (
     ALL,
@@ -22,7 +22,8 @@ _METADATA = tuple(
         f"Add, change or remove the {field} of objects",
         "[--overwrite] (-f FILENAME | TYPE NAME) KEY_1=VAL_1 ... KEY_N=VAL_N",
         f"""
-        {FILES}{SELECTOR}{FIELDS}{ALL_NAMESPACES}{ALL}{OUTPUT}{DRY_RUN}{LOCAL}{RESOURCE_VERSION}{manager("kubectl-" + verb)}
+        {FILES}{SELECTOR}{FIELDS}{ALL_NAMESPACES}{ALL}{OUTPUT}{DRY_RUN}{LOCAL}{RESOURCE_VERSION}
+        {manager("kubectl-" + verb)}
         --list=false: print the current values instead of changing them
         --overwrite=false: allow existing values to be replaced
         """,

@@ -248,9 +248,10 @@ def format_error(error: Exception, options: ConnectionOptions) -> str:
         config = load_config(options, kubeconfig_path(options))
         server = config.server
         reason = str(error) or type(error).__name__
+        message = f"error: the server {server} cannot be reached: {reason}"
         if clock_problem := validity.of_connection(error, config.ca, config.cert):
-            return f"error: the server {server} cannot be reached: {reason}\n{clock_problem}"
-        return f"error: the server {server} cannot be reached: {reason} (is the cluster up? try 'mk8s status'){disk_hint()}"
+            return f"{message}\n{clock_problem}"
+        return f"{message} (is the cluster up? try 'mk8s status'){disk_hint()}"
     if isinstance(error, CliError):
         return f"error: {error}"
     raise error

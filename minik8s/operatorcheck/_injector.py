@@ -197,7 +197,7 @@ class Injector:
         return Reply.failure(code, *_FAILURES[code])
 
     def _record_write(self, call: Call, occurrence: Occurrence, reply: Reply, before: int) -> bool:
-        """Record a successful write, and return whether it changed anything. ``before`` is a revision that precedes it."""
+        """Record a successful write, and return whether it changed anything. ``before`` is an earlier revision."""
         metadata = reply.json().get("metadata") or {}
         revision = _revision(metadata)
         ref = occurrence.ref._replace(name=call.name or metadata.get("name", ""))

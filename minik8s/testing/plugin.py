@@ -107,7 +107,8 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     unknown = set(marker.kwargs) - set(_MARKER_ARGUMENTS)
     if unknown:
         raise pytest.UsageError(
-            f"{metafunc.definition.nodeid}: @pytest.mark.cluster takes {', '.join(_MARKER_ARGUMENTS)}, not {', '.join(unknown)}"
+            f"{metafunc.definition.nodeid}: @pytest.mark.cluster takes {', '.join(_MARKER_ARGUMENTS)}, "
+            f"not {', '.join(unknown)}"
         )
     name = ",".join(f"{key}={os.path.basename(str(value))}" for key, value in sorted(marker.kwargs.items()))
     metafunc.parametrize("cluster", [marker.kwargs], ids=[name], indirect=True, scope="session")

@@ -31,7 +31,7 @@ UNSUPPORTED = spec.UNSUPPORTED
 
 def rank(obj: Object) -> tuple[int, str, str, str]:
     """Return the sort key for the order in which objects are applied."""
-    return ordering.rank(ResourceId.of(obj))
+    return ordering.rank(ResourceId.from_object(obj))
 
 
 def generated(kind: str, entry: Object, options: Object, read: Callable[[str], bytes]) -> Object:
