@@ -1,4 +1,4 @@
-"""Fills each ClusterRole that has an ``aggregationRule`` with the rules of the ClusterRoles that its selectors match."""
+"""Fills each ClusterRole that has an ``aggregationRule`` with the rules of the ClusterRoles that it selects."""
 
 from collections.abc import Iterable
 
@@ -40,11 +40,11 @@ class ClusterRoleAggregationController(BaseController):
 
 def aggregated(role: Object, roles: Iterable[Object]) -> list[Object]:
     """Return the deduplicated rules of the other roles that match, ordered by selector and then by role name."""
-    found: list[Object] = []
+    rules: list[Object] = []
     by_name = sorted(roles, key=meta.name)
     for label_selector in role["aggregationRule"].get("clusterRoleSelectors") or ():
         selector = from_label_selector(label_selector)
         for other in by_name:
             if meta.name(other) != meta.name(role) and selector.matches(meta.labels(other)):
-                found += [rule for rule in other.get("rules") or () if rule not in found]
-    return found
+                rules += [rule for rule in other.get("rules") or () if rule not in rules]
+    return rules

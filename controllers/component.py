@@ -37,20 +37,21 @@ async def run(options: Options, world: World = MACHINE) -> int:
     async with Client(config, user_agent=_USER_AGENT) as client:
         accounts = ControllerClientBuilder(client, _USER_AGENT) if options.use_service_account_credentials else None
         try:
-            return await _work(options, client, entries, health, accounts)
+            return await _run_controllers(options, client, entries, health, accounts)
         finally:
             if accounts is not None:
                 await accounts.close()
             await health.stop()
 
 
-async def _work(
+async def _run_controllers(
     options: Options,
     client: Client,
     entries: list[registry.ControllerDescriptor],
     health: HealthServer,
     accounts: ControllerClientBuilder | None,
 ) -> int:
+    """Build the controllers and run them while this process is the leader. Return the exit code."""
     health.add_check("apiserver", client.not_ready, ready_only=True)
     await client.wait_ready()
     resources = await _discover(client)
@@ -97,16 +98,16 @@ def build(
     account.
     """
     context.resources = resources
-    there = {f"{r.api_version}/{r.plural}" for r in resources}
+    served_resources = {f"{r.api_version}/{r.plural}" for r in resources}
     loops = []
     for entry in entries:
-        missing = [need for need in entry.needs if need not in there]
+        missing = [need for need in entry.needs if need not in served_resources]
         unset = [f"--{flag.replace('_', '-')}" for flag in entry.flags if not getattr(context.options, flag)]
         if missing:
             log.info("skipping %s: the API server does not serve %s", entry.name, ", ".join(missing))
         elif unset:
             log.info("skipping %s: it requires %s", entry.name, ", ".join(unset))
         else:
-            own = context.with_client(accounts.client(entry.account)) if accounts and entry.account else context
-            loops.append(entry.load()(own))
+            own_context = context.with_client(accounts.client(entry.account)) if accounts and entry.account else context
+            loops.append(entry.load()(own_context))
     return loops

@@ -19,9 +19,9 @@ from minik8s.kubeclient.wire import Response
 
 log = logging.getLogger(__name__)
 NAMESPACE = "kube-system"
-_SECONDS = 3600
+_TOKEN_SECONDS = 3600
 #: A token is renewed after this fraction of its lifetime.
-_USED_UP = 0.8
+_RENEW_FRACTION = 0.8
 
 
 class ControllerClientBuilder:
@@ -83,23 +83,23 @@ class _AccountClient(Client):
 
     async def request(self, *args: Any, **kwargs: Any) -> Response:
         await self._ensure_token()
-        used = self._token
+        sent_token = self._token
         try:
             return await super().request(*args, **kwargs)
         except ApiError as error:
             # The account may have been recreated, which invalidates the old token.
             if error.code != 401:
                 raise
-            if self._token == used:
+            if self._token == sent_token:
                 self._renew_at = 0.0
         await self._ensure_token()
         return await super().request(*args, **kwargs)
 
     async def stream(self, *args: Any, **kwargs: Any) -> AsyncIterator[bytes]:
         await self._ensure_token()
-        answer = super().stream(*args, **kwargs)
-        async with contextlib.aclosing(answer):  # type: ignore[type-var]
-            async for chunk in answer:
+        chunks = super().stream(*args, **kwargs)
+        async with contextlib.aclosing(chunks):  # type: ignore[type-var]
+            async for chunk in chunks:
                 yield chunk
 
     async def _ensure_token(self) -> None:
@@ -108,29 +108,29 @@ class _AccountClient(Client):
         async with self._renewing:
             if current_world().time() < self._renew_at:
                 return
-            began = current_world().time()
+            requested_at = current_world().time()
             try:
                 status = await self._request_token()
             except ApiError as error:
                 if not error.not_found:
                     raise
-                await self._make_account()
+                await self._create_account()
                 status = await self._request_token()
             self._token = status["token"]
-            self._renew_at = began + (parse_time(status["expirationTimestamp"]) - began) * _USED_UP
+            self._renew_at = requested_at + (parse_time(status["expirationTimestamp"]) - requested_at) * _RENEW_FRACTION
 
     async def _request_token(self) -> dict[str, Any]:
-        asked = {
+        token_request = {
             "apiVersion": "authentication.k8s.io/v1",
             "kind": "TokenRequest",
-            "spec": {"expirationSeconds": _SECONDS},
+            "spec": {"expirationSeconds": _TOKEN_SECONDS},
         }
         accounts = self._root.resource("v1", "serviceaccounts")
-        answer = await accounts.create(asked, NAMESPACE, name=self._account, subresource="token")
-        status: dict[str, Any] = answer["status"]
+        response = await accounts.create(token_request, NAMESPACE, name=self._account, subresource="token")
+        status: dict[str, Any] = response["status"]
         return status
 
-    async def _make_account(self) -> None:
+    async def _create_account(self) -> None:
         metadata = {"name": self._account, "namespace": NAMESPACE}
         try:
             await self._root.resource("v1", "serviceaccounts").create(

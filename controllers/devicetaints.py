@@ -11,19 +11,19 @@ from minik8s.controllers.podcontrol import evict
 from minik8s.kubeclient.informer import key_of
 
 
-def _execute_taints(slice_: Object) -> dict[str, list[Object]]:
+def _no_execute_taints(slice_: Object) -> dict[str, list[Object]]:
     """Return a ResourceSlice's NoExecute taints by device name."""
-    found = {
+    taints_by_device = {
         device["name"]: [taint for taint in device.get("taints") or () if taint["effect"] == "NoExecute"]
         for device in slice_["spec"].get("devices") or ()
     }
-    return {name: taints for name, taints in found.items() if taints}
+    return {name: taints for name, taints in taints_by_device.items() if taints}
 
 
 def _tainted(slice_: Object) -> list[str]:
     """Return ``driver/pool/device`` index keys for the slice's devices that have a NoExecute taint."""
     spec = slice_["spec"]
-    return [f"{spec['driver']}/{spec['pool']['name']}/{name}" for name in _execute_taints(slice_)]
+    return [f"{spec['driver']}/{spec['pool']['name']}/{name}" for name in _no_execute_taints(slice_)]
 
 
 def eviction_time(result: Object, taints: list[Object]) -> float | None:
@@ -34,9 +34,9 @@ def eviction_time(result: Object, taints: list[Object]) -> float | None:
     """
     times = []
     for taint in taints:
-        bearing = matching(result.get("tolerations") or (), taint)
-        if all("tolerationSeconds" in toleration for toleration in bearing):
-            seconds = min((toleration["tolerationSeconds"] for toleration in bearing), default=0)
+        tolerations = matching(result.get("tolerations") or (), taint)
+        if all("tolerationSeconds" in toleration for toleration in tolerations):
+            seconds = min((toleration["tolerationSeconds"] for toleration in tolerations), default=0)
             times.append(meta.parse_time(taint["timeAdded"]) + max(0, seconds))
     return min(times, default=None)
 
@@ -76,39 +76,44 @@ class DeviceTaintEvictionController(BaseController):
             self._enqueue_pods(claim)
 
     def _slice_added(self, slice_: Object) -> None:
-        if _execute_taints(slice_):
+        if _no_execute_taints(slice_):
             self._enqueue_all_pods()
 
     def _slice_updated(self, old: Object, new: Object) -> None:
-        if _execute_taints(old) != _execute_taints(new):
+        if _no_execute_taints(old) != _no_execute_taints(new):
             self._enqueue_all_pods()
 
     async def reconcile(self, key: str) -> None:
         pod = self.pods.get(key)
         if pod is None or meta.is_deleting(pod) or pods.is_terminal(pod) or not pods.node_name(pod):
             return
-        times = [
-            eviction_time(result, self._taints(result))
-            for name in resourceclaims.known_names(pod)
-            if (claim := self.claims.get(f"{meta.namespace(pod)}/{name}")) is not None
-            if resourceclaims.is_reserved_for(pod, claim)
-            for result in resourceclaims.results(resourceclaims.allocation(claim))
-        ]
-        when = min((time for time in times if time is not None), default=None)
+        times = [eviction_time(result, self._taints(result)) for result in self._allocated_devices(pod)]
+        evict_at = min((time for time in times if time is not None), default=None)
+        if evict_at is None:
+            return
         now = self.clock()
-        if when is not None and when > now:
-            self.queue.add_after(key, when - now)
-        elif when is not None:
+        if evict_at > now:
+            self.queue.add_after(key, evict_at - now)
+        else:
             await self._evict(pod)
+
+    def _allocated_devices(self, pod: Object) -> list[Object]:
+        """Return the allocation results of all claims that are reserved for the pod."""
+        devices: list[Object] = []
+        for name in resourceclaims.known_names(pod):
+            claim = self.claims.get(f"{meta.namespace(pod)}/{name}")
+            if claim is not None and resourceclaims.is_reserved_for(pod, claim):
+                devices += resourceclaims.results(resourceclaims.allocation(claim))
+        return devices
 
     def _taints(self, result: Object) -> list[Object]:
         """Return the allocated device's NoExecute taints, from its ResourceSlice and from DeviceTaintRules."""
         identity = result["driver"], result["pool"], result["device"]
         slices = self.slices.by_index("tainted device", "/".join(identity))
-        found = [taint for slice_ in slices for taint in _execute_taints(slice_)[identity[2]]]
+        taints = [taint for slice_ in slices for taint in _no_execute_taints(slice_)[result["device"]]]
         rules = (rule["spec"] for rule in self.rules.list())
-        found += [rule["taint"] for rule in rules if resourceclaims.is_selected(rule.get("deviceSelector"), identity)]
-        return [taint for taint in found if taint["effect"] == "NoExecute"]
+        taints += [rule["taint"] for rule in rules if resourceclaims.is_selected(rule.get("deviceSelector"), identity)]
+        return [taint for taint in taints if taint["effect"] == "NoExecute"]
 
     async def _evict(self, pod: Object) -> None:
         self.events.event(pod, "Normal", "DeviceTaintManagerEviction", "Marking for deletion")

@@ -19,7 +19,7 @@ from minik8s.kubeclient.informer import key_of
 #: How long an eviction that was allowed may take to show as a deleted pod.
 _DISRUPTION_SECONDS = 120.0
 #: Prefix of the queue keys that name a pod and not a budget.
-_STALE = "pod:"
+_POD_KEY_PREFIX = "pod:"
 #: Retry delay after the scale of a pod's controller could not be read.
 _RETRY_SECONDS = 5.0
 #: Controller kinds read from a cache; any other kind is read through its scale subresource.
@@ -39,32 +39,32 @@ def desired_healthy(budget: Object, count: int, scale: int) -> tuple[int, int]:
     if spec.get("maxUnavailable") is not None:
         unavailable = scaled(spec["maxUnavailable"], scale, round_up=True)
         return scale, max(0, scale - unavailable)
-    least = spec.get("minAvailable")
-    if isinstance(least, str):
-        return scale, scaled(least, scale, round_up=True)
-    return (0, 0) if least is None else (count, least)
+    min_available = spec.get("minAvailable")
+    if isinstance(min_available, str):
+        return scale, scaled(min_available, scale, round_up=True)
+    return (0, 0) if min_available is None else (count, min_available)
 
 
-def status(budget: Object, own: Iterable[Object], scale: int, now: float) -> tuple[Object, float | None]:
+def status(budget: Object, selected: Iterable[Object], scale: int, now: float) -> tuple[Object, float | None]:
     """Return the PodDisruptionBudget's new status, and the seconds until the next ``disruptedPods`` entry expires (None
     if there is none).
 
-    ``own`` are the pods that it selects, and ``scale`` is the sum of their controllers' desired replicas.
+    ``selected`` are the pods that it selects, and ``scale`` is the sum of their controllers' desired replicas.
     """
-    own = list(own)
-    before = budget.get("status") or {}
-    names = {meta.name(p): p for p in own}
+    selected = list(selected)
+    old_status = budget.get("status") or {}
+    pods_by_name = {meta.name(p): p for p in selected}
     disrupted: dict[str, str] = {}
     recheck: float | None = None
-    for name, when in (before.get("disruptedPods") or {}).items():
-        left = meta.parse_time(when) + _DISRUPTION_SECONDS - now
-        if name in names and not meta.is_deleting(names[name]) and left > 0:
+    for name, when in (old_status.get("disruptedPods") or {}).items():
+        seconds_left = meta.parse_time(when) + _DISRUPTION_SECONDS - now
+        if name in pods_by_name and not meta.is_deleting(pods_by_name[name]) and seconds_left > 0:
             disrupted[name] = when
-            recheck = left if recheck is None else min(recheck, left)
-    healthy = sum(pods.is_ready(p) and not meta.is_deleting(p) and meta.name(p) not in disrupted for p in own)
-    expected, desired = desired_healthy(budget, len(own), scale)
+            recheck = seconds_left if recheck is None else min(recheck, seconds_left)
+    healthy = sum(pods.is_ready(p) and not meta.is_deleting(p) and meta.name(p) not in disrupted for p in selected)
+    expected, desired = desired_healthy(budget, len(selected), scale)
     allowed = max(0, healthy - desired) if expected > 0 else 0
-    found: Object = {
+    new_status: Object = {
         "currentHealthy": healthy,
         "desiredHealthy": desired,
         "expectedPods": expected,
@@ -72,8 +72,8 @@ def status(budget: Object, own: Iterable[Object], scale: int, now: float) -> tup
         "observedGeneration": budget["metadata"].get("generation", 0),
     }
     if disrupted:
-        found["disruptedPods"] = disrupted
-    found["conditions"] = [dict(c) for c in before.get("conditions") or ()]
+        new_status["disruptedPods"] = disrupted
+    new_status["conditions"] = [dict(c) for c in old_status.get("conditions") or ()]
     condition = {
         "type": "DisruptionAllowed",
         "status": "True" if allowed else "False",
@@ -81,19 +81,19 @@ def status(budget: Object, own: Iterable[Object], scale: int, now: float) -> tup
         "message": "",
         "observedGeneration": budget["metadata"].get("generation", 0),
     }
-    meta.set_condition(found, condition, meta.format_time(now))
-    return found, recheck
+    meta.set_condition(new_status, condition, meta.format_time(now))
+    return new_status, recheck
 
 
 def failed_status(budget: Object, message: str, now: float) -> Object:
     """Return a status that allows no disruptions, for when the expected pod count is unknown."""
-    found = {"currentHealthy": 0, "desiredHealthy": 0, "expectedPods": 0, **(budget.get("status") or {})}
-    found |= {"disruptionsAllowed": 0, "conditions": [dict(c) for c in found.get("conditions") or ()]}
+    new_status = {"currentHealthy": 0, "desiredHealthy": 0, "expectedPods": 0, **(budget.get("status") or {})}
+    new_status |= {"disruptionsAllowed": 0, "conditions": [dict(c) for c in new_status.get("conditions") or ()]}
     condition: Object = {"type": "DisruptionAllowed", "status": "False", "reason": "SyncFailed", "message": message}
-    if found.get("observedGeneration"):
-        condition["observedGeneration"] = found["observedGeneration"]
-    meta.set_condition(found, condition, meta.format_time(now))
-    return found
+    if new_status.get("observedGeneration"):
+        condition["observedGeneration"] = new_status["observedGeneration"]
+    meta.set_condition(new_status, condition, meta.format_time(now))
+    return new_status
 
 
 def stale_at(pod: Object) -> float | None:
@@ -116,8 +116,8 @@ class DisruptionController(BaseController):
         self.budgets.add_index("namespace", lambda budget: [meta.namespace(budget)])
         self.pods = self.watch("v1", "pods")
         labelindex.index_labels(self.pods)
-        there = {f"{r.api_version}/{r.plural}" for r in context.resources}
-        self.scales = {kind: self.watch(*where) for kind, where in _SCALES.items() if "/".join(where) in there}
+        served = {f"{r.api_version}/{r.plural}" for r in context.resources}
+        self.scales = {kind: self.watch(*where) for kind, where in _SCALES.items() if "/".join(where) in served}
         self.targets = ScaleClient(self.client, context.resources)
         self.api = self.client.resource("policy/v1", "poddisruptionbudgets")
         self.events = context.recorder("controllermanager")
@@ -132,7 +132,7 @@ class DisruptionController(BaseController):
 
     def _watch_disruption(self, pod: Object) -> None:
         if stale_at(pod) is not None:
-            self.queue.add(_STALE + key_of(pod))
+            self.queue.add(_POD_KEY_PREFIX + key_of(pod))
 
     def _owner_updated(self, old: Object, new: Object) -> None:
         if old["spec"].get("replicas") != new["spec"].get("replicas"):
@@ -147,13 +147,13 @@ class DisruptionController(BaseController):
     def _pod_updated(self, old: Object, new: Object) -> None:
         if meta.labels(old) != meta.labels(new):
             self._enqueue_budgets(old)
-        elif _counts_as(old) == _counts_as(new):
+        elif _budget_inputs(old) == _budget_inputs(new):
             return
         self._enqueue_budgets(new)
 
     async def _reset_stale_condition(self, key: str) -> None:
         """Reset a stale DisruptionTarget condition, so that a later pod failure is not mistaken for a disruption."""
-        pod = self.pods.get(key.removeprefix(_STALE))
+        pod = self.pods.get(key.removeprefix(_POD_KEY_PREFIX))
         if pod is None or (when := stale_at(pod)) is None:
             return
         if when > self.clock():
@@ -171,34 +171,34 @@ class DisruptionController(BaseController):
         )
 
     async def reconcile(self, key: str) -> None:
-        if key.startswith(_STALE):
+        if key.startswith(_POD_KEY_PREFIX):
             await self._reset_stale_condition(key)
             return
         budget = self.budgets.get(key)
         if budget is None:
             return
         self.throttle.synced(key)
-        own = labelindex.selected(self.pods, meta.namespace(budget), selector_of(budget))
-        if not own:
+        selected = labelindex.selected(self.pods, meta.namespace(budget), selector_of(budget))
+        if not selected:
             self.events.event(budget, "Normal", "NoPods", "No matching pods found")
         try:
-            fresh, recheck = status(budget, own, await self._scale(budget, own), self.clock())
+            new_status, recheck = status(budget, selected, await self._scale(budget, selected), self.clock())
         except NoTarget as error:
             message = f"Failed to calculate the number of expected pods: {error}"
             self.events.event(budget, "Warning", "CalculateExpectedPodCountFailed", message)
-            fresh = failed_status(budget, str(error), self.clock())
+            new_status = failed_status(budget, str(error), self.clock())
             recheck = _RETRY_SECONDS
         if recheck is not None:
             self.queue.add_after(key, recheck)
-        if fresh != (budget.get("status") or {}):
+        if new_status != (budget.get("status") or {}):
             try:
-                await self.api.update_status({**budget, "status": fresh})
+                await self.api.update_status({**budget, "status": new_status})
             except ApiError as error:
                 if not error.not_found:
                     raise
 
-    async def _scale(self, budget: Object, own: list[Object]) -> int:
-        """Return the sum of the desired replicas of the controllers of the pods ``own``.
+    async def _scale(self, budget: Object, selected: list[Object]) -> int:
+        """Return the sum of the desired replicas of the controllers of the ``selected`` pods.
 
         Return 0 if the budget has neither ``maxUnavailable`` nor a percentage ``minAvailable``, since only those
         depend on the sum. Raises NoTarget if a controller's scale cannot be read.
@@ -206,15 +206,15 @@ class DisruptionController(BaseController):
         spec = budget["spec"]
         if spec.get("maxUnavailable") is None and not isinstance(spec.get("minAvailable"), str):
             return 0
-        controllers = [meta.controller_of(pod) for pod in own]
+        controllers = [meta.controller_of(pod) for pod in selected]
         if None in controllers:
             message = (
-                "Pods selected by this PodDisruptionBudget were found to be unmanaged. As a result, the status of the PDB "
-                "cannot be calculated correctly, which may result in undefined behavior. To account for these pods please "
-                'set ".spec.minAvailable" field of the PDB to an integer value.'
+                "Pods selected by this PodDisruptionBudget were found to be unmanaged. As a result, the status of the "
+                "PDB cannot be calculated correctly, which may result in undefined behavior. To account for these pods "
+                'please set ".spec.minAvailable" field of the PDB to an integer value.'
             )
             self.events.event(budget, "Warning", "UnmanagedPods", message)
-        distinct = {reference["uid"]: (reference, pod) for pod in own if (reference := meta.controller_of(pod))}
+        distinct = {reference["uid"]: (reference, pod) for pod in selected if (reference := meta.controller_of(pod))}
         scales = dict([await self._replicas(reference, pod) for reference, pod in distinct.values()])
         return sum(scales.values())
 
@@ -222,11 +222,11 @@ class DisruptionController(BaseController):
         """Return the uid and desired replicas of a pod's controller. A ReplicaSet resolves to its Deployment."""
         namespace = meta.namespace(pod)
         missing = f'found no controllers for pod "{meta.name(pod)}"'
-        owner = self._find(reference, namespace)
+        owner = self._cached_controller(reference, namespace)
         if owner is not None:
-            above = meta.controller_of(owner)
-            if above is not None and (owner["kind"], above["kind"]) == ("ReplicaSet", "Deployment"):
-                owner = self._find(above, namespace) or owner
+            parent = meta.controller_of(owner)
+            if parent is not None and (owner["kind"], parent["kind"]) == ("ReplicaSet", "Deployment"):
+                owner = self._cached_controller(parent, namespace) or owner
             return meta.uid(owner), owner["spec"].get("replicas", 1)
         resource, *_ = await self.targets.resources(reference["apiVersion"], reference["kind"])
         api = self.client.resource(resource.api_version, resource.plural)
@@ -242,11 +242,12 @@ class DisruptionController(BaseController):
             raise NoTarget(missing)
         return reference["uid"], (scale.get("spec") or {}).get("replicas", 0)
 
-    def _find(self, reference: OwnerReference, namespace: str) -> Object | None:
+    def _cached_controller(self, reference: OwnerReference, namespace: str) -> Object | None:
         informer = self.scales.get(reference["kind"])
         owner = informer.get(f"{namespace}/{reference['name']}") if informer else None
         return owner if owner is not None and meta.uid(owner) == reference["uid"] else None
 
 
-def _counts_as(pod: Object) -> tuple[bool, bool, OwnerReference | None]:
+def _budget_inputs(pod: Object) -> tuple[bool, bool, OwnerReference | None]:
+    """Return the facts about a pod that a budget's status depends on, apart from its labels."""
     return pods.is_ready(pod), meta.is_deleting(pod), meta.controller_of(pod)

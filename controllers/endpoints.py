@@ -27,9 +27,11 @@ def target_port(pod: Object, port: Object) -> int | None:
     # Sidecars (init containers that keep running) may offer ports too.
     sidecars = (c for c in spec.get("initContainers") or () if c.get("restartPolicy") == "Always")
     for container in [*(spec.get("containers") or ()), *sidecars]:
-        for offered in container.get("ports") or ():
-            if offered.get("name") == target and offered.get("protocol", "TCP") == port.get("protocol", "TCP"):
-                return offered["containerPort"]
+        for container_port in container.get("ports") or ():
+            if container_port.get("name") == target and container_port.get("protocol", "TCP") == port.get(
+                "protocol", "TCP"
+            ):
+                return container_port["containerPort"]
     return None
 
 
@@ -37,12 +39,12 @@ def port_key(pod: Object, service: Object) -> PortKey:
     """Return a sorted tuple with ``(name, protocol, target port number, appProtocol)`` for each Service port that
     resolves in this pod. Pods with equal tuples are grouped together.
     """
-    found = []
+    ports = []
     for port in service["spec"].get("ports") or ():
         number = target_port(pod, port)
         if number is not None:
-            found.append((port.get("name") or "", port.get("protocol", "TCP"), number, port.get("appProtocol") or ""))
-    return tuple(sorted(found))
+            ports.append((port.get("name") or "", port.get("protocol", "TCP"), number, port.get("appProtocol") or ""))
+    return tuple(sorted(ports))
 
 
 def is_headless(service: Object) -> bool:
@@ -52,7 +54,9 @@ def is_headless(service: Object) -> bool:
 def shown_hostname(pod: Object, service: Object) -> str:
     """Return the pod's hostname if its ``subdomain`` names this Service, else an empty string."""
     spec = pod.get("spec") or {}
-    return spec.get("hostname") or "" if spec.get("subdomain") == meta.name(service) else ""
+    if spec.get("subdomain") != meta.name(service):
+        return ""
+    return spec.get("hostname") or ""
 
 
 def ip_families(service: Object) -> list[str]:
@@ -64,7 +68,7 @@ def ip_families(service: Object) -> list[str]:
 
 
 def pod_ip(pod: Object, family: str) -> str | None:
-    """The pod's address of one IP family."""
+    """Return the pod's address in this IP family, or None."""
     status = pod.get("status") or {}
     addresses = [entry.get("ip") for entry in status.get("podIPs") or ()] or [status.get("podIP")]
     return next((ip for ip in addresses if ip and (":" in ip) == (family == "IPv6")), None)
@@ -85,9 +89,10 @@ def subsets(service: Object, members: Iterable[Object]) -> tuple[list[Object], b
         if not ports and (service["spec"].get("ports") or not is_headless(service)):
             continue
         ready, unready = groups.setdefault(ports, ([], []))
-        (ready if publish or pods.is_ready(pod) else unready).append(_address(pod, ip, service))
+        addresses = ready if publish or pods.is_ready(pod) else unready
+        addresses.append(_address(pod, ip, service))
     truncated = _truncate(list(groups.values()))
-    found = []
+    all_subsets = []
     for ports, (ready, unready) in sorted(groups.items()):
         subset: Object = {}
         if ready:
@@ -96,18 +101,18 @@ def subsets(service: Object, members: Iterable[Object]) -> tuple[list[Object], b
             subset["notReadyAddresses"] = sorted(unready, key=lambda a: (a["ip"], a["targetRef"]["uid"]))
         if ports:
             subset["ports"] = [_port(*p) for p in ports]
-        found.append(subset)
-    return found, truncated
+        all_subsets.append(subset)
+    return all_subsets, truncated
 
 
 def _truncate(groups: list[tuple[list[Object], list[Object]]]) -> bool:
     """Truncate the addresses to ``CAPACITY``, dropping unready ones first. Return whether any were dropped."""
     room = CAPACITY
     total = sum(len(ready) + len(unready) for ready, unready in groups)
-    for which in (0, 1):
-        for group in groups:
-            del group[which][room:]
-            room -= len(group[which])
+    by_priority = [ready for ready, _ in groups] + [unready for _, unready in groups]
+    for addresses in by_priority:
+        del addresses[room:]
+        room -= len(addresses)
     return total > CAPACITY
 
 
@@ -135,7 +140,7 @@ def _port(name: str, protocol: str, number: int, app_protocol: str) -> Object:
 
 def wanted(service: Object, members: Iterable[Object], current: Object | None) -> Object | None:
     """Return the Endpoints object to write, or None if the current one is up to date."""
-    found, truncated = subsets(service, members)
+    new_subsets, truncated = subsets(service, members)
     labels = {k: v for k, v in meta.labels(service).items() if k != HEADLESS}
     if is_headless(service):
         labels[HEADLESS] = ""
@@ -144,13 +149,13 @@ def wanted(service: Object, members: Iterable[Object], current: Object | None) -
     if truncated:
         annotations[OVER_CAPACITY] = "truncated"
     if current is not None:
-        same = (current.get("subsets") or []) == found and meta.labels(current) == labels
+        same = (current.get("subsets") or []) == new_subsets and meta.labels(current) == labels
         if same and meta.annotations(current) == annotations:
             return None
     metadata: Object = dict(current["metadata"]) if current else {}
     metadata.update(name=meta.name(service), namespace=meta.namespace(service), labels=labels)
     metadata["annotations"] = annotations
-    return {"apiVersion": "v1", "kind": "Endpoints", "metadata": metadata, "subsets": found}
+    return {"apiVersion": "v1", "kind": "Endpoints", "metadata": metadata, "subsets": new_subsets}
 
 
 class EndpointsController(BaseController):
@@ -175,11 +180,11 @@ class EndpointsController(BaseController):
         if service["spec"].get("type") == "ExternalName" or not service["spec"].get("selector"):
             return
         current = self.endpoints.get(key)
-        fresh = wanted(service, self.members.of(key), current)
-        if fresh is None:
+        desired = wanted(service, self.members.pods_of(key), current)
+        if desired is None:
             return
         try:
-            await (self.api.update(fresh) if current else self.api.create(fresh))
+            await (self.api.update(desired) if current else self.api.create(desired))
         except ApiError as error:
             if not error.namespace_terminating:
                 raise

@@ -270,7 +270,7 @@ class EndpointSliceTracker:
             self._pending_versions.get(key, {}).pop(key_of(endpoint_slice), None)
             self._queue.add(key)
 
-    def of(self, key: str) -> list[Object] | None:
+    def slices_of(self, key: str) -> list[Object] | None:
         """Return a Service's slices. If the cache is behind our writes, requeue the key and return None."""
         for slice_key, version in self._pending_versions.get(key, {}).items():
             cached = self._informer.get(slice_key)
@@ -336,10 +336,10 @@ class EndpointSliceController(BaseController):
             return
         if service["spec"].get("type") == "ExternalName" or not service["spec"].get("selector"):
             return
-        existing = self.slices.of(key)
+        existing = self.slices.slices_of(key)
         if existing is None:
             return
-        members = self.members.of(key)
+        members = self.members.pods_of(key)
         nodes = filter(None, map(self.nodes.get, set(map(pods.node_name, members))))
         zones = {meta.name(n): meta.labels(n)[ZONE] for n in nodes if ZONE in meta.labels(n)}
         changes = reconcile(service, existing, desired(service, members, zones))

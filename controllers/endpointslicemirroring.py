@@ -44,6 +44,7 @@ class Mirrored(NamedTuple):
 
 
 def wanted(endpoints: Object) -> bool:
+    """Return whether the Endpoints object should be mirrored: it has not opted out, and is no election lock."""
     return meta.labels(endpoints).get(SKIP_MIRROR) != "true" and _LEADER not in meta.annotations(endpoints)
 
 
@@ -51,24 +52,26 @@ def mirrored(endpoints: Object, most: int) -> Mirrored:
     """Convert an Endpoints object to EndpointSlice endpoints, keeping at most ``most`` addresses per subset."""
     groups: dict[Group, dict[tuple[str, str, str], Object]] = {}
     invalid = 0
-    beyond = 0
+    over_limit = 0
     for subset in endpoints.get("subsets") or ():
         ports = _port_key(subset)
         taken = 0
         for field in ("addresses", "notReadyAddresses"):
             for address in subset.get(field) or ():
                 family = _family(address["ip"])
-                found = groups.setdefault((family, ports), {})
+                members = groups.setdefault((family, ports), {})
                 if not family:
                     invalid += 1
-                elif taken >= most or len(found) >= most:
-                    beyond += 1
+                elif taken >= most or len(members) >= most:
+                    over_limit += 1
                 else:
                     taken += 1
                     target = address.get("targetRef") or {}
                     identity = (address["ip"], target.get("namespace", ""), target.get("name", ""))
-                    found.setdefault(identity, _endpoint(address, ready=field == "addresses"))
-    return Mirrored({group: list(found.values()) for group, found in groups.items() if found}, invalid, beyond)
+                    members.setdefault(identity, _endpoint(address, ready=field == "addresses"))
+    return Mirrored(
+        {group: list(members.values()) for group, members in groups.items() if members}, invalid, over_limit
+    )
 
 
 def _port_key(subset: Object) -> PortKey:
@@ -87,8 +90,8 @@ def _family(address: str) -> str:
 
 
 def _endpoint(address: Object, *, ready: bool) -> Object:
-    kept = {f: address[f] for f in ("targetRef", "nodeName", "hostname") if address.get(f)}
-    return {"addresses": [address["ip"]], "conditions": {"ready": ready}, **kept}
+    copied = {f: address[f] for f in ("targetRef", "nodeName", "hostname") if address.get(f)}
+    return {"addresses": [address["ip"]], "conditions": {"ready": ready}, **copied}
 
 
 def reconcile(endpoints: Object, existing: list[Object], groups: dict[Group, list[Object]]) -> Changes:
@@ -99,17 +102,21 @@ def reconcile(endpoints: Object, existing: list[Object], groups: dict[Group, lis
     changes = Changes()
     labels = {**meta.labels(endpoints), SERVICE_NAME: meta.name(endpoints), MANAGED_BY: MANAGER}
     annotations = {k: v for k, v in meta.annotations(endpoints).items() if k not in _NOT_COPIED}
-    left = dict(groups)
+    unplaced = dict(groups)
     spare: list[Object] = []
-    for piece in existing:
-        found = left.pop(group_of(piece), None)
-        if found is None:
-            spare.append(piece)
-        elif (piece.get("endpoints"), meta.labels(piece), meta.annotations(piece)) != (found, labels, annotations):
-            metadata = {**piece["metadata"], "labels": labels, "annotations": annotations}
-            changes.update.append({**piece, "metadata": metadata, "endpoints": found})
-    for (family, ports), found in left.items():
-        piece = {"addressType": family, "ports": ports_of(ports), "endpoints": found}
+    for endpoint_slice in existing:
+        members = unplaced.pop(group_of(endpoint_slice), None)
+        if members is None:
+            spare.append(endpoint_slice)
+        elif (endpoint_slice.get("endpoints"), meta.labels(endpoint_slice), meta.annotations(endpoint_slice)) != (
+            members,
+            labels,
+            annotations,
+        ):
+            metadata = {**endpoint_slice["metadata"], "labels": labels, "annotations": annotations}
+            changes.update.append({**endpoint_slice, "metadata": metadata, "endpoints": members})
+    for (family, ports), members in unplaced.items():
+        endpoint_slice = {"addressType": family, "ports": ports_of(ports), "endpoints": members}
         reused = next((s for s in spare if s["addressType"] == family), None)
         if reused is None:
             metadata = {
@@ -120,9 +127,10 @@ def reconcile(endpoints: Object, existing: list[Object], groups: dict[Group, lis
         else:
             spare.remove(reused)
             metadata = reused["metadata"]
-        piece["metadata"] = {**metadata, "labels": labels, "annotations": annotations}
-        piece |= {"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice"}
-        (changes.create if reused is None else changes.update).append(piece)
+        endpoint_slice["metadata"] = {**metadata, "labels": labels, "annotations": annotations}
+        endpoint_slice |= {"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice"}
+        writes = changes.create if reused is None else changes.update
+        writes.append(endpoint_slice)
     changes.delete += spare
     return changes
 
@@ -150,24 +158,24 @@ class EndpointSliceMirroringController(BaseController):
     async def reconcile(self, key: str) -> None:
         endpoints = self.endpoints.get(key)
         service = self.services.get(key)
-        existing = self.slices.of(key)
+        existing = self.slices.slices_of(key)
         if existing is None:
             return
         if endpoints is None or service is None or service["spec"].get("selector") or not wanted(endpoints):
             await self.slices.apply(key, Changes(delete=existing))
             self.slices.forget(key)
             return
-        found = mirrored(endpoints, self.most)
-        self._record_event(endpoints, found)
-        await self.slices.apply(key, reconcile(endpoints, existing, found.groups))
+        converted = mirrored(endpoints, self.most)
+        self._record_event(endpoints, converted)
+        await self.slices.apply(key, reconcile(endpoints, existing, converted.groups))
 
-    def _record_event(self, endpoints: Object, found: Mirrored) -> None:
-        if found.invalid:
-            message = f"Skipped {found.invalid} invalid IP addresses when mirroring to EndpointSlices"
+    def _record_event(self, endpoints: Object, converted: Mirrored) -> None:
+        if converted.invalid:
+            message = f"Skipped {converted.invalid} invalid IP addresses when mirroring to EndpointSlices"
             self.events.event(endpoints, "Warning", "InvalidIPAddress", message)
-        if found.beyond:
+        if converted.beyond:
             message = (
                 f"A max of {self.most} addresses can be mirrored to EndpointSlices per Endpoints subset. "
-                f"{found.beyond + found.invalid} addresses were skipped"
+                f"{converted.beyond + converted.invalid} addresses were skipped"
             )
             self.events.event(endpoints, "Warning", "TooManyAddressesToMirror", message)

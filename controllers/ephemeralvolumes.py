@@ -16,12 +16,12 @@ class ForeignClaim(Exception):
 
 def claim_for(pod: Object, volume: Object) -> Object:
     template = volume["ephemeral"]["volumeClaimTemplate"]
-    about = template.get("metadata") or {}
+    template_metadata = template.get("metadata") or {}
     metadata = {
         "name": volumes.ephemeral_claim(pod, volume),
         "namespace": meta.namespace(pod),
         "ownerReferences": [meta.controller_reference(pod)],
-        **{field: about[field] for field in ("annotations", "labels") if about.get(field)},
+        **{field: template_metadata[field] for field in ("annotations", "labels") if template_metadata.get(field)},
     }
     return {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": template["spec"]}
 
@@ -54,22 +54,23 @@ class EphemeralVolumeController(BaseController):
         for volume in pod["spec"].get("volumes") or ():
             if "ephemeral" in volume:
                 try:
-                    await self._ensure(pod, volume)
+                    await self._ensure_claim(pod, volume)
                 except Exception as error:
                     message = f"ephemeral volume {volume['name']}: {error or type(error).__name__}"
                     self.events.event(pod, "Warning", "FailedBinding", message)
                     raise
 
-    async def _ensure(self, pod: Object, volume: Object) -> None:
+    async def _ensure_claim(self, pod: Object, volume: Object) -> None:
+        """Create the volume's claim if it is missing. Raises ``ForeignClaim`` if the pod does not own it."""
         wanted = claim_for(pod, volume)
-        found = self.claims.get(meta.key(wanted))
-        if found is None:
+        existing = self.claims.get(meta.key(wanted))
+        if existing is None:
             try:
                 await self.api.create(wanted)
                 return
             except ApiError as error:
                 if not error.already_exists:
                     raise
-            found = await self.api.get(meta.name(wanted), meta.namespace(wanted))  # the cache is behind
-        if why := volumes.not_for_pod(pod, found):
-            raise ForeignClaim(why)
+            existing = await self.api.get(meta.name(wanted), meta.namespace(wanted))  # the cache is behind
+        if reason := volumes.not_for_pod(pod, existing):
+            raise ForeignClaim(reason)

@@ -17,6 +17,7 @@ HASH_LABEL = "controller.kubernetes.io/hash"
 #: The pod label that names the revision a pod was created from. A DaemonSet's revisions also use it, instead of
 #: HASH_LABEL.
 POD_LABEL = "controller-revision-hash"
+_DEFAULT_HISTORY_LIMIT = 10
 
 
 def data_of(owner: Object) -> Object:
@@ -34,6 +35,7 @@ def template_of(revision: Object) -> Object:
 
 
 def make(owner: Object, number: int, collisions: int | None) -> Object:
+    """Build the ControllerRevision with this revision ``number`` for the owner's current template."""
     template = owner["spec"]["template"]
     # A StatefulSet's count is unset before its first status, and 0 after it. Both must give a template the same name.
     suffix = templates.compute_hash(template, collisions or None)
@@ -63,6 +65,7 @@ def hash_of(revision: Object) -> str:
 
 
 def same(revision: Object, owner: Object) -> bool:
+    """Return whether the revision holds the owner's current template."""
     return templates.equal(template_of(revision), owner["spec"]["template"])
 
 
@@ -71,18 +74,20 @@ def obsolete(history: list[Object], live: set[str], limit: int) -> list[Object]:
 
     ``live`` names the revisions in use, which are always kept. ``history`` must be sorted by revision number.
     """
-    idle = [r for r in history if meta.name(r) not in live]
-    return idle[: max(0, len(idle) - limit)]
+    unused = [r for r in history if meta.name(r) not in live]
+    return unused[: max(0, len(unused) - limit)]
 
 
 class ControllerHistory:
+    """Creates, adopts and prunes the ControllerRevisions of StatefulSets or DaemonSets."""
+
     def __init__(self, client: Client, informer: Informer) -> None:
         self._api = client.resource("apps/v1", "controllerrevisions")
         self._informer = informer
         # The informer is shared, so the first controller adds the index.
         informer.add_index("controller", controller_index)
         # Just written and perhaps not in the cache yet, by owner's uid.
-        self._fresh: dict[str, dict[str, Object]] = {}
+        self._written: dict[str, dict[str, Object]] = {}
 
     def on_orphan(self, handler: Callable[[Object], None]) -> None:
         """Call ``handler`` with each revision that appears without a controller, or loses it."""
@@ -95,18 +100,18 @@ class ControllerHistory:
 
     def history(self, owner: Object) -> list[Object]:
         """Return the owner's revisions, oldest first, including writes that the cache does not show yet."""
-        found = {meta.name(r): r for r in self._informer.by_index("controller", owned_index(owner))}
-        fresh = self._fresh.get(meta.uid(owner), {})
-        for name, revision in list(fresh.items()):
-            seen = found.get(name)
-            if seen is not None and seen["revision"] >= revision["revision"]:
-                del fresh[name]
+        by_name = {meta.name(r): r for r in self._informer.by_index("controller", owned_index(owner))}
+        written = self._written.get(meta.uid(owner), {})
+        for name, revision in list(written.items()):
+            cached = by_name.get(name)
+            if cached is not None and cached["revision"] >= revision["revision"]:
+                del written[name]
             else:
-                found[name] = revision
-        return sorted(found.values(), key=lambda r: (r["revision"], meta.name(r)))
+                by_name[name] = revision
+        return sorted(by_name.values(), key=lambda r: (r["revision"], meta.name(r)))
 
     async def claim(self, owner: Object, owners: ResourceClient) -> list[Object]:
-        """Adopt matching orphaned revisions and return the history, so that a recreated set does not restart its pods."""
+        """Adopt matching orphaned revisions and return the history, so that a recreated set keeps its pods."""
         orphans = self._informer.by_index("controller", f"{meta.namespace(owner)}/")
         manager = ControllerRefManager(owner, owners, self._api)
         for adopted in await manager.claim_objects(selector_of(owner), (), orphans):
@@ -133,23 +138,24 @@ class ControllerHistory:
         except ApiError as error:
             if not error.already_exists:
                 raise
-        found = await self._api.get(meta.name(wanted), meta.namespace(wanted))
-        if meta.is_controlled_by(found, owner) and same(found, owner):
-            return self._remember(owner, found)
-        if meta.controller_of(found) is None and same(found, owner):
-            return found  # an orphan that the cache does not show yet: its watch event has it adopted
+        existing = await self._api.get(meta.name(wanted), meta.namespace(wanted))
+        if meta.is_controlled_by(existing, owner) and same(existing, owner):
+            return self._remember(owner, existing)
+        if meta.controller_of(existing) is None and same(existing, owner):
+            return existing  # an orphan that the cache does not show yet: its watch event has it adopted
         raise HashCollision(meta.name(wanted))
 
     def _remember(self, owner: Object, revision: Object) -> Object:
-        self._fresh.setdefault(meta.uid(owner), {})[meta.name(revision)] = revision
+        self._written.setdefault(meta.uid(owner), {})[meta.name(revision)] = revision
         return revision
 
     def forget(self, uid: str) -> None:
-        self._fresh.pop(uid, None)
+        self._written.pop(uid, None)
 
     async def truncate(self, owner: Object, history: list[Object], live: set[str]) -> None:
+        """Delete the oldest revisions beyond ``revisionHistoryLimit``, except those named in ``live``."""
         limit = owner["spec"].get("revisionHistoryLimit")
-        limit = 10 if limit is None else limit
+        limit = _DEFAULT_HISTORY_LIMIT if limit is None else limit
         if owner["kind"] == "DaemonSet":  # its limit also counts the old revisions that pods still use
             limit = max(0, limit - sum(meta.name(revision) in live for revision in history[:-1]))
         for revision in obsolete(history, live, limit):

@@ -10,4 +10,4 @@ def scaled(value: int | str | None, total: int, *, round_up: bool, default: int 
     if not value.endswith("%") or not value[:-1].isdigit():
         raise ValueError(f"invalid value {value!r}: want a number or a percentage")
     product = int(value[:-1]) * total
-    return -(-product // 100) if round_up else product // 100
+    return (product + 99) // 100 if round_up else product // 100

@@ -7,17 +7,18 @@ object with a finalizer), the namespace's conditions list them and the controlle
 import asyncio
 from collections import Counter
 from dataclasses import dataclass, field
-from typing import Any
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.backoff import Backoff
 from minik8s.controllers.loop import BaseController, Context
-from minik8s.kubeclient import ApiError, TransportError
+from minik8s.kubeclient import ApiError, ResourceClient, TransportError
 from minik8s.kubeclient.discovery import ApiResource, preferred
 
-#: Pods go first, while the policies and secrets that they rely on still exist. Events go last: controllers keep sending them.
-_STAGES = {("", "pods"): 0, ("", "events"): 2, ("events.k8s.io", "events"): 2}
+_FIRST, _DEFAULT, _LAST = range(3)
+#: The order of deletion. Pods go first, while the policies and secrets that they rely on still exist. Events go last,
+#: because controllers keep sending them.
+_STAGES = {("", "pods"): _FIRST, ("", "events"): _LAST, ("events.k8s.io", "events"): _LAST}
 _BACKOFF = Backoff(0.1, cap=5.0)
 
 
@@ -40,57 +41,62 @@ def _listing(counts: Counter[str], text: str) -> str:
     return ", ".join(text.format(name, counts[name]) for name in sorted(counts))
 
 
+#: For each deletion condition: its reason when True, and its reason and message when False.
+_CONDITIONS = {
+    "NamespaceDeletionDiscoveryFailure": (
+        "DiscoveryFailed",
+        "ResourcesDiscovered",
+        "All resources successfully discovered",
+    ),
+    "NamespaceDeletionGroupVersionParsingFailure": (
+        "GroupVersionParsingFailed",
+        "ParsedGroupVersions",
+        "All legacy kube types successfully parsed",
+    ),
+    "NamespaceDeletionContentFailure": (
+        "ContentDeletionFailed",
+        "ContentDeleted",
+        "All content successfully deleted, may be waiting on finalization",
+    ),
+    "NamespaceContentRemaining": ("SomeResourcesRemain", "ContentRemoved", "All content successfully removed"),
+    "NamespaceFinalizersRemaining": (
+        "SomeFinalizersRemain",
+        "ContentHasNoFinalizers",
+        "All content-preserving finalizers finished",
+    ),
+}
+
+
+def _problems(remains: RemainingContent) -> dict[str, str]:
+    """Return the message of each deletion condition that is True, by condition type."""
+    problems = {}
+    if remains.discovery_error:
+        problems["NamespaceDeletionDiscoveryFailure"] = remains.discovery_error
+    if remains.errors:
+        errors = ", ".join(sorted(remains.errors))
+        message = f"Failed to delete all resource types, {len(remains.errors)} remaining: {errors}"
+        problems["NamespaceDeletionContentFailure"] = message
+    if remains.resources:
+        resources = _listing(remains.resources, "{} has {} resource instances")
+        problems["NamespaceContentRemaining"] = f"Some resources are remaining: {resources}"
+    if remains.finalizers:
+        finalizers = _listing(remains.finalizers, "{} in {} resource instances")
+        message = f"Some content in the namespace has finalizers remaining: {finalizers}"
+        problems["NamespaceFinalizersRemaining"] = message
+    return problems
+
+
 def conditions(status: Object, remains: RemainingContent, now: str) -> Object:
     """Return the namespace status with upstream's five deletion conditions set from ``remains``."""
-    fresh = {**status, "conditions": [dict(c) for c in status.get("conditions") or ()]}
-    rows = [
-        (
-            "NamespaceDeletionDiscoveryFailure",
-            remains.discovery_error,
-            ("DiscoveryFailed", "ResourcesDiscovered"),
-            "All resources successfully discovered",
-        ),
-        (
-            "NamespaceDeletionGroupVersionParsingFailure",
-            "",
-            ("GroupVersionParsingFailed", "ParsedGroupVersions"),
-            "All legacy kube types successfully parsed",
-        ),
-        (
-            "NamespaceDeletionContentFailure",
-            f"Failed to delete all resource types, {len(remains.errors)} remaining: {', '.join(sorted(remains.errors))}"
-            if remains.errors
-            else "",
-            ("ContentDeletionFailed", "ContentDeleted"),
-            "All content successfully deleted, may be waiting on finalization",
-        ),
-        (
-            "NamespaceContentRemaining",
-            "Some resources are remaining: " + _listing(remains.resources, "{} has {} resource instances")
-            if remains.resources
-            else "",
-            ("SomeResourcesRemain", "ContentRemoved"),
-            "All content successfully removed",
-        ),
-        (
-            "NamespaceFinalizersRemaining",
-            "Some content in the namespace has finalizers remaining: "
-            + _listing(remains.finalizers, "{} in {} resource instances")
-            if remains.finalizers
-            else "",
-            ("SomeFinalizersRemain", "ContentHasNoFinalizers"),
-            "All content-preserving finalizers finished",
-        ),
-    ]
-    for type_, problem, (bad, good), fine in rows:
-        condition = {
-            "type": type_,
-            "status": "True" if problem else "False",
-            "reason": bad if problem else good,
-            "message": problem or fine,
-        }
-        meta.set_condition(fresh, condition, now)
-    return fresh
+    new_status = {**status, "conditions": [dict(c) for c in status.get("conditions") or ()]}
+    problems = _problems(remains)
+    for type_, (problem_reason, ok_reason, ok_message) in _CONDITIONS.items():
+        if type_ in problems:
+            condition = {"type": type_, "status": "True", "reason": problem_reason, "message": problems[type_]}
+        else:
+            condition = {"type": type_, "status": "False", "reason": ok_reason, "message": ok_message}
+        meta.set_condition(new_status, condition, now)
+    return new_status
 
 
 class NamespaceController(BaseController):
@@ -104,7 +110,7 @@ class NamespaceController(BaseController):
         self.api = self.client.resource("v1", "namespaces")
         self.namespaces.on(self._changed, lambda old, new: self._changed(new))
         self.pods.on(delete=self._pod_gone)
-        self._rounds: Counter[str] = Counter()
+        self._attempts: Counter[str] = Counter()
 
     def _changed(self, namespace: Object) -> None:
         if meta.is_deleting(namespace):
@@ -121,52 +127,54 @@ class NamespaceController(BaseController):
     async def reconcile(self, key: str) -> None:
         namespace = self.namespaces.get(key)
         if namespace is None or not meta.is_deleting(namespace):
-            self._rounds.pop(key, None)
+            self._attempts.pop(key, None)
             return
         if "kubernetes" not in (namespace["spec"].get("finalizers") or ()):
             return
-        remains = await self._empty(key)
-        namespace = await self._report(namespace, remains)
+        remains = await self._delete_content(key)
+        namespace = await self._write_status(namespace, remains)
         if remains.empty:
             await self._finalize(namespace)
-            self._rounds.pop(key, None)
+            self._attempts.pop(key, None)
             return
-        self._rounds[key] += 1
-        self.queue.add_after(key, _BACKOFF.delay(self._rounds[key]))
+        self._attempts[key] += 1
+        self.queue.add_after(key, _BACKOFF.delay(self._attempts[key]))
 
-    async def _report(self, namespace: Object, remains: RemainingContent) -> Object:
+    async def _write_status(self, namespace: Object, remains: RemainingContent) -> Object:
         status = namespace.get("status") or {}
-        fresh = {**conditions(status, remains, meta.format_time(self.clock())), "phase": "Terminating"}
-        if fresh == status or (remains.empty and not status.get("conditions")):
+        new_status = {**conditions(status, remains, meta.format_time(self.clock())), "phase": "Terminating"}
+        if new_status == status or (remains.empty and not status.get("conditions")):
             # A namespace emptied in one pass needs no conditions.
             return namespace
-        return await self.api.update_status({**namespace, "status": fresh})
+        return await self.api.update_status({**namespace, "status": new_status})
 
     async def _finalize(self, namespace: Object) -> None:
-        left = [f for f in namespace["spec"].get("finalizers") or () if f != "kubernetes"]
-        fresh = {**namespace, "spec": {**namespace["spec"], "finalizers": left}}
+        finalizers = [f for f in namespace["spec"].get("finalizers") or () if f != "kubernetes"]
+        finalized = {**namespace, "spec": {**namespace["spec"], "finalizers": finalizers}}
         try:
-            await self.api.update(fresh, subresource="finalize")
+            await self.api.update(finalized, subresource="finalize")
         except ApiError as error:
             if not error.not_found:
                 raise
 
-    async def _empty(self, namespace: str) -> RemainingContent:
+    async def _delete_content(self, namespace: str) -> RemainingContent:
+        """Delete all objects in the namespace, stage by stage, and return what remains."""
         remains = RemainingContent()
         try:
             resources = await preferred(self.client)
         except (ApiError, TransportError) as error:
             remains.discovery_error = str(error) or type(error).__name__
             return remains
-        wanted = [r for r in resources if r.namespaced and "delete" in r.verbs and "list" in r.verbs]
-        for stage in range(3):
-            batch = [r for r in wanted if _STAGES.get((r.group, r.plural), 1) == stage]
-            await asyncio.gather(*(self._empty_resource(r, namespace, remains) for r in batch))
+        deletable = [r for r in resources if r.namespaced and "delete" in r.verbs and "list" in r.verbs]
+        for stage in (_FIRST, _DEFAULT, _LAST):
+            batch = [r for r in deletable if _STAGES.get((r.group, r.plural), _DEFAULT) == stage]
+            await asyncio.gather(*(self._delete_resource(r, namespace, remains) for r in batch))
             if not remains.empty:
                 break
         return remains
 
-    async def _empty_resource(self, resource: ApiResource, namespace: str, remains: RemainingContent) -> None:
+    async def _delete_resource(self, resource: ApiResource, namespace: str, remains: RemainingContent) -> None:
+        """Delete the namespace's objects of one resource, and add those that still exist to ``remains``."""
         api = self.client.resource(resource.api_version, resource.plural, metadata_only=True)
         name = f"{resource.plural}.{resource.group}"
         try:
@@ -188,7 +196,7 @@ class NamespaceController(BaseController):
             for item in items:
                 remains.finalizers.update(meta.finalizers(item))
 
-    async def _delete(self, api: Any, item: Object) -> None:
+    async def _delete(self, api: ResourceClient, item: Object) -> None:
         try:
             await api.delete(meta.name(item), meta.namespace(item), propagation_policy="Background")
         except ApiError as error:

@@ -17,7 +17,7 @@ _NO_SCHEDULE = {
     ("PIDPressure", "True"): "node.kubernetes.io/pid-pressure",
     ("NetworkUnavailable", "True"): "node.kubernetes.io/network-unavailable",
 }
-_OURS = frozenset({*_NO_SCHEDULE.values(), UNSCHEDULABLE})
+_MANAGED_KEYS = frozenset({*_NO_SCHEDULE.values(), UNSCHEDULABLE})
 #: The conditions that a kubelet reports; they become Unknown when it stops.
 _REPORTED = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure")
 
@@ -37,19 +37,38 @@ def unknown_conditions(node: Object, now: str) -> list[Object] | None:
         condition = by_type.get(type_)
         if condition is None:
             created = node["metadata"].get("creationTimestamp")
-            fresh = {"type": type_, "lastHeartbeatTime": created, "lastTransitionTime": now}
-            conditions.append(fresh)
+            updated = {"type": type_, "lastHeartbeatTime": created, "lastTransitionTime": now}
+            conditions.append(updated)
             reason = "NodeStatusNeverUpdated"
             message = "Kubelet never posted node status."
         elif condition.get("status") == "Unknown":
             continue
         else:
-            fresh = condition
+            updated = condition
             reason = "NodeStatusUnknown"
             message = "Kubelet stopped posting node status."
-        fresh.update(status="Unknown", reason=reason, message=message, lastTransitionTime=now)
+        updated.update(status="Unknown", reason=reason, message=message, lastTransitionTime=now)
         changed = True
     return conditions if changed else None
+
+
+def _no_schedule_keys(node: Object) -> set[str]:
+    """Return the keys of the NoSchedule taints that the Node's conditions and ``spec.unschedulable`` call for."""
+    conditions = (node.get("status") or {}).get("conditions") or ()
+    states = {(condition["type"], condition["status"]) for condition in conditions}
+    keys = {key for state, key in _NO_SCHEDULE.items() if state in states}
+    if meta.get_condition(node, "Ready") is None:
+        keys.add(NOT_READY)
+    if (node.get("spec") or {}).get("unschedulable"):
+        keys.add(UNSCHEDULABLE)
+    return keys
+
+
+def _no_execute_key(node: Object) -> str | None:
+    """Return the key of the NoExecute taint that the Node's Ready condition calls for, if any."""
+    if meta.get_condition(node, "Ready") is None:
+        return None
+    return {"False": NOT_READY, "Unknown": UNREACHABLE}.get(ready_state(node))
 
 
 def desired_taints(node: Object, *, evict: bool, now: str) -> list[Object] | None:
@@ -59,34 +78,23 @@ def desired_taints(node: Object, *, evict: bool, now: str) -> list[Object] | Non
     evicts pods, is added only if ``evict`` is true, and is removed when the Ready condition no longer calls for it.
     """
     current = (node.get("spec") or {}).get("taints") or []
-    state = ready_state(node)
-    keys = {
-        _NO_SCHEDULE[(c["type"], c["status"])]
-        for c in (node.get("status") or {}).get("conditions") or ()
-        if (c["type"], c["status"]) in _NO_SCHEDULE
-    }
-    if meta.get_condition(node, "Ready") is None:
-        keys.add(NOT_READY)
-    if (node.get("spec") or {}).get("unschedulable"):
-        keys.add(UNSCHEDULABLE)
-    execute = {"False": NOT_READY, "Unknown": UNREACHABLE}.get(state)
-    if meta.get_condition(node, "Ready") is None:
-        execute = None
+    no_schedule = _no_schedule_keys(node)
+    no_execute = _no_execute_key(node)
 
     def stays(taint: Object) -> bool:
         if taint["effect"] == "NoSchedule":
-            return taint["key"] not in _OURS or taint["key"] in keys
+            return taint["key"] not in _MANAGED_KEYS or taint["key"] in no_schedule
         if taint["effect"] == "NoExecute" and taint["key"] in (NOT_READY, UNREACHABLE):
-            return taint["key"] == execute
+            return taint["key"] == no_execute
         return True
 
     taints = [t for t in current if stays(t)]
-    have = {(t["key"], t["effect"]) for t in taints}
-    for key in sorted(keys):
-        if (key, "NoSchedule") not in have:
+    present = {(t["key"], t["effect"]) for t in taints}
+    for key in sorted(no_schedule):
+        if (key, "NoSchedule") not in present:
             taints.append({"key": key, "effect": "NoSchedule", "timeAdded": now})
-    if execute and evict and (execute, "NoExecute") not in have:
-        taints.append({"key": execute, "effect": "NoExecute", "timeAdded": now})
+    if no_execute and evict and (no_execute, "NoExecute") not in present:
+        taints.append({"key": no_execute, "effect": "NoExecute", "timeAdded": now})
     return taints if taints != current else None
 
 
@@ -102,10 +110,10 @@ def disruption(states: list[str], threshold: float) -> str:
     The state is ``full`` if no Node is ready, ``partial`` if more than two Nodes and at least the fraction
     ``threshold`` are not ready, and ``normal`` otherwise.
     """
-    bad = len(states) - states.count("True")
-    if bad and bad == len(states):
+    not_ready = len(states) - states.count("True")
+    if not_ready and not_ready == len(states):
         return "full"
-    if bad > 2 and bad / len(states) >= threshold:
+    if not_ready > 2 and not_ready / len(states) >= threshold:
         return "partial"
     return "normal"
 
@@ -120,12 +128,12 @@ def eviction_time(pod: Object, taints: list[Object], first_seen: float) -> float
         return None
     deadline: float | None = None
     for taint in taints:
-        bearing = matching(pod["spec"].get("tolerations") or (), taint)
-        if not bearing:
+        tolerations = matching(pod["spec"].get("tolerations") or (), taint)
+        if not tolerations:
             return 0.0
-        seconds = [t["tolerationSeconds"] for t in bearing if t.get("tolerationSeconds") is not None]
+        seconds = [t["tolerationSeconds"] for t in tolerations if t.get("tolerationSeconds") is not None]
         if seconds:
             since = meta.parse_time(taint["timeAdded"]) if taint.get("timeAdded") else first_seen
-            leave = since + max(0, min(seconds))
-            deadline = leave if deadline is None else min(deadline, leave)
+            expires_at = since + max(0, min(seconds))
+            deadline = expires_at if deadline is None else min(deadline, expires_at)
     return deadline

@@ -28,7 +28,7 @@ class CidrSet:
             if index not in self._used:
                 self._used.add(index)
                 self._next = (index + 1) % self.size
-                return str(self._piece(index))
+                return str(self._subnet(index))
         return None
 
     def occupy(self, cidr: str) -> None:
@@ -38,11 +38,12 @@ class CidrSet:
     def release(self, cidr: str) -> None:
         self._used.difference_update(self._indexes(cidr))
 
-    def _piece(self, index: int) -> Network:
+    def _subnet(self, index: int) -> Network:
         base = int(self.network.network_address) + index * self._step
         return type(self.network)((base, self.prefix))
 
     def _indexes(self, cidr: str) -> range:
+        """Return the indexes of the subnets that overlap ``cidr``."""
         other = ipaddress.ip_network(cidr, strict=False)
         if other.version != self.network.version or not other.overlaps(self.network):
             return range(0)
@@ -73,12 +74,12 @@ class NodeIpamController(BaseController):
         clusters = cluster_networks(wanted)
         sizes = masks(options, clusters) if clusters else {}
         self.sets = [CidrSet(network, sizes[network.version]) for network in clusters]
-        for cidrs in self.sets:
+        for cidr_set in self.sets:
             for service_range in filter(None, options.service_cluster_ip_range.split(",")):
-                cidrs.occupy(service_range.strip())
+                cidr_set.occupy(service_range.strip())
         self.api = self.client.resource("v1", "nodes")
         self.events = context.recorder("cidrAllocator")
-        self._promised: dict[str, list[str]] = {}
+        self._reserved: dict[str, list[str]] = {}
         self._released = False
         self.nodes = self.watch("v1", "nodes")
         self.nodes.on(self._occupy_or_enqueue, lambda old, new: self._occupy_or_enqueue(new), self._deleted)
@@ -94,40 +95,41 @@ class NodeIpamController(BaseController):
             self.queue.add(meta.name(node))
 
     def _occupy(self, assigned: list[str]) -> None:
-        for cidrs in self.sets:
+        for cidr_set in self.sets:
             for cidr in assigned:
-                cidrs.occupy(cidr)
+                cidr_set.occupy(cidr)
 
     def _deleted(self, node: Object) -> None:
-        promised = self._promised.pop(meta.name(node), [])
-        for cidrs in self.sets:
-            for cidr in {*pod_cidrs(node), *promised}:
-                cidrs.release(cidr)
+        reserved = self._reserved.pop(meta.name(node), [])
+        for cidr_set in self.sets:
+            for cidr in {*pod_cidrs(node), *reserved}:
+                cidr_set.release(cidr)
         self._released = True
 
     async def reconcile(self, key: str) -> None:
         node = self.nodes.get(key)
         if node is None or pod_cidrs(node) or not self.sets:
             return
-        wanted = self._promised.get(key) or self._allocate(node)
+        wanted = self._reserved.get(key) or self._allocate(node)
         if not wanted:
             return
-        self._promised[key] = wanted
+        self._reserved[key] = wanted
         # Guarded by the uid: a Node of the same name may have taken its place.
         patch = {"metadata": {"uid": meta.uid(node)}, "spec": {"podCIDR": wanted[0], "podCIDRs": wanted}}
         await self.api.patch(key, patch)
 
     def _allocate(self, node: Object) -> list[str]:
+        """Allocate one subnet per IP family. If any range is exhausted, allocate nothing and record an event."""
         if self._released:
             # A kubelet may register with any podCIDR, so keep the subnets that overlap those of other Nodes.
-            for kept in (*map(pod_cidrs, self.nodes.list()), *self._promised.values()):
-                self._occupy(kept)
+            for in_use in (*map(pod_cidrs, self.nodes.list()), *self._reserved.values()):
+                self._occupy(in_use)
             self._released = False
-        found: list[str] = []
-        for cidrs in self.sets:
-            piece = cidrs.allocate()
-            if piece is None:
-                for earlier, taken in zip(self.sets, found, strict=False):
+        allocated: list[str] = []
+        for cidr_set in self.sets:
+            subnet = cidr_set.allocate()
+            if subnet is None:
+                for earlier, taken in zip(self.sets, allocated, strict=False):
                     earlier.release(taken)
                 self.events.event(
                     node,
@@ -136,5 +138,5 @@ class NodeIpamController(BaseController):
                     f"Node {meta.name(node)} status is now: CIDRNotAvailable",
                 )
                 return []
-            found.append(piece)
-        return found
+            allocated.append(subnet)
+        return allocated

@@ -68,7 +68,7 @@ class NodeLifecycleController(BaseController):
         self.queue.add(meta.name(node))
 
     def _node_updated(self, old: Object, new: Object) -> None:
-        if _reported(old) != _reported(new):
+        if _heartbeat_fields(old) != _heartbeat_fields(new):
             self._last_heartbeat[meta.name(new)] = self._now()
         if _taint_inputs(old) != _taint_inputs(new) or _legacy_labels(new):
             self.queue.add(meta.name(new))
@@ -106,12 +106,14 @@ class NodeLifecycleController(BaseController):
             group.create_task(self._monitor())
 
     async def _monitor(self) -> None:
+        """Periodically enqueue the Nodes that are overdue or not ready."""
         while True:
             await asyncio.sleep(self.period)
             deadline = self._now() - self.grace
             for node in self.nodes.list():
-                # Those that are not ready wait for their turn to be evicted.
-                if self._last_heartbeat.get(meta.name(node), deadline) < deadline or ready_state(node) != "True":
+                is_overdue = self._last_heartbeat.get(meta.name(node), deadline) < deadline
+                # A Node that is not ready may still be waiting for its rate-limited NoExecute taint.
+                if is_overdue or ready_state(node) != "True":
                     self.queue.add(meta.name(node))
 
     # --- one node
@@ -126,13 +128,13 @@ class NodeLifecycleController(BaseController):
         allowed = state == "True" or _has_execute_taint(node) or self._may_evict(node)
         taints = desired_taints(node, evict=allowed, now=meta.format_time(self.clock()))
         if taints is not None:
-            guard = {"resourceVersion": node["metadata"]["resourceVersion"]}
-            await self.api.patch(key, {"metadata": guard, "spec": {"taints": taints or None}})
+            precondition = {"resourceVersion": node["metadata"]["resourceVersion"]}
+            await self.api.patch(key, {"metadata": precondition, "spec": {"taints": taints or None}})
         if labels := _legacy_labels(node):
             await self.api.patch(key, {"metadata": {"labels": labels}})
         # A kubelet that reports its Node as not ready still reports on its pods.
         if state == "Unknown" and meta.get_condition(node, "Ready") is not None:
-            await self._mark_pods(key)
+            await self._mark_pods_not_ready(key)
 
     def _is_overdue(self, name: str) -> bool:
         """Return whether a Node has been silent for a whole grace period in which the API server was reachable."""
@@ -141,13 +143,13 @@ class NodeLifecycleController(BaseController):
 
     async def _is_silent(self, name: str) -> bool:
         """Confirm with the API server that a Node's Lease has not been renewed, since the informer may be behind."""
-        began = self._now()
+        started_at = self._now()
         try:
             listed = await self.leases.resource.list(self.leases.namespace, field_selector=f"metadata.name={name}")
         except TransportError:
             self._last_outage = self._now()
             raise
-        if self._now() - began > _STALLED_SECONDS:
+        if self._now() - started_at > _STALLED_SECONDS:
             self._last_outage = self._now()
         for lease in listed["items"]:
             cached = self.leases.get(meta.key(lease))
@@ -175,12 +177,9 @@ class NodeLifecycleController(BaseController):
         now = self._now()
         if now < self._next_eviction.get(zone, 0.0):
             return False
-        zones: dict[str, list[str]] = {}
-        for value in self.nodes.index_values(_HEALTH):
-            state, _, name = value.partition(" ")
-            zones.setdefault(name, []).extend([state] * self.nodes.count(_HEALTH, value))
+        zones = self._ready_states_by_zone()
         # The cache may not show yet what has just been written about this Node.
-        states = {z: disruption(s, self.threshold) for z, s in zones.items()}
+        states = {name: disruption(ready_states, self.threshold) for name, ready_states in zones.items()}
         if all(state == "full" for state in states.values()):
             return False
         rate = self.rate
@@ -191,7 +190,15 @@ class NodeLifecycleController(BaseController):
         self._next_eviction[zone] = now + 1.0 / rate
         return True
 
-    async def _mark_pods(self, node: str) -> None:
+    def _ready_states_by_zone(self) -> dict[str, list[str]]:
+        """Return, for each zone, one "True" for each ready Node and one "False" for each other Node."""
+        zones: dict[str, list[str]] = {}
+        for index_value in self.nodes.index_values(_HEALTH):
+            state, _, zone = index_value.partition(" ")
+            zones.setdefault(zone, []).extend([state] * self.nodes.count(_HEALTH, index_value))
+        return zones
+
+    async def _mark_pods_not_ready(self, node: str) -> None:
         """Mark the pods of an unresponsive Node not ready, so that Services stop routing to them."""
         for pod in self.pods.on_node(node):
             if pods.is_ready(pod) and not pods.is_terminal(pod):
@@ -211,7 +218,7 @@ class NodeLifecycleController(BaseController):
         self.events.event(pod, "Warning", "NodeNotReady", "Node is not ready")
 
 
-def _reported(node: Object) -> Any:
+def _heartbeat_fields(node: Object) -> Any:
     """Return the condition fields that count as a kubelet heartbeat, excluding the Unknown conditions that this
     controller writes.
     """
@@ -232,6 +239,7 @@ def _legacy_labels(node: Object) -> dict[str, str]:
 
 
 def _taint_inputs(node: Object) -> Any:
+    """Return the fields that a Node's taints depend on, so that plain heartbeats can be ignored."""
     spec = node.get("spec") or {}
     conditions = (node.get("status") or {}).get("conditions") or ()
     return spec.get("taints"), spec.get("unschedulable"), [(c["type"], c["status"]) for c in conditions]

@@ -76,28 +76,29 @@ def read(argv: Sequence[str] | None = None) -> Options:
 
 def cluster_networks(text: str) -> list[Network]:
     """Parse ``--cluster-cidr``: one network, or one per IP family. Raises ValueError with upstream's message."""
-    found: list[Network] = [ipaddress.ip_network(part.strip()) for part in text.split(",") if part]
-    if len(found) > 1 and len({network.version for network in found}) < 2:
-        count = f"len of ClusterCIDRs=={len(found)}"
+    networks: list[Network] = [ipaddress.ip_network(part.strip()) for part in text.split(",") if part]
+    if len(networks) > 1 and len({network.version for network in networks}) < 2:
+        count = f"len of ClusterCIDRs=={len(networks)}"
         raise ValueError(f"{count} and they are not configured as dual stack (at least one from each IPFamily)")
-    if len(found) > 2:
-        raise ValueError(f"length of clusterCIDRs is:{len(found)} more than max allowed of 2")
-    return found
+    if len(networks) > 2:
+        raise ValueError(f"length of clusterCIDRs is:{len(networks)} more than max allowed of 2")
+    return networks
 
 
 def masks(options: Options, clusters: list[Network]) -> dict[int, int]:
     """Return the node CIDR prefix length for each IP version. Raises ValueError with upstream's message."""
-    general = options.node_cidr_mask_size
-    given = {4: options.node_cidr_mask_size_ipv4, 6: options.node_cidr_mask_size_ipv6}
-    if general and len(clusters) > 1:
+    common = options.node_cidr_mask_size
+    by_version = {4: options.node_cidr_mask_size_ipv4, 6: options.node_cidr_mask_size_ipv6}
+    if common and len(clusters) > 1:
         raise ValueError("usage of --node-cidr-mask-size is not allowed with dual-stack clusters")
-    if general and any(given.values()):
+    if common and any(by_version.values()):
         raise ValueError(
-            "usage of --node-cidr-mask-size-ipv4 and --node-cidr-mask-size-ipv6 is not allowed if --node-cidr-mask-size is set. "
-            "For dual-stack clusters please unset it and use IPFamily specific flags"
+            "usage of --node-cidr-mask-size-ipv4 and --node-cidr-mask-size-ipv6 is not allowed if "
+            "--node-cidr-mask-size is set. For dual-stack clusters please unset it and use IPFamily specific flags"
         )
-    for version, mask in given.items():
+    for version, mask in by_version.items():
         if mask and version not in {cluster.version for cluster in clusters}:
-            cluster = f"a single-stack IPv{10 - version} cluster"
+            other_version = 6 if version == 4 else 4
+            cluster = f"a single-stack IPv{other_version} cluster"
             raise ValueError(f"usage of --node-cidr-mask-size-ipv{version} is not allowed for {cluster}")
-    return {version: general or given[version] or usual for version, usual in _MASKS.items()}
+    return {version: common or by_version[version] or default for version, default in _MASKS.items()}

@@ -13,7 +13,7 @@ from minik8s.kubeclient import ApiError, Client, EventRecorder, ResourceClient, 
 #: Limit on concurrent API calls; more would only queue inside the API server.
 _IN_FLIGHT = 32
 
-#: What a failed call raises.
+#: The exceptions that a failed API call raises.
 CallError = (ApiError, TransportError)
 
 
@@ -52,6 +52,8 @@ async def evict(api: ResourceClient, pod: Object, reason: str, message: str, now
 
 
 class PodControl:
+    """Creates and deletes pods for an owner, with a limit on concurrent calls."""
+
     def __init__(self, client: Client, recorder: EventRecorder) -> None:
         self._client = client
         self._pods = client.resource("v1", "pods")
@@ -74,12 +76,13 @@ class PodControl:
         return created
 
     async def create_many(self, owner: Object, template: Object, count: int) -> tuple[int, Exception | None]:
+        """Create ``count`` pods in slow-start batches. Return how many were created, and the first error."""
         body = orjson.dumps(pods.from_template(template, owner))
 
-        async def one() -> None:
+        async def create_one() -> None:
             await self.create(owner, body)
 
-        return await slow_start(count, one)
+        return await slow_start(count, create_one)
 
     async def delete(self, owner: Object, pod: Object) -> None:
         """Delete a pod and record an event on ``owner``. NotFound counts as success; other API errors are re-raised."""
@@ -98,7 +101,7 @@ class PodControl:
     ) -> Exception | None:
         """Delete pods concurrently, calling ``failed`` for each failure. Return the first error."""
 
-        async def one(pod: Object) -> Exception | None:
+        async def delete_one(pod: Object) -> Exception | None:
             try:
                 await self.delete(owner, pod)
             except CallError as error:
@@ -106,5 +109,5 @@ class PodControl:
                 return error
             return None
 
-        results = await asyncio.gather(*(one(pod) for pod in victims))
+        results = await asyncio.gather(*(delete_one(pod) for pod in victims))
         return next((error for error in results if error is not None), None)

@@ -46,14 +46,14 @@ class PodGCController(BaseController):
         self.pods = self.watch_pods()
         self.api = self.client.resource("v1", "pods")
         self.nodes_api = self.client.resource("v1", "nodes")
-        self._missing: dict[str, float] = {}
-        self._ended: dict[str, None] = {}
-        self.pods.informer.on(self._pod_changed, lambda old, new: self._pod_changed(new), self._pod_gone)
+        self._missing_since: dict[str, float] = {}
+        self._terminated: dict[str, None] = {}
+        self.pods.informer.on(self._pod_changed, lambda old, new: self._pod_changed(new), self._pod_deleted)
         self.nodes.on(self._node_changed, lambda old, new: self._node_changed(new))
 
     def _pod_changed(self, pod: Object) -> None:
         if pods.is_terminal(pod):
-            self._ended[key_of(pod)] = None
+            self._terminated[key_of(pod)] = None
         if self._is_stuck(pod):
             self.queue.add(key_of(pod))
 
@@ -71,8 +71,8 @@ class PodGCController(BaseController):
         node = self.nodes.get(pods.node_name(pod))
         return not pods.node_name(pod) or (node is not None and _is_out_of_service(node))
 
-    def _pod_gone(self, pod: Object) -> None:
-        self._ended.pop(key_of(pod), None)
+    def _pod_deleted(self, pod: Object) -> None:
+        self._terminated.pop(key_of(pod), None)
 
     async def run(self) -> None:
         await asyncio.gather(*(informer.wait_synced() for informer in self.informers))
@@ -84,17 +84,18 @@ class PodGCController(BaseController):
                 self._find_excess()
 
     def _find_orphans(self) -> None:
+        """Enqueue the pods of Nodes that have been missing for the whole quarantine."""
         now = asyncio.get_running_loop().time()
-        there = {meta.name(node) for node in self.nodes.list()}
-        used = self.pods.nodes()
-        self._missing = {name: self._missing.get(name, now) for name in sorted(used - there)}
-        for name, since in self._missing.items():
+        existing = {meta.name(node) for node in self.nodes.list()}
+        referenced = self.pods.nodes()
+        self._missing_since = {name: self._missing_since.get(name, now) for name in sorted(referenced - existing)}
+        for name, since in self._missing_since.items():
             if now - since >= _QUARANTINE:
                 for pod in self.pods.on_node(name):
                     self.queue.add(key_of(pod))
 
     def _find_excess(self) -> None:
-        ended = [pod for pod in map(self.pods.get, self._ended) if pod is not None]
+        ended = [pod for pod in map(self.pods.get, self._terminated) if pod is not None]
         for pod in excess(ended, self.threshold):
             self.queue.add(key_of(pod))
 
@@ -105,16 +106,16 @@ class PodGCController(BaseController):
         node = pods.node_name(pod)
         if self._is_stuck(pod):
             await self._mark_failed(pod, pod.get("status") or {})
-            await self._remove(pod)
+            await self._force_delete(pod)
         elif node and self.nodes.get(node) is None:
-            if await self._is_gone(node):
-                lost = pods.disrupted(pod, "DeletionByPodGC", "PodGC: node no longer exists", self.clock())
-                await self._mark_failed(pod, lost)
-                await self._remove(pod)
-        elif pods.is_terminal(pod) and len(self._ended) > self.threshold > 0:
-            await self._remove(pod)
+            if await self._node_is_deleted(node):
+                disrupted_status = pods.disrupted(pod, "DeletionByPodGC", "PodGC: node no longer exists", self.clock())
+                await self._mark_failed(pod, disrupted_status)
+                await self._force_delete(pod)
+        elif pods.is_terminal(pod) and len(self._terminated) > self.threshold > 0:
+            await self._force_delete(pod)
 
-    async def _is_gone(self, node: str) -> bool:
+    async def _node_is_deleted(self, node: str) -> bool:
         try:
             await self.nodes_api.get(node)
         except ApiError as error:
@@ -138,7 +139,7 @@ class PodGCController(BaseController):
             if not error.not_found:
                 raise
 
-    async def _remove(self, pod: Object) -> None:
+    async def _force_delete(self, pod: Object) -> None:
         try:
             await self.api.delete(meta.name(pod), meta.namespace(pod), uid=meta.uid(pod), grace_period_seconds=0)
         except ApiError as error:

@@ -14,7 +14,7 @@ from minik8s.controllers.controller_ref import controller_index, owned_index
 from minik8s.kubeclient import Informer, labelindex
 from minik8s.kubeclient.informer import key_of
 
-#: From this many pods without a controller in a namespace on, an owner finds its own by label.
+#: With this many orphaned pods in a namespace, an owner uses the label index instead of scanning them all.
 _MANY_ORPHANS = 100
 
 
@@ -39,7 +39,7 @@ class Pod:
 
 
 class PodIndex:
-    """Pods by controller and by node, updated by the pod informer. Build it before registering handlers that read it."""
+    """Pods by controller and by node, kept current by the informer. Build it before the handlers that read it."""
 
     def __init__(self, informer: Informer) -> None:
         self.informer = informer
@@ -61,17 +61,17 @@ class PodIndex:
         """Return the pods in the namespace that have no controller reference. Those that do not match ``selector`` may
         be left out.
         """
-        found = self._by_owner.get(f"{namespace}/", {})
-        if selector is None or len(found) < _MANY_ORPHANS or not labelindex.required_labels(selector):
-            return found.values()
+        orphans = self._by_owner.get(f"{namespace}/", {})
+        if selector is None or len(orphans) < _MANY_ORPHANS or not labelindex.required_labels(selector):
+            return orphans.values()
         keys = map(key_of, labelindex.selected(self.informer, namespace, selector))
-        return [found[key] for key in keys if key in found]
+        return [orphans[key] for key in keys if key in orphans]
 
     def on_node(self, node: str) -> list[Object]:
         return self.informer.by_index("node", node)
 
     def nodes(self) -> set[str]:
-        """The names of all nodes that pods are bound to."""
+        """Return the names of all nodes that pods are bound to."""
         return self.informer.index_values("node")
 
     def _add(self, obj: Object) -> None:

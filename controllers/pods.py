@@ -1,4 +1,4 @@
-"""Pod predicates for controllers (active, ready, available), pod construction, and the ranking of pods for scale-down."""
+"""Pod predicates (active, ready, available), pod construction, and the ranking of pods for scale-down."""
 
 import functools
 import math
@@ -32,7 +32,7 @@ def is_ready(pod: Object) -> bool:
 
 
 def ready_since(pod: Object) -> float:
-    """When the pod became ready, in seconds since the epoch; 0 while it is not."""
+    """Return when the pod became ready, in seconds since the epoch, or 0 if it is not ready."""
     condition = meta.get_condition(pod, "Ready")
     if condition is None or condition.get("status") != "True":
         return 0.0
@@ -77,17 +77,17 @@ def disrupted(pod: Object, reason: str, message: str, now: float) -> Object:
 
 def from_template(template: Object, owner: Object) -> Object:
     """Build a pod from ``template``, with a ``generateName`` and a controller reference to ``owner``."""
-    source = template.get("metadata") or {}
+    template_metadata = template.get("metadata") or {}
     metadata: Object = {
         "generateName": f"{meta.name(owner)}-",
         "namespace": meta.namespace(owner),
         "ownerReferences": [meta.controller_reference(owner)],
     }
     for field in ("labels", "annotations"):
-        if source.get(field):
-            metadata[field] = dict(source[field])
-    if source.get("finalizers"):
-        metadata["finalizers"] = list(source["finalizers"])
+        if template_metadata.get(field):
+            metadata[field] = dict(template_metadata[field])
+    if template_metadata.get("finalizers"):
+        metadata["finalizers"] = list(template_metadata["finalizers"])
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": template.get("spec") or {}}
 
 
@@ -107,7 +107,7 @@ def deletion_order(candidates: Iterable[Object], related: Iterable[Object], now:
 
     Times are compared on a log scale, and ties are broken by uid.
     """
-    crowd = Counter(node_name(pod) for pod in related if is_active(pod))
+    pods_per_node = Counter(node_name(pod) for pod in related if is_active(pod))
 
     def compare(a: _Ranked, b: _Ranked) -> int:
         if a.rank != b.rank:
@@ -118,8 +118,11 @@ def deletion_order(candidates: Iterable[Object], related: Iterable[Object], now:
             or _younger_first(a.created, b.created, a.pod, b.pod, now)
         )
 
-    ranked = [_Ranked(pod, _rank(pod, crowd), ready_since(pod), max_restarts(pod), _created(pod)) for pod in candidates]
-    return [one.pod for one in sorted(ranked, key=functools.cmp_to_key(compare))]
+    ranked = [
+        _Ranked(pod, _rank(pod, pods_per_node), ready_since(pod), max_restarts(pod), _created(pod))
+        for pod in candidates
+    ]
+    return [entry.pod for entry in sorted(ranked, key=functools.cmp_to_key(compare))]
 
 
 class _Ranked(NamedTuple):
@@ -130,10 +133,10 @@ class _Ranked(NamedTuple):
     created: float
 
 
-def _rank(pod: Object, crowd: Counter[str]) -> tuple[int, ...]:
+def _rank(pod: Object, pods_per_node: Counter[str]) -> tuple[int, ...]:
     node = node_name(pod)
     phase = _PHASES.get((pod.get("status") or {}).get("phase") or "Pending", 0)
-    return (1 if node else 0, phase, int(is_ready(pod)), deletion_cost(pod), -crowd[node])
+    return (1 if node else 0, phase, int(is_ready(pod)), deletion_cost(pod), -pods_per_node[node])
 
 
 def _created(pod: Object) -> float:
@@ -141,17 +144,19 @@ def _created(pod: Object) -> float:
     return meta.parse_time(created) if created else 0.0
 
 
-def _younger_first(a: float, b: float, first: Object, second: Object, now: float) -> int:
-    if a == b:
+def _younger_first(time_a: float, time_b: float, pod_a: Object, pod_b: Object, now: float) -> int:
+    """Compare two pods by a timestamp on a log scale. A missing time sorts first, and ties are broken by uid."""
+    if time_a == time_b:
         return 0
-    if not a or not b:
-        return -1 if not a else 1
-    magnitude_a = _magnitude(now - a)
-    magnitude_b = _magnitude(now - b)
+    if not time_a or not time_b:
+        return -1 if not time_a else 1
+    magnitude_a = _magnitude(now - time_a)
+    magnitude_b = _magnitude(now - time_b)
     if magnitude_a == magnitude_b:
-        return -1 if meta.uid(first) < meta.uid(second) else 1
+        return -1 if meta.uid(pod_a) < meta.uid(pod_b) else 1
     return -1 if magnitude_a < magnitude_b else 1
 
 
 def _magnitude(age: float) -> int:
+    """Return the base-2 logarithm of an age in nanoseconds, rounded down. ``age`` is in seconds."""
     return int(math.log2(age * 1e9)) if age > 0 else -1

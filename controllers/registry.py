@@ -33,8 +33,8 @@ class ControllerDescriptor:
 
     def load(self) -> type[BaseController]:
         module, _, cls = self.where.partition(":")
-        loop: type[BaseController] = getattr(import_module(f"minik8s.controllers.{module}"), cls)
-        return loop
+        controller_class: type[BaseController] = getattr(import_module(f"minik8s.controllers.{module}"), cls)
+        return controller_class
 
 
 #: Upstream's service account names, where they differ from the controller's name.
@@ -235,10 +235,18 @@ CONTROLLERS: tuple[ControllerDescriptor, ...] = (
         ("certificates.k8s.io/v1/podcertificaterequests",),
     ),
     ControllerDescriptor(
-        "bootstrap-signer-controller", "bootstrap.signer:BootstrapSigner", ("v1/secrets",), "bootstrapsigner", False
+        "bootstrap-signer-controller",
+        "bootstrap.signer:BootstrapSigner",
+        ("v1/secrets",),
+        "bootstrapsigner",
+        on_by_default=False,
     ),
     ControllerDescriptor(
-        "token-cleaner-controller", "bootstrap.cleaner:TokenCleaner", ("v1/secrets",), "tokencleaner", False
+        "token-cleaner-controller",
+        "bootstrap.cleaner:TokenCleaner",
+        ("v1/secrets",),
+        "tokencleaner",
+        on_by_default=False,
     ),
     ControllerDescriptor(
         "storage-version-migrator-controller",
@@ -267,7 +275,7 @@ def selected(flags: Iterable[str]) -> list[ControllerDescriptor]:
         if flag != "*" and flag.removeprefix("-") not in known:
             raise UnknownController(f'"{flag.removeprefix("-")}" is not in the list of known controllers')
 
-    def wanted(entry: ControllerDescriptor) -> bool:
+    def is_enabled(entry: ControllerDescriptor) -> bool:
         names = {entry.name, entry.alias} - {""}
         if names & set(flags):
             return True
@@ -275,4 +283,4 @@ def selected(flags: Iterable[str]) -> list[ControllerDescriptor]:
             return False
         return "*" in flags and entry.on_by_default
 
-    return [entry for entry in CONTROLLERS if wanted(entry)]
+    return [entry for entry in CONTROLLERS if is_enabled(entry)]

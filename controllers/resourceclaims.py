@@ -14,9 +14,9 @@ from minik8s.kubeclient.informer import key_of
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
 
 #: Maximum length of a ``generateName`` prefix, leaving room for the five random characters.
-_LONGEST = 57
-_POD = "pod:"
-_CLAIM = "claim:"
+_MAX_PREFIX_LENGTH = 57
+_POD_KEY_PREFIX = "pod:"
+_CLAIM_KEY_PREFIX = "claim:"
 
 
 def is_done(pod: Object) -> bool:
@@ -27,18 +27,18 @@ def is_done(pod: Object) -> bool:
 def claim_for(pod: Object, name: str, template: Object) -> Object:
     """Build the ResourceClaim for the pod's ``spec.resourceClaims`` entry ``name`` from its template."""
     prefix = f"{meta.name(pod)}-{name}-"
-    if len(prefix) > _LONGEST:  # shorten both parts, so that each stays recognizable
-        parts = (part[: len(part) * _LONGEST // len(prefix)] for part in (meta.name(pod), name))
+    if len(prefix) > _MAX_PREFIX_LENGTH:  # shorten both parts, so that each stays recognizable
+        parts = (part[: len(part) * _MAX_PREFIX_LENGTH // len(prefix)] for part in (meta.name(pod), name))
         prefix = "-".join(parts)
-    about = template["spec"].get("metadata") or {}
+    template_metadata = template["spec"].get("metadata") or {}
     metadata: Object = {
         "generateName": prefix,
         "namespace": meta.namespace(pod),
-        "annotations": {**(about.get("annotations") or {}), POD_CLAIM: name},
+        "annotations": {**(template_metadata.get("annotations") or {}), POD_CLAIM: name},
         "ownerReferences": [meta.controller_reference(pod)],
     }
-    if about.get("labels"):
-        metadata["labels"] = about["labels"]
+    if template_metadata.get("labels"):
+        metadata["labels"] = template_metadata["labels"]
     return {
         "apiVersion": resourceclaims.API_VERSION,
         "kind": "ResourceClaim",
@@ -62,7 +62,7 @@ class ResourceClaimController(BaseController):
         self.api = self.client.resource(resourceclaims.API_VERSION, "resourceclaims")
         self.pods_api = self.client.resource("v1", "pods")
         self.events = context.recorder("resource_claim")
-        self._made: dict[tuple[str, str], Object] = {}  # by pod and entry, until the watch shows them
+        self._created: dict[tuple[str, str], Object] = {}  # by pod and entry, until the watch shows them
         self.pods.add_index("device claim", _claims_of)
         self.pods.add_index("claim template", _templates_of)
         self.claims.add_index("pod", lambda claim: [owner["uid"]] if (owner := _pod_of(claim)) else [])
@@ -75,14 +75,14 @@ class ResourceClaimController(BaseController):
             return
         if is_done(pod) or self.pods.get(key_of(pod)) is None:
             for key in _claims_of(pod):
-                self.queue.add(_CLAIM + key)
+                self.queue.add(_CLAIM_KEY_PREFIX + key)
         else:
-            self.queue.add(_POD + key_of(pod))
+            self.queue.add(_POD_KEY_PREFIX + key_of(pod))
 
     def _claim_changed(self, claim: Object) -> None:
         if (owner := _pod_of(claim)) is not None:
-            self._made.pop((owner["uid"], _entry_of(claim)), None)
-        self.queue.add(_CLAIM + key_of(claim))
+            self._created.pop((owner["uid"], _entry_of(claim)), None)
+        self.queue.add(_CLAIM_KEY_PREFIX + key_of(claim))
         for pod in self.pods.by_index("device claim", key_of(claim)):
             self._pod_changed(pod)
 
@@ -91,77 +91,79 @@ class ResourceClaimController(BaseController):
             self._pod_changed(pod)
 
     async def reconcile(self, key: str) -> None:
-        if key.startswith(_POD):
-            pod = self.pods.get(key.removeprefix(_POD))
+        if key.startswith(_POD_KEY_PREFIX):
+            pod = self.pods.get(key.removeprefix(_POD_KEY_PREFIX))
             if pod is not None and not meta.is_deleting(pod) and not is_done(pod):
                 await self._sync_pod(pod)
         else:
-            claim = self.claims.get(key.removeprefix(_CLAIM))
+            claim = self.claims.get(key.removeprefix(_CLAIM_KEY_PREFIX))
             if claim is not None:
                 await self._sync_claim(claim)
 
-    # --- claims for pods ----------------------------------------------------------------------------------------
+    # --- claims for pods
 
     async def _sync_pod(self, pod: Object) -> None:
-        made = {}
+        """Create the pod's claims from their templates and list them in its status. Reserve them if it is bound."""
+        claim_names = {}
         for entry in pod["spec"]["resourceClaims"]:
             if template := entry.get("resourceClaimTemplateName"):
                 try:
-                    made[entry["name"]] = await self._ensure(pod, entry["name"], template)
+                    claim_names[entry["name"]] = await self._ensure_claim(pod, entry["name"], template)
                 except Exception as error:
                     message = f"PodResourceClaim {entry['name']}: {error or type(error).__name__}"
                     self.events.event(pod, "Warning", "FailedResourceClaimCreation", message)
                     raise
-        shown = {s["name"]: s.get("resourceClaimName") for s in pod["status"].get("resourceClaimStatuses") or ()}
-        if fresh := {name: claim for name, claim in made.items() if shown.get(name) != claim}:
-            entries = [{"name": name, "resourceClaimName": claim} for name, claim in fresh.items()]
+        reported = {s["name"]: s.get("resourceClaimName") for s in pod["status"].get("resourceClaimStatuses") or ()}
+        if unreported := {name: claim for name, claim in claim_names.items() if reported.get(name) != claim}:
+            entries = [{"name": name, "resourceClaimName": claim} for name, claim in unreported.items()]
             patch = {"metadata": {"uid": meta.uid(pod)}, "status": {"resourceClaimStatuses": entries}}
-            kind = STRATEGIC_MERGE_PATCH
+
             await self.pods_api.patch(
-                meta.name(pod), patch, meta.namespace(pod), content_type=kind, subresource="status"
+                meta.name(pod), patch, meta.namespace(pod), content_type=STRATEGIC_MERGE_PATCH, subresource="status"
             )
         elif pods.node_name(pod):
             await self._reserve(pod)
 
-    async def _ensure(self, pod: Object, name: str, template: str) -> str:
+    async def _ensure_claim(self, pod: Object, name: str, template: str) -> str:
         """Create the pod's claim for entry ``name`` unless it exists, and return the claim's name."""
-        known = self.claims.by_index("pod", meta.uid(pod))
-        found = next((claim for claim in known if _entry_of(claim) == name), None)
-        found = found or self._made.get((meta.uid(pod), name))
-        if found is None:
-            described = self.templates.get(f"{meta.namespace(pod)}/{template}")
-            if described is None:
+        owned = self.claims.by_index("pod", meta.uid(pod))
+        claim = next((candidate for candidate in owned if _entry_of(candidate) == name), None)
+        claim = claim or self._created.get((meta.uid(pod), name))
+        if claim is None:
+            claim_template = self.templates.get(f"{meta.namespace(pod)}/{template}")
+            if claim_template is None:
                 missing = f'resourceclaimtemplate.resource.k8s.io "{template}" not found'
                 text = f'resource claim template "{template}": {missing}'
                 raise ApiError(404, {"reason": "NotFound", "message": text})
-            found = await self.api.create(claim_for(pod, name, described))
-            if self.claims.get(key_of(found)) is None:
-                self._made[meta.uid(pod), name] = found
-        return meta.name(found)
+            claim = await self.api.create(claim_for(pod, name, claim_template))
+            if self.claims.get(key_of(claim)) is None:
+                self._created[meta.uid(pod), name] = claim
+        return meta.name(claim)
 
     async def _reserve(self, pod: Object) -> None:
         """Reserve allocated claims for a pod that was bound without the scheduler."""
-        for _, name, made in resourceclaims.names(pod):
+        for _, name, is_generated in resourceclaims.names(pod):
             claim = self.claims.get(f"{meta.namespace(pod)}/{name}")
-            if claim is None or (made and resourceclaims.not_for_pod(pod, claim)):
+            if claim is None or (is_generated and resourceclaims.not_for_pod(pod, claim)):
                 continue
             if resourceclaims.allocation(claim) and not resourceclaims.is_reserved_for(pod, claim):
                 users = [*resourceclaims.reserved_for(claim), resourceclaims.consumer(pod)]
-                await self._write(claim, reservedFor=users)
+                await self._update_status(claim, reservedFor=users)
 
     # --- deallocation
 
     async def _sync_claim(self, claim: Object) -> None:
-        before = resourceclaims.reserved_for(claim)
-        users = [user for user in before if await self._is_used_by(claim, user)]
+        """Remove finished consumers from the claim. Once it is unused, deallocate it, and delete a leftover one."""
+        reserved = resourceclaims.reserved_for(claim)
+        users = [user for user in reserved if await self._is_used_by(claim, user)]
         allocated = resourceclaims.allocation(claim) is not None
-        if len(users) < len(before) or (allocated and not users and meta.is_deleting(claim)):
-            gone = {} if users else {"allocation": None, "devices": None}
-            claim = await self._write(claim, reservedFor=users or None, **gone)
-        free = not users and resourceclaims.allocation(claim) is None and meta.has_finalizer(claim, FINALIZER)
-        if free and (before or meta.is_deleting(claim)):  # else the scheduler is about to allocate it
-            left = [finalizer for finalizer in meta.finalizers(claim) if finalizer != FINALIZER]
-            claim = await self.api.update({**claim, "metadata": {**claim["metadata"], "finalizers": left}})
+        if len(users) < len(reserved) or (allocated and not users and meta.is_deleting(claim)):
+            cleared = {} if users else {"allocation": None, "devices": None}
+            claim = await self._update_status(claim, reservedFor=users or None, **cleared)
+        is_releasable = not users and resourceclaims.allocation(claim) is None and meta.has_finalizer(claim, FINALIZER)
+        if is_releasable and (reserved or meta.is_deleting(claim)):  # else the scheduler is about to allocate it
+            finalizers = [finalizer for finalizer in meta.finalizers(claim) if finalizer != FINALIZER]
+            claim = await self.api.update({**claim, "metadata": {**claim["metadata"], "finalizers": finalizers}})
         if not users and not meta.is_deleting(claim) and self._is_left_over(claim):
             await self.api.delete(meta.name(claim), meta.namespace(claim), uid=meta.uid(claim))
 
@@ -186,10 +188,12 @@ class ResourceClaimController(BaseController):
         garbage collector.
         """
         owner = _pod_of(claim)
-        pod = self.pods.get(f"{meta.namespace(claim)}/{owner['name']}") if owner is not None else None
-        return owner is not None and pod is not None and (meta.uid(pod) != owner["uid"] or is_done(pod))
+        if owner is None:
+            return False
+        pod = self.pods.get(f"{meta.namespace(claim)}/{owner['name']}")
+        return pod is not None and (meta.uid(pod) != owner["uid"] or is_done(pod))
 
-    async def _write(self, claim: Object, **changes: Any) -> Object:
+    async def _update_status(self, claim: Object, **changes: Any) -> Object:
         """Update fields of the claim's status; None removes a field. Fails on a conflict."""
         status = {key: value for key, value in {**claim["status"], **changes}.items() if value is not None}
         return await self.api.update_status({**claim, "status": status})
@@ -200,11 +204,11 @@ def _claims_of(pod: Object) -> list[str]:
 
 
 def _templates_of(pod: Object) -> list[str]:
-    named = (entry.get("resourceClaimTemplateName") for entry in pod["spec"].get("resourceClaims") or ())
-    return [f"{meta.namespace(pod)}/{name}" for name in named if name]
+    names = (entry.get("resourceClaimTemplateName") for entry in pod["spec"].get("resourceClaims") or ())
+    return [f"{meta.namespace(pod)}/{name}" for name in names if name]
 
 
-def _pod_of(claim: Object) -> Any:
+def _pod_of(claim: Object) -> meta.OwnerReference | None:
     """Return the ownerReference of the pod that controls the claim, or None if no pod does."""
     owner = meta.controller_of(claim)
     return owner if owner is not None and (owner["apiVersion"], owner["kind"]) == ("v1", "Pod") else None

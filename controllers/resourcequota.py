@@ -22,31 +22,32 @@ log = logging.getLogger(__name__)
 
 _SETTLE_SECONDS = 1.0
 _SYNC_TIMEOUT = 30.0
-_COUNT = "count/"
-#: What every process that runs this loop watches anyway; other kinds are watched once a quota names them.
-_WATCHED = (("", "pods"), ("", "services"), ("", "persistentvolumeclaims"), ("", "resourcequotas"))
+_COUNT_PREFIX = "count/"
+#: The resources that the controller manager watches anyway. Others are watched once a quota names them.
+_ALWAYS_WATCHED = (("", "pods"), ("", "services"), ("", "persistentvolumeclaims"), ("", "resourcequotas"))
 _RESOURCE_CLAIMS = ("resource.k8s.io", "resourceclaims")
 _ALIASES = ("configmaps", "secrets", "replicationcontrollers")
 
 
 def named_kinds(hard: dict[str, str]) -> set[tuple[str, str]]:
     """Return the ``(group, plural)`` of each resource whose object count, or devices, the quota limits."""
-    found = {("", name) for name in hard if name in _ALIASES}
+    kinds = {("", name) for name in hard if name in _ALIASES}
     for name in hard:
-        if name.startswith(_COUNT):
-            plural, _, group = name.removeprefix(_COUNT).partition(".")
-            found.add((group, plural))
+        if name.startswith(_COUNT_PREFIX):
+            plural, _, group = name.removeprefix(_COUNT_PREFIX).partition(".")
+            kinds.add((group, plural))
         elif name.endswith(DEVICES_OF_CLASS):
-            found.add(_RESOURCE_CLAIMS)
-    return found - IGNORED
+            kinds.add(_RESOURCE_CLAIMS)
+    return kinds - IGNORED
 
 
 def status(quota: Object, used: Amounts) -> Object:
-    """Return the quota's status with the ``used`` amounts; a resource that could not be counted keeps its old amount."""
+    """Return the quota's status with the ``used`` amounts. A resource that was not counted keeps its old amount."""
     hard: dict[str, str] = dict((quota.get("spec") or {}).get("hard") or {})
-    before = (quota.get("status") or {}).get("used") or {}
-    counted = {**{k: v for k, v in before.items() if k in hard}, **{k: str(v) for k, v in used.items() if k in hard}}
-    return {"hard": hard, "used": counted}
+    previous = (quota.get("status") or {}).get("used") or {}
+    amounts = {name: amount for name, amount in previous.items() if name in hard}
+    amounts |= {name: str(amount) for name, amount in used.items() if name in hard}
+    return {"hard": hard, "used": amounts}
 
 
 def is_lower(new: dict[str, str], old: dict[str, str]) -> bool:
@@ -55,6 +56,7 @@ def is_lower(new: dict[str, str], old: dict[str, str]) -> bool:
 
 
 def same(new: Object, old: Object) -> bool:
+    """Return whether two quota statuses have equal amounts."""
     return all(_equal(new[field], old.get(field) or {}) for field in ("hard", "used"))
 
 
@@ -76,9 +78,9 @@ class ResourceQuotaController(BaseController):
         self._group: asyncio.TaskGroup | None = None
         self._changed_at: dict[str, float] = {}
         self._needs_release: set[str] = set()  # quotas with a deletion since their last write
-        for group, plural in _WATCHED:
-            self._count((group, plural), self.watch("v1", plural))
-        self.quotas.on(self._enqueue_quota, self._quota_updated, self._quota_gone)
+        for group, plural in _ALWAYS_WATCHED:
+            self._track_usage((group, plural), self.watch("v1", plural))
+        self.quotas.on(self._enqueue_quota, self._quota_updated, self._quota_deleted)
 
     # --- event handlers
 
@@ -86,15 +88,15 @@ class ResourceQuotaController(BaseController):
         self.queue.add(key_of(quota))
 
     def _quota_updated(self, old: Object, new: Object) -> None:
-        before = old.get("status") or {}
-        after = new.get("status") or {}
-        if before.get("used") != after.get("used"):
+        old_status = old.get("status") or {}
+        new_status = new.get("status") or {}
+        if old_status.get("used") != new_status.get("used"):
             self._changed_at[key_of(new)] = asyncio.get_running_loop().time()
-        if (new.get("spec") or {}).get("hard") != after.get("hard") or old.get("spec") != new.get("spec"):
+        if (new.get("spec") or {}).get("hard") != new_status.get("hard") or old.get("spec") != new.get("spec"):
             self.queue.add(key_of(new))
             self._close_monitors()
 
-    def _quota_gone(self, quota: Object) -> None:
+    def _quota_deleted(self, quota: Object) -> None:
         self._changed_at.pop(key_of(quota), None)
         self._needs_release.discard(key_of(quota))
         self._close_monitors()
@@ -103,28 +105,34 @@ class ResourceQuotaController(BaseController):
         """Stop the informers for resources that no quota counts any more. Otherwise the informer of a custom resource
         whose CRD was deleted would retry forever.
         """
-        hard = [(quota.get("spec") or {}).get("hard") or {} for quota in self.quotas.list() if self._monitors]
-        for kind in self._monitors.keys() - set().union(*map(named_kinds, hard)):
+        if not self._monitors:
+            return
+        needed: set[tuple[str, str]] = set()
+        for quota in self.quotas.list():
+            needed |= named_kinds((quota.get("spec") or {}).get("hard") or {})
+        for kind in self._monitors.keys() - needed:
             self._monitors.pop(kind).cancel()
             del self._counted[kind]
 
-    def _count(self, kind: tuple[str, str], informer: Informer) -> None:
+    def _track_usage(self, kind: tuple[str, str], informer: Informer) -> None:
+        """Count this informer's objects against quotas, and recount when one is deleted or its usage changes."""
         evaluator = self._evaluators.get(kind) or Evaluator(*kind)
         self._counted[kind] = informer, evaluator
 
-        def gone(obj: Object) -> None:
+        def deleted(obj: Object) -> None:
             self._replenish(meta.namespace(obj), evaluator)
 
         def updated(old: Object, new: Object) -> None:
             # Computing usage is expensive, so skip namespaces without a quota.
-            concerned = kind in _WATCHED and self.quotas.by_index("namespace", meta.namespace(new))
+            concerned = kind in _ALWAYS_WATCHED and self.quotas.by_index("namespace", meta.namespace(new))
             if concerned and (evaluator.usage(old) != evaluator.usage(new) or evaluator.changes_scope(old, new)):
                 self._replenish(meta.namespace(new), evaluator)
 
         informer.add_index("namespace", lambda obj: [meta.namespace(obj)])
-        informer.on(update=updated, delete=gone)
+        informer.on(update=updated, delete=deleted)
 
     def _replenish(self, namespace: str, evaluator: Evaluator) -> None:
+        """Schedule a recount of the namespace's quotas that limit the evaluator's resources."""
         for quota in self.quotas.by_index("namespace", namespace):
             if evaluator.matching((quota.get("spec") or {}).get("hard") or ()):
                 self._needs_release.add(key_of(quota))
@@ -146,20 +154,20 @@ class ResourceQuotaController(BaseController):
         hard = (quota.get("spec") or {}).get("hard") or {}
         for kind in sorted(named_kinds(hard)):
             await self._ensure_counted(kind)
-        fresh = status(quota, self._used(quota))
-        before = quota.get("status") or {}
+        new_status = status(quota, self._used(quota))
+        old_status = quota.get("status") or {}
         # A deletion may be observed before its charge. The status then looks unchanged, but writing it conflicts and
         # causes a retry.
-        if same(fresh, before) and key not in self._needs_release:
+        if same(new_status, old_status) and key not in self._needs_release:
             return
-        if is_lower(fresh["used"], before.get("used") or {}):
-            quiet = asyncio.get_running_loop().time() - self._changed_at.get(key, float("-inf"))
-            if quiet < _SETTLE_SECONDS:
-                self.queue.add_after(key, _SETTLE_SECONDS - quiet)
+        if is_lower(new_status["used"], old_status.get("used") or {}):
+            unchanged_for = asyncio.get_running_loop().time() - self._changed_at.get(key, float("-inf"))
+            if unchanged_for < _SETTLE_SECONDS:
+                self.queue.add_after(key, _SETTLE_SECONDS - unchanged_for)
                 return
         self._needs_release.discard(key)
         try:
-            await self.api.update_status({**quota, "status": fresh})
+            await self.api.update_status({**quota, "status": new_status})
         except (ApiError, TransportError):
             if self.quotas.get(key) is not None:
                 self._needs_release.add(key)
@@ -176,18 +184,22 @@ class ResourceQuotaController(BaseController):
         """Start an informer for a resource that a quota counts, unless one exists, and wait for it to sync."""
         informer, _ = self._counted.get(kind, (None, None))
         if informer is None:
-            found = _find(self.context.resources, kind) or _find(await served(self.client), kind)  # or a custom one
-            if found is None or not found.verbs >= {"list", "watch"}:
+            discovered = _find(self.context.resources, kind) or _find(
+                await served(self.client), kind
+            )  # or a custom one
+            if discovered is None or not discovered.verbs >= {"list", "watch"}:
                 log.info("no resource %s.%s to count", kind[1], kind[0])
                 return
-            shared = self.context.informers.existing(found.api_version, found.plural)
+            shared = self.context.informers.existing(discovered.api_version, discovered.plural)
             needs_spec = kind == _RESOURCE_CLAIMS
-            resource = self.client.resource(found.api_version, found.plural, metadata_only=not needs_spec)
+            resource = self.client.resource(discovered.api_version, discovered.plural, metadata_only=not needs_spec)
             informer = shared or Informer(resource, transform=without_managed_fields if needs_spec else _name_only)
-            self._count(kind, informer)
+            self._track_usage(kind, informer)
             if shared is None:
                 assert self._group is not None, "the loop runs"
-                self._monitors[kind] = self._group.create_task(informer.run(), name=f"quota monitor {found.plural}")
+                self._monitors[kind] = self._group.create_task(
+                    informer.run(), name=f"quota monitor {discovered.plural}"
+                )
         async with asyncio.timeout(_SYNC_TIMEOUT):  # the kind may be gone by now
             await informer.wait_synced()
 
@@ -197,5 +209,5 @@ def _find(resources: list[ApiResource], kind: tuple[str, str]) -> ApiResource | 
 
 
 def _name_only(obj: Object) -> Object:
-    kept = ("name", "namespace", "uid", "resourceVersion")
-    return {"metadata": {field: obj["metadata"][field] for field in kept if field in obj["metadata"]}}
+    fields = ("name", "namespace", "uid", "resourceVersion")
+    return {"metadata": {field: obj["metadata"][field] for field in fields if field in obj["metadata"]}}

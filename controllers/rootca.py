@@ -1,4 +1,7 @@
-"""Publishes the cluster CA as the ConfigMap ``kube-root-ca.crt`` in every namespace. Upstream: ``rootcacertpublisher``."""
+"""Publishes the cluster CA as the ConfigMap ``kube-root-ca.crt`` in every namespace.
+
+Upstream: ``rootcacertpublisher``.
+"""
 
 from pathlib import Path
 
@@ -21,13 +24,13 @@ class RootCACertPublisher(BaseController):
         self.namespaces = self.watch("v1", "namespaces")
         self.maps = self.watch("v1", "configmaps", field_selector=f"metadata.name={NAME}")
         self.api = self.client.resource("v1", "configmaps")
-        self.namespaces.on(self._changed, lambda old, new: self._changed(new))
-        self.maps.on(None, lambda old, new: self.queue.add(meta.namespace(new)), self._gone)
+        self.namespaces.on(self._namespace_changed, lambda old, new: self._namespace_changed(new))
+        self.maps.on(None, lambda old, new: self.queue.add(meta.namespace(new)), self._config_map_deleted)
 
-    def _changed(self, namespace: Object) -> None:
+    def _namespace_changed(self, namespace: Object) -> None:
         self.queue.add(meta.name(namespace))
 
-    def _gone(self, config_map: Object) -> None:
+    def _config_map_deleted(self, config_map: Object) -> None:
         self.queue.add(meta.namespace(config_map))
 
     async def reconcile(self, key: str) -> None:

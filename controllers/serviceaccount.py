@@ -1,6 +1,6 @@
 """Creates the ServiceAccount ``default`` in every namespace. Upstream: ``pkg/controller/serviceaccount``."""
 
-from typing import Any
+from collections.abc import Awaitable
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
@@ -34,7 +34,7 @@ def is_terminating(namespace: Object) -> bool:
     return (namespace.get("status") or {}).get("phase") == "Terminating" or meta.is_deleting(namespace)
 
 
-async def create_if_absent(call: Any) -> None:
+async def create_if_absent(call: Awaitable[Object]) -> None:
     """Await a create call, ignoring AlreadyExists and errors from a terminating or deleted namespace."""
     try:
         await call

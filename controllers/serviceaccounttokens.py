@@ -15,9 +15,9 @@ from minik8s.kubeclient import ApiError
 from minik8s.kubeclient.informer import key_of
 
 TYPE = "kubernetes.io/service-account-token"
-_NAME = "kubernetes.io/service-account.name"
-_UID = "kubernetes.io/service-account.uid"
-_CLAIM = "kubernetes.io/serviceaccount/"
+_NAME_ANNOTATION = "kubernetes.io/service-account.name"
+_UID_ANNOTATION = "kubernetes.io/service-account.uid"
+_CLAIM_PREFIX = "kubernetes.io/serviceaccount/"
 
 
 class TokensController(BaseController):
@@ -61,7 +61,7 @@ class TokensController(BaseController):
         """
         namespace = meta.namespace(secret)
         name = account_name(secret)
-        uid = meta.annotations(secret).get(_UID, "")
+        uid = meta.annotations(secret).get(_UID_ANNOTATION, "")
         account = self.accounts.get(f"{namespace}/{name}")
         if account is None or (uid and meta.uid(account) != uid):
             try:
@@ -79,27 +79,30 @@ class TokensController(BaseController):
         if self.certificate:
             wanted["ca.crt"] = _encoded(self.certificate)
         if not data.get("token"):
-            wanted["token"] = _encoded(self._token(secret, account).encode())
-        annotations = {**meta.annotations(secret), _NAME: meta.name(account), _UID: meta.uid(account)}
+            wanted["token"] = _encoded(self._sign_token(secret, account).encode())
+        annotations = {
+            **meta.annotations(secret),
+            _NAME_ANNOTATION: meta.name(account),
+            _UID_ANNOTATION: meta.uid(account),
+        }
         if wanted == data and annotations == meta.annotations(secret):
             return None
         return {**secret, "metadata": {**secret["metadata"], "annotations": annotations}, "data": wanted}
 
-    def _token(self, secret: Object, account: Object) -> str:
+    def _sign_token(self, secret: Object, account: Object) -> str:
         if self._key is None:
-            from minik8s.componentbase.auth.tokenkeys import (
-                Keys,  # cryptography costs 10 MB, and most clusters have no such secret
-            )
+            # Imported late: cryptography costs 10 MB, and most clusters have no such secret.
+            from minik8s.componentbase.auth.tokenkeys import Keys
 
             self._key = Keys(self.context.options.service_account_private_key_file, ()).signing()
         namespace = meta.namespace(account)
         name = meta.name(account)
         claims = {
             "iss": "kubernetes/serviceaccount",
-            f"{_CLAIM}namespace": namespace,
-            f"{_CLAIM}secret.name": meta.name(secret),
-            f"{_CLAIM}service-account.name": name,
-            f"{_CLAIM}service-account.uid": meta.uid(account),
+            f"{_CLAIM_PREFIX}namespace": namespace,
+            f"{_CLAIM_PREFIX}secret.name": meta.name(secret),
+            f"{_CLAIM_PREFIX}service-account.name": name,
+            f"{_CLAIM_PREFIX}service-account.uid": meta.uid(account),
             "sub": f"system:serviceaccount:{namespace}:{name}",
         }
         token: str = self._key.sign(claims)
@@ -107,7 +110,7 @@ class TokensController(BaseController):
 
 
 def account_name(secret: Object) -> str:
-    return meta.annotations(secret).get(_NAME, "")
+    return meta.annotations(secret).get(_NAME_ANNOTATION, "")
 
 
 def _encoded(data: bytes) -> str:

@@ -11,7 +11,7 @@ from minik8s.kubeclient import Informer, labelindex
 from minik8s.kubeclient.informer import key_of
 
 
-def _chosen(service: Object) -> dict[str, str]:
+def _selector(service: Object) -> dict[str, str]:
     """Return the Service's selector; empty if its endpoints are not managed by the controllers."""
     spec = service["spec"]
     return {} if spec.get("type") == "ExternalName" else spec.get("selector") or {}
@@ -45,7 +45,7 @@ class ServicePods:
         self._listeners: list[Callable[[str], None]] = []
         self._members: dict[str, set[str]] = {}
         self._services_of: dict[str, set[str]] = {}
-        labelindex.index_selectors(services, _chosen)
+        labelindex.index_selectors(services, _selector)
         labelindex.index_labels(pods)
         services.on(self._service_added, self._service_updated, self._service_deleted)
         pods.on(self._pod_added, self._pod_updated, self._pod_deleted)
@@ -58,12 +58,12 @@ class ServicePods:
         for listener in self._listeners:
             listener(key)
 
-    def of(self, key: str) -> list[Object]:
+    def pods_of(self, key: str) -> list[Object]:
         """Return all pods that the Service with this ``namespace/name`` key selects, including unready and terminated
         ones.
         """
-        found = (self._pods.get(name) for name in self._members.get(key, ()))
-        return [pod for pod in found if pod is not None]
+        members = (self._pods.get(name) for name in self._members.get(key, ()))
+        return [pod for pod in members if pod is not None]
 
     def services_of(self, pod_key: str) -> Iterable[str]:
         """Return the keys of the Services that select a pod."""
@@ -77,9 +77,9 @@ class ServicePods:
 
     def _service_added(self, service: Object) -> None:
         key = key_of(service)
-        wanted = _chosen(service)
-        found = labelindex.selected(self._pods, meta.namespace(service), from_set(wanted)) if wanted else ()
-        members = set(map(key_of, found))
+        selector = _selector(service)
+        selected = labelindex.selected(self._pods, meta.namespace(service), from_set(selector)) if selector else ()
+        members = set(map(key_of, selected))
         for pod_key in self._members.get(key, set()) - members:
             self._services_of[pod_key].discard(key)
         for pod_key in members:
@@ -88,7 +88,7 @@ class ServicePods:
         self._changed(key)
 
     def _service_updated(self, old: Object, new: Object) -> None:
-        if _chosen(old) == _chosen(new):
+        if _selector(old) == _selector(new):
             self._changed(key_of(new))
         else:
             self._service_added(new)
@@ -102,28 +102,30 @@ class ServicePods:
     # --- pods
 
     def _matching(self, pod: Object) -> set[str]:
+        """Return the keys of the Services whose selector matches the pod."""
         labels = meta.labels(pod).items()
-        found = set()
+        service_keys = set()
         for service in labelindex.may_select(self._services, pod):
-            wanted = _chosen(service).items()
-            if wanted and wanted <= labels:
-                found.add(key_of(service))
-        return found
+            selector = _selector(service).items()
+            if selector and selector <= labels:
+                service_keys.add(key_of(service))
+        return service_keys
 
-    def _place(self, pod_key: str, now: set[str]) -> Iterable[str]:
-        before = self._services_of.get(pod_key, set())
-        for key in before - now:
+    def _set_services(self, pod_key: str, new_services: set[str]) -> Iterable[str]:
+        """Record which Services select the pod, and return the keys of all that select it now or did before."""
+        old_services = self._services_of.get(pod_key, set())
+        for key in old_services - new_services:
             self._members[key].discard(pod_key)
-        for key in now - before:
+        for key in new_services - old_services:
             self._members.setdefault(key, set()).add(pod_key)
-        if now:
-            self._services_of[pod_key] = now
+        if new_services:
+            self._services_of[pod_key] = new_services
         else:
             self._services_of.pop(pod_key, None)
-        return sorted(before | now)
+        return sorted(old_services | new_services)
 
     def _pod_added(self, pod: Object) -> None:
-        for key in self._place(key_of(pod), self._matching(pod)):
+        for key in self._set_services(key_of(pod), self._matching(pod)):
             self._changed(key)
 
     def _pod_updated(self, old: Object, new: Object) -> None:
@@ -134,5 +136,5 @@ class ServicePods:
                 self._changed(key)
 
     def _pod_deleted(self, pod: Object) -> None:
-        for key in self._place(key_of(pod), set()):
+        for key in self._set_services(key_of(pod), set()):
             self._changed(key)

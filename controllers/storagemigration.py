@@ -16,30 +16,31 @@ from minik8s.kubeclient.discovery import ApiResource, preferred
 
 log = logging.getLogger(__name__)
 
-_PAGE = 500
+_PAGE_SIZE = 500
 _APPLY = "application/apply-patch+yaml"
 _DONE = ("Succeeded", "Failed")
 
 
 def resource_of(migration: Object) -> str:
     """Return the migration's resource as ``plural.group``, such as ``secrets`` or ``shirts.example.com``."""
-    wanted = migration["spec"]["resource"]
-    return f"{wanted['resource']}.{wanted.get('group') or ''}".rstrip(".")
+    resource = migration["spec"]["resource"]
+    return f"{resource['resource']}.{resource.get('group') or ''}".rstrip(".")
 
 
 def is_true(migration: Object, *types: str) -> bool:
-    found = (meta.get_condition(migration, type_) for type_ in types)
-    return any(condition is not None and condition["status"] == "True" for condition in found)
+    """Return whether the migration has a True condition of any of these types."""
+    conditions = (meta.get_condition(migration, type_) for type_ in types)
+    return any(condition is not None and condition["status"] == "True" for condition in conditions)
 
 
 def next_of(migrations: list[Object]) -> Object | None:
     """Return the next migration to process for one resource: the running one, else the oldest unfinished one."""
-    left = [migration for migration in migrations if not is_true(migration, *_DONE)]
+    unfinished = [migration for migration in migrations if not is_true(migration, *_DONE)]
 
     def rank(migration: Object) -> tuple[bool, str, str]:
         return not is_true(migration, "Running"), migration["metadata"]["creationTimestamp"], meta.name(migration)
 
-    return min(left, key=rank, default=None)
+    return min(unfinished, key=rank, default=None)
 
 
 class StorageVersionMigrator(BaseController):
@@ -54,44 +55,52 @@ class StorageVersionMigrator(BaseController):
         self.migrations.on_any(lambda migration: self.queue.add(resource_of(migration)))
 
     async def reconcile(self, key: str) -> None:
-        migration = next_of([each for each in self.migrations.list() if resource_of(each) == key])
+        migration = next_of([candidate for candidate in self.migrations.list() if resource_of(candidate) == key])
         if migration is None:
             return
-        found = [each for each in await preferred(self.client) if f"{each.plural}.{each.group}".rstrip(".") == key]
-        if not found:
+        resources = [
+            candidate
+            for candidate in await preferred(self.client)
+            if f"{candidate.plural}.{candidate.group}".rstrip(".") == key
+        ]
+        if not resources:
             await self._set_condition(migration, "Failed", "resource does not exist in discovery")
             return
         if not is_true(migration, "Running"):
-            await self._mark(key, True, "MigrationRunning", f"Migration {meta.name(migration)} is running")
+            await self._update_crd(key, True, "MigrationRunning", f"Migration {meta.name(migration)} is running")
             migration = await self._set_condition(migration, "Running", "The migration is running")
         try:
-            await self._rewrite_all(found[0])
+            await self._rewrite_all(resources[0])
         except ApiError as error:
             if error.code >= 500 or error.code == 429:
                 raise  # retry later
             log.warning("%s: %s", key, error)
-            await self._mark(key, False, "MigrationFailed", "The migration has failed")
+            await self._update_crd(key, False, "MigrationFailed", "The migration has failed")
             await self._set_condition(migration, "Failed", "migration encountered unhandled error")
         else:
-            await self._mark(key, False, "MigrationSucceeded", "The migration has succeeded")
+            await self._update_crd(key, False, "MigrationSucceeded", "The migration has succeeded")
             await self._set_condition(migration, "Succeeded", "")
 
     async def _rewrite_all(self, resource: ApiResource) -> None:
-        """Rewrite each object with an empty apply. Conflicts are ignored: the object was already rewritten or deleted."""
+        """Rewrite each object with an empty apply. A conflict means that it was rewritten or deleted already."""
         api = self.client.resource(resource.api_version, resource.plural, metadata_only=True)
         page: Object = {"metadata": {}}
         while True:
-            page = await api.list(limit=_PAGE, continue_=page["metadata"].get("continue") or "")
+            page = await api.list(limit=_PAGE_SIZE, continue_=page["metadata"].get("continue") or "")
             for item in page["items"]:
-                known = item["metadata"]
-                nothing = {
+                metadata = item["metadata"]
+                empty_patch = {
                     "apiVersion": resource.api_version,
                     "kind": resource.kind,
-                    "metadata": {"uid": known["uid"], "resourceVersion": known["resourceVersion"]},
+                    "metadata": {"uid": metadata["uid"], "resourceVersion": metadata["resourceVersion"]},
                 }
                 try:
                     await api.patch(
-                        known["name"], nothing, known.get("namespace"), content_type=_APPLY, field_manager=self.name
+                        metadata["name"],
+                        empty_patch,
+                        metadata.get("namespace"),
+                        content_type=_APPLY,
+                        field_manager=self.name,
                     )
                 except ApiError as error:
                     if not error.conflict and not error.not_found:
@@ -116,7 +125,7 @@ class StorageVersionMigrator(BaseController):
             put(type_, "True", f"StorageVersionMigration{type_}", message)
         return await self.api.update_status({**migration, "status": status})
 
-    async def _mark(self, name: str, running: bool, reason: str, message: str) -> None:
+    async def _update_crd(self, name: str, running: bool, reason: str, message: str) -> None:
         """Set the StorageMigrating condition of the CRD ``name`` to ``running``. Do nothing for a built-in resource.
 
         If ``reason`` is MigrationSucceeded, also reduce ``status.storedVersions`` to the storage version, unless the
@@ -130,14 +139,16 @@ class StorageVersionMigrator(BaseController):
             raise
         generation = definition["metadata"]["generation"]
         status = {"conditions": definition["status"]["conditions"]}
-        began = meta.get_condition(definition, "StorageMigrating")
+        start_condition = meta.get_condition(definition, "StorageMigrating")
         if reason == "MigrationSucceeded":
-            if began is not None and began.get("observedGeneration") == generation:
-                status["storedVersions"] = [each["name"] for each in definition["spec"]["versions"] if each["storage"]]
+            if start_condition is not None and start_condition.get("observedGeneration") == generation:
+                status["storedVersions"] = [
+                    version["name"] for version in definition["spec"]["versions"] if version["storage"]
+                ]
                 message += " and the stored versions have been updated"
             else:
                 message += " but the stored versions have not been updated due to a generation mismatch"
         condition = {"type": "StorageMigrating", "status": str(running), "reason": reason, "message": message}
         meta.set_condition(status, {**condition, "observedGeneration": generation})
-        known = {"resourceVersion": definition["metadata"]["resourceVersion"]}
-        await self.definitions.patch(name, {"metadata": known, "status": status}, subresource="status")
+        precondition = {"resourceVersion": definition["metadata"]["resourceVersion"]}
+        await self.definitions.patch(name, {"metadata": precondition, "status": status}, subresource="status")

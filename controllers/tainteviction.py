@@ -14,7 +14,7 @@ from minik8s.controllers.podcontrol import evict
 from minik8s.kubeclient.informer import key_of
 
 
-def _execute_taints(node: Object) -> list[Object]:
+def _no_execute_taints(node: Object) -> list[Object]:
     return [t for t in (node.get("spec") or {}).get("taints") or () if t["effect"] == "NoExecute"]
 
 
@@ -28,25 +28,27 @@ class TaintEvictionController(BaseController):
         self.pods = self.watch_pods()
         self.api = self.client.resource("v1", "pods")
         self.events = context.recorder("taint-eviction-controller")
-        self._first_seen: dict[tuple[str, str], float] = {}
+        self._first_seen: dict[tuple[str, str], float] = {}  # by node name and taint key
         self._scheduled: set[str] = set()  # pods that wait for their toleration to end
         self.nodes.on(self._node_added, self._node_updated, self._node_deleted)
         self.pods.informer.on(self._pod_added, self._pod_updated, lambda pod: self._scheduled.discard(key_of(pod)))
 
     def _node_added(self, node: Object) -> None:
-        if _execute_taints(node):
+        if _no_execute_taints(node):
             self._enqueue_pods(node)
 
     def _node_updated(self, old: Object, new: Object) -> None:
-        if _execute_taints(old) != _execute_taints(new):
+        if _no_execute_taints(old) != _no_execute_taints(new):
             # A taint that is added again restarts the toleration period.
-            for key in {t["key"] for t in _execute_taints(old)} - {t["key"] for t in _execute_taints(new)}:
+            old_keys = {taint["key"] for taint in _no_execute_taints(old)}
+            new_keys = {taint["key"] for taint in _no_execute_taints(new)}
+            for key in old_keys - new_keys:
                 self._first_seen.pop((meta.name(new), key), None)
             self._enqueue_pods(new)
 
     def _node_deleted(self, node: Object) -> None:
         name = meta.name(node)
-        self._first_seen = {k: v for k, v in self._first_seen.items() if k[0] != name}
+        self._first_seen = {(other, key): time for (other, key), time in self._first_seen.items() if other != name}
 
     def _enqueue_pods(self, node: Object) -> None:
         for pod in self.pods.on_node(meta.name(node)):
@@ -54,13 +56,12 @@ class TaintEvictionController(BaseController):
 
     def _pod_added(self, pod: Object) -> None:
         node = self.nodes.get(pods.node_name(pod))
-        if node is not None and _execute_taints(node):
+        if node is not None and _no_execute_taints(node):
             self.queue.add(key_of(pod))
 
     def _pod_updated(self, old: Object, new: Object) -> None:
-        if pods.node_name(old) != pods.node_name(new) or old["spec"].get("tolerations") != new["spec"].get(
-            "tolerations"
-        ):
+        tolerations_changed = old["spec"].get("tolerations") != new["spec"].get("tolerations")
+        if tolerations_changed or pods.node_name(old) != pods.node_name(new):
             self._pod_added(new)
 
     async def reconcile(self, key: str) -> None:
@@ -71,17 +72,17 @@ class TaintEvictionController(BaseController):
         now = self.clock()
         deadlines = [
             eviction_time(pod, [taint], self._first_seen.setdefault((meta.name(node), taint["key"]), now))
-            for taint in _execute_taints(node)
+            for taint in _no_execute_taints(node)
         ]
-        when = min((deadline for deadline in deadlines if deadline is not None), default=None)
-        if when is None:
+        evict_at = min((deadline for deadline in deadlines if deadline is not None), default=None)
+        if evict_at is None:
             if key in self._scheduled:
                 self._scheduled.remove(key)
                 self.events.event(pod, "Normal", "TaintManagerEviction", f"Cancelling deletion of Pod {key}")
             return
-        if when > now:
+        if evict_at > now:
             self._scheduled.add(key)
-            self.queue.add_after(key, when - now)
+            self.queue.add_after(key, evict_at - now)
             return
         await self._evict(pod)
 

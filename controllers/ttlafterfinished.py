@@ -34,17 +34,17 @@ class TTLAfterFinishedController(BaseController):
 
     async def reconcile(self, key: str) -> None:
         job = self.jobs.get(key)
-        when = expires(job) if job is not None else None
-        if job is None or when is None or meta.is_deleting(job):
+        expires_at = expires(job) if job is not None else None
+        if job is None or expires_at is None or meta.is_deleting(job):
             return
-        if when > self.clock():
-            self.queue.add_after(key, when - self.clock())
+        if expires_at > self.clock():
+            self.queue.add_after(key, expires_at - self.clock())
             return
         try:
             # Read the live object: its TTL may just have been extended.
             live = await self.api.get(meta.name(job), meta.namespace(job))
-            again = expires(live)
-            if meta.uid(live) != meta.uid(job) or again is None or again > self.clock():
+            live_expires_at = expires(live)
+            if meta.uid(live) != meta.uid(job) or live_expires_at is None or live_expires_at > self.clock():
                 return
             await self.api.delete(
                 meta.name(job),

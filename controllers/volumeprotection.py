@@ -104,7 +104,7 @@ class PVProtectionController(BaseController):
             await remove_finalizer(self.api, volume, VOLUME_FINALIZER)
 
 
-# --- finalizers -------------------------------------------------------------------------------------------------
+# --- finalizers
 
 
 def has_finalizer(obj: Object, finalizer: str) -> bool:

@@ -9,7 +9,7 @@ from minik8s.apimachinery.meta import Object
 
 #: Upstream's ``maxWaitForUnmountDuration``: how long an unused volume stays attached to an unresponsive node.
 FORCE_SECONDS = 360.0
-_CSI = "kubernetes.io/csi/"
+_CSI_PREFIX = "kubernetes.io/csi/"
 _OUT_OF_SERVICE = "node.kubernetes.io/out-of-service"
 
 
@@ -44,19 +44,21 @@ def plan(
     - ``nodes``: all Nodes, by name.
     - ``unwanted``: the seconds for which the volume has been unused, by node.
     """
-    found = Plan()
+    actions = Plan()
     for node in sorted(attached.keys() - set(wanted)):
-        free = may_detach(nodes.get(node), attached[node], unwanted.get(node, 0.0))
-        (found.detach if free else found.held).append(node)
+        if may_detach(nodes.get(node), attached[node], unwanted.get(node, 0.0)):
+            actions.detach.append(node)
+        else:
+            actions.held.append(node)
     missing = sorted(node for node in set(wanted) - attached.keys() if node in nodes)
     if volume is None or is_shared(volume):
-        found.attach = missing
+        actions.attach = missing
     elif attached:
-        found.refused = missing
+        actions.refused = missing
     else:
-        found.attach = missing[:1]
-        found.refused = missing[1:]
-    return found
+        actions.attach = missing[:1]
+        actions.refused = missing[1:]
+    return actions
 
 
 def may_detach(node: Object | None, attachment: str, seconds: float) -> bool:
@@ -84,17 +86,18 @@ def is_shared(volume: Object) -> bool:
 def unique_name(volume: Object) -> str:
     """Return the volume's name as it appears in a Node's status."""
     source = volume["spec"]["csi"]
-    return f"{_CSI}{source['driver']}^{source['volumeHandle']}"
+    return f"{_CSI_PREFIX}{source['driver']}^{source['volumeHandle']}"
 
 
 def _attachment_of(unique_name: str, node: str) -> str:
-    driver, _, handle = unique_name.removeprefix(_CSI).partition("^")
-    return _name(driver, handle, node)
+    driver, _, handle = unique_name.removeprefix(_CSI_PREFIX).partition("^")
+    return _attachment_name(driver, handle, node)
 
 
-def _name(driver: str, handle: str, node: str) -> str:
+def _attachment_name(driver: str, handle: str, node: str) -> str:
     """Return the VolumeAttachment name, which kubelets compute in the same way."""
-    return f"csi-{hashlib.sha256(f'{handle}{driver}{node}'.encode()).hexdigest()}"
+    digest = hashlib.sha256(f"{handle}{driver}{node}".encode()).hexdigest()
+    return f"csi-{digest}"
 
 
 def attachment(volume: Object, node: str) -> Object:
@@ -103,7 +106,7 @@ def attachment(volume: Object, node: str) -> Object:
     return {
         "apiVersion": "storage.k8s.io/v1",
         "kind": "VolumeAttachment",
-        "metadata": {"name": _name(source["driver"], source["volumeHandle"], node)},
+        "metadata": {"name": _attachment_name(source["driver"], source["volumeHandle"], node)},
         "spec": {
             "attacher": source["driver"],
             "nodeName": node,

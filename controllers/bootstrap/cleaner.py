@@ -22,10 +22,10 @@ class TokenCleaner(BaseController):
         secret = self.secrets.get(key)
         if secret is None or meta.is_deleting(secret):
             return
-        left = tokens.time_left(tokens.data(secret).get("expiration", ""), self.clock())
-        if left:
-            if math.isfinite(left):
-                self.queue.add_after(key, left)
+        seconds_left = tokens.time_left(tokens.data(secret).get("expiration", ""), self.clock())
+        if seconds_left:
+            if math.isfinite(seconds_left):
+                self.queue.add_after(key, seconds_left)
             return
         try:
             await self.api.delete(meta.name(secret), meta.namespace(secret), uid=meta.uid(secret))

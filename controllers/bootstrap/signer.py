@@ -1,4 +1,4 @@
-"""Signs the kubeconfig in ``kube-public/cluster-info`` with each signing token, so that a joining node can verify it."""
+"""Signs the kubeconfig in ``kube-public/cluster-info`` with each signing token, for joining nodes to verify."""
 
 import logging
 from collections.abc import Iterable
@@ -13,29 +13,29 @@ log = logging.getLogger(__name__)
 
 def signing(secrets: Iterable[Object], now: float) -> dict[str, str]:
     """Return token id -> secret for the unexpired tokens that allow signing."""
-    found = {}
+    keys = {}
     for secret in secrets:
         data = tokens.data(secret)
-        identity = meta.name(secret).removeprefix(tokens.PREFIX)
-        if data.get("token-id") != identity or not data.get("token-secret"):
+        token_id = meta.name(secret).removeprefix(tokens.PREFIX)
+        if data.get("token-id") != token_id or not data.get("token-secret"):
             log.info(
                 "%s: invalid bootstrap token: id does not match the name, or the secret is empty", meta.name(secret)
             )
         elif data.get("usage-bootstrap-signing") == "true" and tokens.time_left(data.get("expiration", ""), now):
-            found[identity] = data["token-secret"]
-    return found
+            keys[token_id] = data["token-secret"]
+    return keys
 
 
 def signed(data: dict[str, str], keys: dict[str, str]) -> dict[str, str]:
     """Return the data of the ``cluster-info`` ConfigMap with one signature of its kubeconfig for each token in ``keys``
     (token id -> secret). Other signatures are removed.
     """
-    content = data.get(tokens.INFO_KUBECONFIG)
-    if content is None:
+    kubeconfig = data.get(tokens.INFO_KUBECONFIG)
+    if kubeconfig is None:
         return data
-    rest = {key: value for key, value in data.items() if not key.startswith(tokens.SIGNATURE)}
-    return rest | {
-        f"{tokens.SIGNATURE}{identity}": tokens.signature(content, identity, key) for identity, key in keys.items()
+    unsigned = {key: value for key, value in data.items() if not key.startswith(tokens.SIGNATURE)}
+    return unsigned | {
+        f"{tokens.SIGNATURE}{token_id}": tokens.signature(kubeconfig, token_id, key) for token_id, key in keys.items()
     }
 
 

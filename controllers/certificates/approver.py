@@ -10,7 +10,7 @@ from minik8s.controllers.loop import BaseController, Context
 log = logging.getLogger(__name__)
 _GROUP = "certificates.k8s.io"
 #: Seconds until a request for a node that is already Ready is checked again.
-_AGAIN = 10.0
+_RECHECK_SECONDS = 10.0
 
 
 class CSRApprovingController(BaseController):
@@ -28,27 +28,27 @@ class CSRApprovingController(BaseController):
         request = self.requests.get(key)
         if request is None or (request.get("status") or {}).get("certificate"):
             return
-        from minik8s.controllers.certificates import (
-            requests as csr,
-        )  # cryptography costs 10 MB, and most clusters see no request
+        # Imported late: cryptography costs 10 MB, and most clusters see no request.
+        from minik8s.controllers.certificates import requests as csr
 
         if csr.condition(request, "Approved") or csr.condition(request, "Denied"):
             return
-        asked = csr.parse(request)
-        if not csr.is_kubelet_client_csr(asked, request):
+        x509_request = csr.parse(request)
+        if not csr.is_kubelet_client_csr(x509_request, request):
             return
-        own = csr.common_name(asked) == request["spec"].get("username")
-        if not own and await self._node_is_ready(csr.common_name(asked)):
+        is_renewal = csr.common_name(x509_request) == request["spec"].get("username")
+        if not is_renewal and await self._node_is_ready(csr.common_name(x509_request)):
             # Stricter than upstream: a bootstrap token must not be enough to impersonate a node and read its pods'
             # secrets.
             log.info("%s: not approved: a ready node already has this name", key)
-            self.queue.add_after(key, _AGAIN)
+            self.queue.add_after(key, _RECHECK_SECONDS)
             return
-        for subresource, whose in (("selfnodeclient", "self kubelet"), ("nodeclient", "kubelet")):
-            if (own or subresource == "nodeclient") and await self._authorize(request, subresource):
-                await self._approve(request, f"Auto approving {whose} client certificate after SubjectAccessReview.")
-                return
-        log.info("%s: not approved: the requester is not authorized for this kubelet certificate", key)
+        if is_renewal and await self._authorize(request, "selfnodeclient"):
+            await self._approve(request, "Auto approving self kubelet client certificate after SubjectAccessReview.")
+        elif await self._authorize(request, "nodeclient"):
+            await self._approve(request, "Auto approving kubelet client certificate after SubjectAccessReview.")
+        else:
+            log.info("%s: not approved: the requester is not authorized for this kubelet certificate", key)
 
     async def _node_is_ready(self, user: str) -> bool:
         """Return whether the node is Ready, bypassing the cache. Uses a list, because the manager's role does not allow
@@ -59,19 +59,20 @@ class CSRApprovingController(BaseController):
         return any(meta.condition_is_true(node, "Ready") for node in nodes)
 
     async def _authorize(self, request: Object, subresource: str) -> bool:
+        """Return whether the requester may create this subresource of certificatesigningrequests."""
         spec = request["spec"]
         attributes = {"group": _GROUP, "resource": "certificatesigningrequests", "verb": "create"}
-        asked = {
+        review_spec = {
             "user": spec.get("username", ""),
             "uid": spec.get("uid", ""),
             "groups": spec.get("groups") or [],
             "extra": spec.get("extra") or {},
             "resourceAttributes": {**attributes, "subresource": subresource},
         }
-        answer = await self.reviews.create(
-            {"apiVersion": "authorization.k8s.io/v1", "kind": "SubjectAccessReview", "spec": asked}
+        review = await self.reviews.create(
+            {"apiVersion": "authorization.k8s.io/v1", "kind": "SubjectAccessReview", "spec": review_spec}
         )
-        return bool(answer["status"].get("allowed"))
+        return bool(review["status"].get("allowed"))
 
     async def _approve(self, request: Object, message: str) -> None:
         status = request.get("status") or {}

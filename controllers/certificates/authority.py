@@ -13,21 +13,35 @@ from minik8s.controllers.certificates.requests import subject
 
 _BACKDATE = datetime.timedelta(minutes=5)
 #: Backdating does not shorten lifetimes below this.
-_SHORT = datetime.timedelta(hours=8)
+_SHORT_LIFETIME = datetime.timedelta(hours=8)
 LEAST = datetime.timedelta(minutes=10)
 _KEY_USAGES = {
-    "signing": "digital_signature", "digital signature": "digital_signature", "content commitment": "content_commitment",
-    "key encipherment": "key_encipherment", "key agreement": "key_agreement", "data encipherment": "data_encipherment",
-    "cert sign": "key_cert_sign", "crl sign": "crl_sign", "encipher only": "encipher_only", "decipher only": "decipher_only",
-}  # fmt: skip
-_EXTENDED = {
-    "any": Extended.ANY_EXTENDED_KEY_USAGE, "server auth": Extended.SERVER_AUTH, "client auth": Extended.CLIENT_AUTH,
-    "code signing": Extended.CODE_SIGNING, "email protection": Extended.EMAIL_PROTECTION, "s/mime": Extended.EMAIL_PROTECTION,
-    "ipsec end system": ObjectIdentifier("1.3.6.1.5.5.7.3.5"), "ipsec tunnel": ObjectIdentifier("1.3.6.1.5.5.7.3.6"),
-    "ipsec user": ObjectIdentifier("1.3.6.1.5.5.7.3.7"), "timestamping": Extended.TIME_STAMPING,
-    "ocsp signing": Extended.OCSP_SIGNING, "microsoft sgc": ObjectIdentifier("1.3.6.1.4.1.311.10.3.3"),
+    "signing": "digital_signature",
+    "digital signature": "digital_signature",
+    "content commitment": "content_commitment",
+    "key encipherment": "key_encipherment",
+    "key agreement": "key_agreement",
+    "data encipherment": "data_encipherment",
+    "cert sign": "key_cert_sign",
+    "crl sign": "crl_sign",
+    "encipher only": "encipher_only",
+    "decipher only": "decipher_only",
+}
+_EXTENDED_KEY_USAGES = {
+    "any": Extended.ANY_EXTENDED_KEY_USAGE,
+    "server auth": Extended.SERVER_AUTH,
+    "client auth": Extended.CLIENT_AUTH,
+    "code signing": Extended.CODE_SIGNING,
+    "email protection": Extended.EMAIL_PROTECTION,
+    "s/mime": Extended.EMAIL_PROTECTION,
+    "ipsec end system": ObjectIdentifier("1.3.6.1.5.5.7.3.5"),
+    "ipsec tunnel": ObjectIdentifier("1.3.6.1.5.5.7.3.6"),
+    "ipsec user": ObjectIdentifier("1.3.6.1.5.5.7.3.7"),
+    "timestamping": Extended.TIME_STAMPING,
+    "ocsp signing": Extended.OCSP_SIGNING,
+    "microsoft sgc": ObjectIdentifier("1.3.6.1.4.1.311.10.3.3"),
     "netscape sgc": ObjectIdentifier("2.16.840.1.113730.4.1"),
-}  # fmt: skip
+}
 
 
 class CertificateAuthority:
@@ -45,52 +59,53 @@ class CertificateAuthority:
         return cls(Path(certificate_file).read_bytes(), Path(key_file).read_bytes(), seconds)
 
     def sign(
-        self, asked: x509.CertificateSigningRequest, usages: list[str], seconds: int | None, now: datetime.datetime
+        self, csr: x509.CertificateSigningRequest, usages: list[str], seconds: int | None, now: datetime.datetime
     ) -> bytes:
-        """Sign the request ``asked`` and return the certificate as PEM.
+        """Sign the request ``csr`` and return the certificate as PEM.
 
         ``seconds`` is the requested lifetime, or None for the CA's default. Raises ValueError for an unknown usage
         or an expired CA.
         """
-        life = self._longest if seconds is None else datetime.timedelta(seconds=seconds)
-        life = min(max(life, LEAST), self._longest)
-        until = now + life if life < _SHORT else now + life - _BACKDATE
-        last = self._certificate.not_valid_after_utc
-        if now >= last:
-            raise ValueError(f"the signer has expired: NotAfter={last}")
+        lifetime = self._longest if seconds is None else datetime.timedelta(seconds=seconds)
+        lifetime = min(max(lifetime, LEAST), self._longest)
+        not_after = now + lifetime if lifetime < _SHORT_LIFETIME else now + lifetime - _BACKDATE
+        ca_not_after = self._certificate.not_valid_after_utc
+        if now >= ca_not_after:
+            raise ValueError(f"the signer has expired: NotAfter={ca_not_after}")
         builder = (
             x509.CertificateBuilder()
-            .subject_name(subject(asked))
+            .subject_name(subject(csr))
             .issuer_name(self._certificate.subject)
-            .public_key(asked.public_key())
+            .public_key(csr.public_key())
             .serial_number(x509.random_serial_number())
             .not_valid_before(now - _BACKDATE)
-            .not_valid_after(min(until, last))
+            .not_valid_after(min(not_after, ca_not_after))
             .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
         )
-        for extension, critical in _extensions(asked, usages, self._certificate):
+        for extension, critical in _extensions(csr, usages, self._certificate):
             builder = builder.add_extension(extension, critical=critical)
         algorithm = None if type(self._key).__name__.startswith("Ed") else hashes.SHA256()
         return builder.sign(self._key, algorithm).public_bytes(serialization.Encoding.PEM)
 
 
 def _extensions(
-    asked: x509.CertificateSigningRequest, usages: list[str], authority: x509.Certificate
+    csr: x509.CertificateSigningRequest, usages: list[str], authority: x509.Certificate
 ) -> list[tuple[x509.ExtensionType, bool]]:
-    unknown = [usage for usage in usages if usage not in _KEY_USAGES and usage not in _EXTENDED]
+    """Return the certificate's X.509 extensions, each with whether it is critical."""
+    unknown = [usage for usage in usages if usage not in _KEY_USAGES and usage not in _EXTENDED_KEY_USAGES]
     if unknown:
         raise ValueError(f"unrecognized usage values: {unknown}")
-    found: list[tuple[x509.ExtensionType, bool]] = []
-    bits = {_KEY_USAGES[usage] for usage in usages if usage in _KEY_USAGES}
-    if bits:
-        found.append((x509.KeyUsage(**{name: name in bits for name in set(_KEY_USAGES.values())}), True))
-    purposes = list(dict.fromkeys(_EXTENDED[usage] for usage in usages if usage in _EXTENDED))
+    extensions: list[tuple[x509.ExtensionType, bool]] = []
+    key_usages = {_KEY_USAGES[usage] for usage in usages if usage in _KEY_USAGES}
+    if key_usages:
+        extensions.append((x509.KeyUsage(**{name: name in key_usages for name in set(_KEY_USAGES.values())}), True))
+    purposes = list(dict.fromkeys(_EXTENDED_KEY_USAGES[usage] for usage in usages if usage in _EXTENDED_KEY_USAGES))
     if purposes:
-        found.append((x509.ExtendedKeyUsage(purposes), False))
-    public: Any = authority.public_key()
-    found.append((x509.AuthorityKeyIdentifier.from_issuer_public_key(public), False))
+        extensions.append((x509.ExtendedKeyUsage(purposes), False))
+    issuer_key: Any = authority.public_key()
+    extensions.append((x509.AuthorityKeyIdentifier.from_issuer_public_key(issuer_key), False))
     try:
-        found.append((asked.extensions.get_extension_for_class(x509.SubjectAlternativeName).value, False))
+        extensions.append((csr.extensions.get_extension_for_class(x509.SubjectAlternativeName).value, False))
     except x509.ExtensionNotFound:
         pass
-    return found
+    return extensions

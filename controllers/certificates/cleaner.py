@@ -10,7 +10,7 @@ from minik8s.controllers.loop import BaseController, Context
 from minik8s.kubeclient import ApiError
 
 log = logging.getLogger(__name__)
-_EVERY_SECONDS = 3600.0
+_SWEEP_INTERVAL = 3600.0
 _DECIDED_SECONDS = 3600.0
 _PENDING_SECONDS = 24 * 3600.0
 
@@ -34,10 +34,10 @@ def _has_expired(certificate: bytes, now: float) -> bool:
     from cryptography import x509  # costs 10 MB, and most clusters see no request
 
     try:
-        until = x509.load_pem_x509_certificates(certificate)[0].not_valid_after_utc
+        not_after = x509.load_pem_x509_certificates(certificate)[0].not_valid_after_utc
     except ValueError:
         return False
-    return until < datetime.datetime.fromtimestamp(now, datetime.UTC)
+    return not_after < datetime.datetime.fromtimestamp(now, datetime.UTC)
 
 
 class CSRCleanerController(BaseController):
@@ -52,7 +52,7 @@ class CSRCleanerController(BaseController):
         await asyncio.gather(*(informer.wait_synced() for informer in self.informers))
         while True:
             await self.sweep()
-            await asyncio.sleep(_EVERY_SECONDS)
+            await asyncio.sleep(_SWEEP_INTERVAL)
 
     async def sweep(self) -> None:
         for request in self.requests.list():

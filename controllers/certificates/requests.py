@@ -18,8 +18,8 @@ _SIGNATURE = "digital signature"
 _ENCIPHERMENT = "key encipherment"
 _CLIENT_AUTH = "client auth"
 _SERVER_AUTH = "server auth"
-_NODES = "system:nodes"
-_NODE = "system:node:"
+_NODES_GROUP = "system:nodes"
+_NODE_USER_PREFIX = "system:node:"
 
 
 class NotGranted(Exception):
@@ -31,22 +31,22 @@ def parse(request: Object) -> x509.CertificateSigningRequest:
     return x509.load_pem_x509_csr(base64.b64decode(request["spec"]["request"]))
 
 
-def common_name(asked: x509.CertificateSigningRequest) -> str:
+def common_name(csr: x509.CertificateSigningRequest) -> str:
     """Return the common name in the request's subject, or an empty string. If there are several, return the last one,
     as Go's x509 package and `subject` do.
     """
-    names = asked.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
+    names = csr.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
     return str(names[-1].value) if names else ""
 
 
-def subject(asked: x509.CertificateSigningRequest) -> x509.Name:
+def subject(csr: x509.CertificateSigningRequest) -> x509.Name:
     """Return the subject for the certificate: the requested one, with only its last common name. This ensures that the
     name that was approved is the name that the certificate authenticates.
     """
-    names = asked.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
+    names = csr.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
     if len(names) < 2:
-        return asked.subject
-    return x509.Name([*(a for a in asked.subject if a.oid != NameOID.COMMON_NAME), names[-1]])
+        return csr.subject
+    return x509.Name([*(a for a in csr.subject if a.oid != NameOID.COMMON_NAME), names[-1]])
 
 
 def condition(request: Object, type_: str) -> Object | None:
@@ -55,30 +55,30 @@ def condition(request: Object, type_: str) -> Object | None:
     return next((c for c in conditions if c["type"] == type_ and c.get("status") == "True"), None)
 
 
-def check(asked: x509.CertificateSigningRequest, usages: list[str], signer: str) -> None:
+def check(csr: x509.CertificateSigningRequest, usages: list[str], signer: str) -> None:
     """Validate the request against the signer's rules. Raises ``NotGranted`` on a violation."""
     if signer == CLIENT:
         _check_client(usages)
     elif signer == KUBELET_CLIENT:
-        _check_organization(asked)
-        _check_names(asked, ("DNS", "Email", "IP", "URI"))
-        _check_node(asked)
+        _check_organization(csr)
+        _forbid_alt_names(csr, ("DNS", "Email", "IP", "URI"))
+        _check_node(csr)
         _check_usages(usages, _CLIENT_AUTH)
     elif signer == KUBELET_SERVING:
-        _check_organization(asked)
-        if not _names(asked, "DNS") and not _names(asked, "IP"):
+        _check_organization(csr)
+        if not _alt_names(csr, "DNS") and not _alt_names(csr, "IP"):
             raise NotGranted("DNS or IP subjectAltName is required")
-        _check_names(asked, ("Email", "URI"))
+        _forbid_alt_names(csr, ("Email", "URI"))
         _check_usages(usages, _SERVER_AUTH)
-        _check_node(asked)
+        _check_node(csr)
 
 
-def is_kubelet_client_csr(asked: x509.CertificateSigningRequest, request: Object) -> bool:
+def is_kubelet_client_csr(csr: x509.CertificateSigningRequest, request: Object) -> bool:
     """Return whether this is a valid request for a kubelet client certificate."""
     if request["spec"]["signerName"] != KUBELET_CLIENT:
         return False
     try:
-        check(asked, request["spec"].get("usages") or [], KUBELET_CLIENT)
+        check(csr, request["spec"].get("usages") or [], KUBELET_CLIENT)
     except NotGranted:
         return False
     return True
@@ -92,13 +92,13 @@ def _check_client(usages: list[str]) -> None:
         raise NotGranted(f"missing required usage for client certificate: {_CLIENT_AUTH}")
 
 
-def _check_organization(asked: x509.CertificateSigningRequest) -> None:
-    if [a.value for a in asked.subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)] != [_NODES]:
+def _check_organization(csr: x509.CertificateSigningRequest) -> None:
+    if [a.value for a in csr.subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)] != [_NODES_GROUP]:
         raise NotGranted("subject organization is not system:nodes")
 
 
-def _check_node(asked: x509.CertificateSigningRequest) -> None:
-    if not common_name(asked).startswith(_NODE):
+def _check_node(csr: x509.CertificateSigningRequest) -> None:
+    if not common_name(csr).startswith(_NODE_USER_PREFIX):
         raise NotGranted("subject common name does not begin with system:node:")
 
 
@@ -108,7 +108,7 @@ def _check_usages(usages: list[str], purpose: str) -> None:
         raise NotGranted(f"usages did not match [{' '.join(wanted)}]")
 
 
-_KINDS: dict[str, Any] = {
+_ALT_NAME_TYPES: dict[str, Any] = {
     "DNS": x509.DNSName,
     "Email": x509.RFC822Name,
     "IP": x509.IPAddress,
@@ -116,15 +116,15 @@ _KINDS: dict[str, Any] = {
 }
 
 
-def _check_names(asked: x509.CertificateSigningRequest, refused: Iterable[str]) -> None:
-    for kind in refused:
-        if _names(asked, kind):
+def _forbid_alt_names(csr: x509.CertificateSigningRequest, kinds: Iterable[str]) -> None:
+    for kind in kinds:
+        if _alt_names(csr, kind):
             raise NotGranted(f"{kind} subjectAltNames are not allowed")
 
 
-def _names(asked: x509.CertificateSigningRequest, kind: str) -> list[Any]:
+def _alt_names(csr: x509.CertificateSigningRequest, kind: str) -> list[Any]:
     try:
-        names = asked.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+        names = csr.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     except x509.ExtensionNotFound:
         return []
-    return list(names.get_values_for_type(_KINDS[kind]))
+    return list(names.get_values_for_type(_ALT_NAME_TYPES[kind]))

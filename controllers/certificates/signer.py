@@ -4,10 +4,13 @@ condition.
 
 import base64
 import datetime
-from typing import Any
+from typing import TYPE_CHECKING
 
 from minik8s.apimachinery import meta
 from minik8s.controllers.loop import BaseController, Context
+
+if TYPE_CHECKING:
+    from minik8s.controllers.certificates.authority import CertificateAuthority
 
 
 class CSRSigningController(BaseController):
@@ -15,7 +18,7 @@ class CSRSigningController(BaseController):
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        self._authority: Any = None
+        self._authority: CertificateAuthority | None = None
         self.requests = self.watch("certificates.k8s.io/v1", "certificatesigningrequests")
         self.api = self.client.resource("certificates.k8s.io/v1", "certificatesigningrequests")
         self.requests.on_any(lambda request: self.queue.add(request["metadata"]["name"]))
@@ -24,29 +27,30 @@ class CSRSigningController(BaseController):
         request = self.requests.get(key)
         if request is None or (request.get("status") or {}).get("certificate"):
             return
-        from minik8s.controllers.certificates import (
-            requests as csr,
-        )  # cryptography costs 10 MB, and most clusters see no request
+        # Imported late: cryptography costs 10 MB, and most clusters see no request.
+        from minik8s.controllers.certificates import requests as csr
 
         signer = request["spec"]["signerName"]
         usages = request["spec"].get("usages") or []
         if signer not in csr.SIGNERS or not csr.condition(request, "Approved") or csr.condition(request, "Failed"):
             return
-        asked = csr.parse(request)
+        x509_request = csr.parse(request)
         status = dict(request.get("status") or {})
         try:
-            csr.check(asked, usages, signer)
+            csr.check(x509_request, usages, signer)
         except csr.NotGranted as error:
             failed = {"type": "Failed", "status": "True", "reason": "SignerValidationFailure", "message": str(error)}
             failed["lastUpdateTime"] = meta.now_rfc3339()
             status["conditions"] = [*(status.get("conditions") or ()), failed]
         else:
             now = datetime.datetime.fromtimestamp(self.clock(), datetime.UTC)
-            certificate = self._load().sign(asked, usages, request["spec"].get("expirationSeconds"), now)
+            certificate = self._load_authority().sign(
+                x509_request, usages, request["spec"].get("expirationSeconds"), now
+            )
             status["certificate"] = base64.b64encode(certificate).decode()
         await self.api.update_status({**request, "status": status})
 
-    def _load(self) -> Any:
+    def _load_authority(self) -> "CertificateAuthority":
         if self._authority is None:
             from minik8s.controllers.certificates.authority import CertificateAuthority
 

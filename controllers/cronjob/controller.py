@@ -32,7 +32,7 @@ class CronJobController(BaseController):
         )
         self.jobs.on_any(self._job_changed)
         self.jobs.on(delete=lambda job: self._deleted_jobs.discard(meta.uid(job)))
-        # Our own writes that the caches may not show yet: the resourceVersion of a status, and the uids of deleted Jobs.
+        # Writes that the caches may not show yet: the resourceVersion of each status, and the uids of deleted Jobs.
         self._written: dict[str, int] = {}
         self._deleted_jobs: set[str] = set()
 
@@ -65,14 +65,17 @@ class CronJobController(BaseController):
         A time zone that the API server accepted may still be missing on this machine.
         """
         spec = cronjob["spec"]
-        reason = "UnknownTimeZone"
-        problem = f'invalid timeZone: "{spec.get("timeZone")}"'
         try:
             zone = zone_of(cronjob)
-            reason, problem = "UnparseableSchedule", f'unparseable schedule: "{spec["schedule"]}" '
+        except ScheduleError as error:
+            message = f'invalid timeZone: "{spec.get("timeZone")}": {error}'
+            self.events.event(cronjob, "Warning", "UnknownTimeZone", message)
+            return None
+        try:
             return Schedule(spec["schedule"], zone)
         except ScheduleError as error:
-            self.events.event(cronjob, "Warning", reason, f"{problem}: {error}")
+            message = f'unparseable schedule: "{spec["schedule"]}" : {error}'
+            self.events.event(cronjob, "Warning", "UnparseableSchedule", message)
             return None
 
     async def _jobs_of(self, cronjob: Object) -> list[Object]:
@@ -104,8 +107,8 @@ class CronJobController(BaseController):
             await self._delete(cronjob, job)
         if plan.create is not None:
             await self._create(cronjob, plan)
-        before = cronjob.get("status") or {}
-        if _significant_fields(before) != _significant_fields(plan.status):
+        old_status = cronjob.get("status") or {}
+        if _significant_fields(old_status) != _significant_fields(plan.status):
             written = await self.api.update_status({**cronjob, "status": plan.status})
             self._written[key_of(cronjob)] = int(written["metadata"]["resourceVersion"])
 

@@ -9,7 +9,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.controllers.job.plan import end_of
 
 SCHEDULED = "batch.kubernetes.io/cronjob-scheduled-timestamp"
-_MANY_MISSED = 100
+_TOO_MANY_MISSED = 100
 
 
 @dataclass
@@ -40,30 +40,38 @@ def reconcile(cronjob: Object, jobs: list[Object], schedule: Schedule, now: floa
     reported missing.
     """
     spec = cronjob["spec"]
-    before = cronjob.get("status") or {}
-    plan = Plan(status={k: before[k] for k in ("lastScheduleTime", "lastSuccessfulTime") if before.get(k)})
-    active = {reference.get("uid"): reference for reference in before.get("active") or ()}
+    old_status = cronjob.get("status") or {}
+    plan = Plan(status={k: old_status[k] for k in ("lastScheduleTime", "lastSuccessfulTime") if old_status.get(k)})
+    active = {reference.get("uid"): reference for reference in old_status.get("active") or ()}
     unfinished = [job for job in jobs if end_of(job) is None]
     running = [job for job in unfinished if meta.uid(job) in active]
+    # Jobs that have disappeared or finished since the last sync.
     for uid in sorted(active.keys() - {meta.uid(job) for job in jobs}):
         plan.events.append(("Normal", "MissingJob", f"Active job went missing: {active[uid].get('name')}"))
-    _record_finished_jobs(plan, before, jobs)
+    _record_finished_jobs(plan, old_status, jobs)
     _clean_up_finished_jobs(plan, spec, jobs)
     if not meta.is_deleting(cronjob) and not spec.get("suspend"):
         _schedule(plan, cronjob, running, schedule, now)
-    for job in unfinished:
-        # The Job to create exists already if the last status write failed.
-        if meta.uid(job) not in active and not (plan.create and meta.name(plan.create) == meta.name(job)):
-            message = f"Saw a job that the controller did not create or forgot: {meta.name(job)}"
-            plan.events.append(("Warning", "UnexpectedJob", message))
-    gone = {meta.uid(job) for job in plan.delete}
-    if staying := [active[meta.uid(job)] for job in running if meta.uid(job) not in gone]:
-        plan.status["active"] = staying
+    _report_unexpected_jobs(plan, [job for job in unfinished if meta.uid(job) not in active])
+    deleted_uids = {meta.uid(job) for job in plan.delete}
+    if still_active := [active[meta.uid(job)] for job in running if meta.uid(job) not in deleted_uids]:
+        plan.status["active"] = still_active
     return plan
 
 
-def _record_finished_jobs(plan: Plan, before: Object, jobs: list[Object]) -> None:
-    was_active = {reference.get("uid") for reference in before.get("active") or ()}
+def _report_unexpected_jobs(plan: Plan, unlisted: list[Object]) -> None:
+    """Add a warning event for each unfinished Job that ``status.active`` does not list."""
+    # The Job to create exists already if the last status write failed.
+    expected_name = meta.name(plan.create) if plan.create else None
+    for job in unlisted:
+        if meta.name(job) != expected_name:
+            message = f"Saw a job that the controller did not create or forgot: {meta.name(job)}"
+            plan.events.append(("Warning", "UnexpectedJob", message))
+
+
+def _record_finished_jobs(plan: Plan, old_status: Object, jobs: list[Object]) -> None:
+    """Add an event for each Job that has just finished, and advance ``lastSuccessfulTime``."""
+    was_active = {reference.get("uid") for reference in old_status.get("active") or ()}
     for job in jobs:
         end = end_of(job)
         if end is None:
@@ -77,6 +85,7 @@ def _record_finished_jobs(plan: Plan, before: Object, jobs: list[Object]) -> Non
 
 
 def _clean_up_finished_jobs(plan: Plan, spec: Object, jobs: list[Object]) -> None:
+    """Plan the deletion of the oldest finished Jobs beyond the history limits."""
     for type_, limit_field, default in (
         ("Complete", "successfulJobsHistoryLimit", 3),
         ("Failed", "failedJobsHistoryLimit", 1),
@@ -89,9 +98,10 @@ def _clean_up_finished_jobs(plan: Plan, spec: Object, jobs: list[Object]) -> Non
 
 
 def _schedule(plan: Plan, cronjob: Object, running: list[Object], schedule: Schedule, now: float) -> None:
+    """Plan the next wake-up, and the Job that is due if the concurrency policy allows it."""
     spec = cronjob["spec"]
-    before = cronjob.get("status") or {}
-    earliest = meta.parse_time(before.get("lastScheduleTime") or cronjob["metadata"]["creationTimestamp"])
+    old_status = cronjob.get("status") or {}
+    earliest = meta.parse_time(old_status.get("lastScheduleTime") or cronjob["metadata"]["creationTimestamp"])
     upcoming = schedule.upcoming(earliest, now)
     # Wake up slightly late, so that the scheduled time has certainly passed.
     plan.wait = upcoming - now + 0.1 if upcoming is not None else None
@@ -122,7 +132,10 @@ def _missed_many(schedule: Schedule, earliest: float, now: float) -> bool:
     """Return whether over 100 runs were missed, estimated as upstream does from the interval between the first two."""
     first = schedule.next_after(earliest)
     second = schedule.next_after(first) if first is not None else None
-    return first is not None and second is not None and (now - first) // (second - first) + 1 > _MANY_MISSED
+    if first is None or second is None:
+        return False
+    missed = (now - first) // (second - first) + 1
+    return missed > _TOO_MANY_MISSED
 
 
 def make_job(cronjob: Object, due: float) -> Object:

@@ -4,10 +4,16 @@ Upstream: ``failedPodsBackoff`` in pkg/controller/daemon.
 """
 
 from collections.abc import Hashable
+from typing import NamedTuple
 
 from minik8s.componentbase.backoff import Backoff
 
 _BACKOFF = Backoff(1.0, cap=900.0)
+
+
+class _Replacement(NamedTuple):
+    time: float
+    retries: int  # how many replacements preceded this one
 
 
 class FailedPodBackoff:
@@ -16,7 +22,7 @@ class FailedPodBackoff:
     """
 
     def __init__(self) -> None:
-        self._last: dict[Hashable, tuple[float, int]] = {}  # time of the last replacement, and how many preceded it
+        self._last: dict[Hashable, _Replacement] = {}
 
     def wait(self, key: Hashable, now: float) -> float:
         """Return the seconds until the failed pod for ``key`` may be replaced. If that is zero, assume that the caller
@@ -26,6 +32,10 @@ class FailedPodBackoff:
             when, retries = self._last[key]
             if (allowed_at := when + _BACKOFF.delay(retries)) > now:
                 return allowed_at - now
-        self._last = {k: v for k, v in self._last.items() if now - v[0] <= 2 * _BACKOFF.cap}
-        self._last[key] = now, self._last[key][1] + 1 if key in self._last else 0
+        self._drop_expired(now)
+        retries = self._last[key].retries + 1 if key in self._last else 0
+        self._last[key] = _Replacement(now, retries)
         return 0.0
+
+    def _drop_expired(self, now: float) -> None:
+        self._last = {key: last for key, last in self._last.items() if now - last.time <= 2 * _BACKOFF.cap}

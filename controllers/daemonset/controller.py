@@ -19,6 +19,10 @@ from minik8s.kubeclient.informer import key_of
 
 #: The most pods created, and the most deleted, in one sync, as upstream.
 _BURST = 250
+#: Status fields that are written even when zero.
+_REQUIRED_STATUS_FIELDS = frozenset(
+    {"currentNumberScheduled", "numberMisscheduled", "desiredNumberScheduled", "numberReady", "observedGeneration"}
+)
 
 
 class DaemonSetController(BaseController):
@@ -63,8 +67,9 @@ class DaemonSetController(BaseController):
 
     def _node_updated(self, old: Object, new: Object) -> None:
         """Enqueue affected DaemonSets when a Node's labels or taints change; ignore heartbeats."""
-        taints = [(n.get("spec") or {}).get("taints") for n in (old, new)]
-        if meta.labels(old) == meta.labels(new) and taints[0] == taints[1]:
+        old_taints = (old.get("spec") or {}).get("taints")
+        new_taints = (new.get("spec") or {}).get("taints")
+        if meta.labels(old) == meta.labels(new) and old_taints == new_taints:
             return
         for owner in self.sets.list():
             if should_run(owner, old) != should_run(owner, new):
@@ -85,32 +90,33 @@ class DaemonSetController(BaseController):
         try:
             revision = await self.revisions.update_revision(owner, history)
         except HashCollision:
-            state = owner.get("status") or {}
-            bumped = {**state, "collisionCount": (state.get("collisionCount") or 0) + 1}
-            await self.api.update_status({**owner, "status": bumped})
+            old_status = owner.get("status") or {}
+            new_status = {**old_status, "collisionCount": (old_status.get("collisionCount") or 0) + 1}
+            await self.api.update_status({**owner, "status": new_status})
             return
         # Before the pods are listed: one that arrives during an adoption would be neither expected nor in the list.
         satisfied = self.expectations.satisfied(key)
-        own = await self._claim(owner)
-        current = hash_of(revision)
-        plan = reconcile(owner, self.nodes.list(), own, current, self.clock())
+        daemon_pods = await self._claim(owner)
+        current_hash = hash_of(revision)
+        plan = reconcile(owner, self.nodes.list(), daemon_pods, current_hash, self.clock())
         error = None
         if satisfied:
             error = await self._apply(key, owner, plan, revision)
         await self._write_status(owner, plan.status)
-        self._requeue_when_available(key, owner, own)
-        hashes = {meta.labels(p).get("controller-revision-hash", "") for p in own}
+        self._requeue_when_available(key, owner, daemon_pods)
+        hashes = {meta.labels(p).get("controller-revision-hash", "") for p in daemon_pods}
         live = {meta.name(r) for r in history if hash_of(r) in hashes or same(r, owner)}
         await self.revisions.truncate(owner, self.revisions.history(owner), live | {meta.name(revision)})
         if error is not None:
             raise error
 
-    def _requeue_when_available(self, key: str, owner: Object, own: list[Object]) -> None:
+    def _requeue_when_available(self, key: str, owner: Object, daemon_pods: list[Object]) -> None:
+        """Requeue the DaemonSet for the time when its next ready pod passes ``minReadySeconds``."""
         min_ready = owner["spec"].get("minReadySeconds") or 0
-        waits = [pods.ready_since(p) + min_ready - self.clock() for p in own if min_ready and pods.is_ready(p)]
-        later = [w for w in waits if w > 0]
-        if later:
-            self.queue.add_after(key, min(later) + 0.01)
+        delays = [pods.ready_since(p) + min_ready - self.clock() for p in daemon_pods if min_ready and pods.is_ready(p)]
+        pending = [delay for delay in delays if delay > 0]
+        if pending:
+            self.queue.add_after(key, min(pending) + 0.01)
 
     async def _claim(self, owner: Object) -> list[Object]:
         manager = ControllerRefManager(owner, self.api, self.pods_api)
@@ -121,10 +127,10 @@ class DaemonSetController(BaseController):
         )
 
     async def _apply(self, key: str, owner: Object, plan: Plan, revision: Object) -> Exception | None:
+        """Create and delete the planned pods. An error is returned, so that the status is still written."""
         for pod in plan.failed:
-            if wait := self.backoff.wait(
-                (meta.uid(owner), owner["metadata"].get("generation"), target_of(pod)), self.clock()
-            ):
+            backoff_key = (meta.uid(owner), owner["metadata"].get("generation"), target_of(pod))
+            if wait := self.backoff.wait(backoff_key, self.clock()):
                 plan.delete.remove(pod)
                 self.queue.add_after(key, wait)
                 continue
@@ -154,13 +160,8 @@ class DaemonSetController(BaseController):
             )
         return None
 
-    async def _write_status(self, owner: Object, fresh: Object) -> None:
-        before = owner.get("status") or {}
-        known = {k: v for k, v in before.items() if v or k in _ALWAYS}
-        if known != fresh:
-            await self.api.update_status({**owner, "status": fresh})
-
-
-_ALWAYS = frozenset(
-    {"currentNumberScheduled", "numberMisscheduled", "desiredNumberScheduled", "numberReady", "observedGeneration"}
-)
+    async def _write_status(self, owner: Object, new_status: Object) -> None:
+        old_status = owner.get("status") or {}
+        significant = {k: v for k, v in old_status.items() if v or k in _REQUIRED_STATUS_FIELDS}
+        if significant != new_status:
+            await self.api.update_status({**owner, "status": new_status})

@@ -20,15 +20,15 @@ _TOLERATED = (
 
 def tolerations(pod_spec: Object) -> list[Object]:
     """Return the template's tolerations plus the default ones that keep daemons on unhealthy Nodes."""
-    found = list(pod_spec.get("tolerations") or ())
-    extra = list(_TOLERATED)
+    combined = list(pod_spec.get("tolerations") or ())
+    defaults = list(_TOLERATED)
     if pod_spec.get("hostNetwork"):
-        extra.append(("node.kubernetes.io/network-unavailable", "NoSchedule"))
-    for key, effect in extra:
+        defaults.append(("node.kubernetes.io/network-unavailable", "NoSchedule"))
+    for key, effect in defaults:
         toleration = {"key": key, "operator": "Exists", "effect": effect}
-        if toleration not in found:
-            found.append(toleration)
-    return found
+        if toleration not in combined:
+            combined.append(toleration)
+    return combined
 
 
 def should_run(owner: Object, node: Object) -> tuple[bool, bool]:
@@ -39,21 +39,20 @@ def should_run(owner: Object, node: Object) -> tuple[bool, bool]:
     if not matches(spec, node):
         return False, False
     taints = (node.get("spec") or {}).get("taints") or ()
-    mine = tolerations(spec) if taints else []
-    hated = [t for t in taints if not matching(mine, t)]
-    if any(t["effect"] == "NoExecute" for t in hated):
+    pod_tolerations = tolerations(spec) if taints else []
+    untolerated = [taint for taint in taints if not matching(pod_tolerations, taint)]
+    if any(taint["effect"] == "NoExecute" for taint in untolerated):
         return False, False
-    return not any(t["effect"] == "NoSchedule" for t in hated), True
+    return not any(taint["effect"] == "NoSchedule" for taint in untolerated), True
 
 
 def target_of(pod: Object) -> str:
     """Return the pod's Node or, for an unscheduled pod, the Node named in its affinity."""
     if name := pod["spec"].get("nodeName"):
         return str(name)
-    affinity = ((pod["spec"].get("affinity") or {}).get("nodeAffinity") or {}).get(
-        "requiredDuringSchedulingIgnoredDuringExecution"
-    ) or {}
-    for term in affinity.get("nodeSelectorTerms") or ():
+    node_affinity = (pod["spec"].get("affinity") or {}).get("nodeAffinity") or {}
+    required = node_affinity.get("requiredDuringSchedulingIgnoredDuringExecution") or {}
+    for term in required.get("nodeSelectorTerms") or ():
         for field in term.get("matchFields") or ():
             if field.get("key") == "metadata.name" and field.get("operator") == "In" and len(field["values"]) == 1:
                 return str(field["values"][0])
@@ -63,8 +62,8 @@ def target_of(pod: Object) -> str:
 def make_pod(owner: Object, revision: Object, node: str) -> Object:
     """Build a daemon pod with a node affinity that lets the scheduler bind it only to ``node``."""
     template = template_of(revision)
-    source = template.get("metadata") or {}
-    labels = {**(source.get("labels") or {}), POD_LABEL: hash_of(revision)}
+    template_metadata = template.get("metadata") or {}
+    labels = {**(template_metadata.get("labels") or {}), POD_LABEL: hash_of(revision)}
     if generation := meta.annotations(owner).get("deprecated.daemonset.template.generation"):
         labels["pod-template-generation"] = generation
     metadata: Object = {
@@ -74,11 +73,11 @@ def make_pod(owner: Object, revision: Object, node: str) -> Object:
         "ownerReferences": [meta.controller_reference(owner)],
     }
     for field in ("annotations", "finalizers"):
-        if source.get(field):
-            metadata[field] = source[field]
+        if template_metadata.get(field):
+            metadata[field] = template_metadata[field]
     spec = copy.deepcopy(template["spec"])
     spec["tolerations"] = tolerations(spec)
-    only = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
+    term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
     node_affinity = spec.setdefault("affinity", {}).setdefault("nodeAffinity", {})
-    node_affinity["requiredDuringSchedulingIgnoredDuringExecution"] = {"nodeSelectorTerms": [only]}
+    node_affinity["requiredDuringSchedulingIgnoredDuringExecution"] = {"nodeSelectorTerms": [term]}
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}

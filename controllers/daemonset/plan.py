@@ -39,28 +39,31 @@ class _NodeState:
     pods: list[Object] = field(default_factory=list)
 
 
-def reconcile(owner: Object, nodes: list[Object], own: list[Object], current: str, now: float) -> Plan:
+def reconcile(owner: Object, nodes: list[Object], daemon_pods: list[Object], current_hash: str, now: float) -> Plan:
     """Return the pod creations, pod deletions and status for one sync of the DaemonSet ``owner``.
 
-    ``own`` are its pods, and ``current`` is the revision hash of its current template.
+    ``daemon_pods`` are its pods, and ``current_hash`` is the revision hash of its current template.
     """
     plan = Plan()
-    places = {meta.name(n): _NodeState(n, *should_run(owner, n)) for n in nodes}
-    lost: list[Object] = []
-    for pod in sorted(own, key=_seniority):
+    states = {meta.name(n): _NodeState(n, *should_run(owner, n)) for n in nodes}
+    nodeless: list[Object] = []
+    for pod in sorted(daemon_pods, key=_seniority):
         if pods.is_terminal(pod) and meta.is_deleting(pod):
             continue  # only a finalizer keeps it
-        place = places.get(target_of(pod))
-        (place.pods if place else lost).append(pod)
-    plan.status = _status(owner, list(places.values()), current, now)
+        state = states.get(target_of(pod))
+        if state:
+            state.pods.append(pod)
+        else:
+            nodeless.append(pod)
+    plan.status = _status(owner, list(states.values()), current_hash, now)
     if meta.is_deleting(owner):
         return plan
     # A pod pending for a missing Node will never run; one already bound to it is left to the pod garbage collector.
-    plan.delete += [p for p in lost if not p["spec"].get("nodeName") and not meta.is_deleting(p)]
-    for name, place in places.items():
-        _fill(plan, name, place, current if _surges(owner) else None)
+    plan.delete += [p for p in nodeless if not p["spec"].get("nodeName") and not meta.is_deleting(p)]
+    for name, state in states.items():
+        _sync_node(plan, name, state, current_hash if _surges(owner) else None)
     if not (plan.create or plan.delete):
-        _roll(plan, owner, list(places.values()), current, now)
+        _rolling_update(plan, owner, list(states.values()), current_hash, now)
     return plan
 
 
@@ -75,38 +78,39 @@ def _surges(owner: Object) -> bool:
     return strategy.get("type") != "OnDelete" and rolling.get("maxSurge") not in (None, 0, "0%")
 
 
-def _fill(plan: Plan, name: str, place: _NodeState, surging: str | None) -> None:
+def _sync_node(plan: Plan, name: str, state: _NodeState, surge_hash: str | None) -> None:
     """Add to ``plan`` the creations and deletions that leave one pod (the oldest) on the Node if it is eligible, and
     none otherwise.
 
-    ``surging`` is the current revision hash if the DaemonSet uses ``maxSurge``, else None. A pod of that revision
+    ``surge_hash`` is the current revision hash if the DaemonSet uses ``maxSurge``, else None. A pod of that revision
     may run beside an old one until it is available.
     """
-    living = [p for p in place.pods if not meta.is_deleting(p)]
-    if not place.stay:
-        plan.delete += living
+    not_deleting = [p for p in state.pods if not meta.is_deleting(p)]
+    if not state.stay:
+        plan.delete += not_deleting
         return
-    ended = [p for p in living if pods.is_terminal(p)]
-    plan.delete += ended
-    plan.failed += [p for p in ended if p["status"]["phase"] == "Failed"]
-    plan.succeeded += [p for p in ended if p["status"]["phase"] == "Succeeded"]
-    running = [p for p in living if not pods.is_terminal(p)]
+    terminal = [p for p in not_deleting if pods.is_terminal(p)]
+    plan.delete += terminal
+    plan.failed += [p for p in terminal if p["status"]["phase"] == "Failed"]
+    plan.succeeded += [p for p in terminal if p["status"]["phase"] == "Succeeded"]
+    running = [p for p in not_deleting if not pods.is_terminal(p)]
     # Only a set that surges may have a new pod beside one that is still terminating.
-    if place.start and not (place.pods if surging is None else running):
+    blocking = state.pods if surge_hash is None else running
+    if state.start and not blocking:
         plan.create.append(name)
     running.sort(key=lambda pod: (_seniority(pod), meta.name(pod)))
-    if surging is None:
+    if surge_hash is None:
         plan.delete += running[1:]
     else:
-        plan.delete += [p for p in running if _is_current(p, surging)][1:]
-        plan.delete += [p for p in running if not _is_current(p, surging)][1:]
+        plan.delete += [p for p in running if _is_current(p, surge_hash)][1:]
+        plan.delete += [p for p in running if not _is_current(p, surge_hash)][1:]
 
 
-def _is_current(pod: Object, current: str) -> bool:
-    return meta.labels(pod).get(POD_LABEL) == current
+def _is_current(pod: Object, current_hash: str) -> bool:
+    return meta.labels(pod).get(POD_LABEL) == current_hash
 
 
-def _roll(plan: Plan, owner: Object, places: list[_NodeState], current: str, now: float) -> None:
+def _rolling_update(plan: Plan, owner: Object, states: list[_NodeState], current_hash: str, now: float) -> None:
     """Plan a rolling update: delete old pods within ``maxUnavailable``, already unavailable ones first.
 
     That includes the pods that stay on a Node with a NoSchedule taint, although nothing replaces them.
@@ -115,33 +119,33 @@ def _roll(plan: Plan, owner: Object, places: list[_NodeState], current: str, now
     if strategy.get("type", "RollingUpdate") != "RollingUpdate":
         return
     rolling = strategy.get("rollingUpdate") or {}
-    involved = [p for p in places if p.start or p.pods]
-    desired = sum(p.start for p in places)
+    involved = [state for state in states if state.start or state.pods]
+    desired = sum(state.start for state in states)
     surge = scaled(rolling.get("maxSurge"), desired, round_up=True)
-    most = scaled(rolling.get("maxUnavailable"), desired, round_up=True, default=1)
+    max_unavailable = scaled(rolling.get("maxUnavailable"), desired, round_up=True, default=1)
     min_ready = owner["spec"].get("minReadySeconds") or 0
     if surge > 0:
-        _roll_with_surge(plan, involved, current, surge, min_ready, now)
+        _surge_update(plan, involved, current_hash, surge, min_ready, now)
         return
     unavailable = 0
     old_available = []
-    for place in involved:
-        living = [p for p in place.pods if not meta.is_deleting(p)]
-        if not living:
+    for state in involved:
+        not_deleting = [p for p in state.pods if not meta.is_deleting(p)]
+        if not not_deleting:
             unavailable += 1
-        for pod in living:
+        for pod in not_deleting:
             available = pods.is_available(pod, min_ready, now)
             unavailable += not available
-            if not _is_current(pod, current):
+            if not _is_current(pod, current_hash):
                 if available:
                     old_available.append(pod)
                 else:
                     plan.delete.append(pod)
-    plan.delete += old_available[: max(0, most - unavailable)]
+    plan.delete += old_available[: max(0, max_unavailable - unavailable)]
 
 
-def _roll_with_surge(
-    plan: Plan, places: list[_NodeState], current: str, surge: int, min_ready: int, now: float
+def _surge_update(
+    plan: Plan, states: list[_NodeState], current_hash: str, surge: int, min_ready: int, now: float
 ) -> None:
     """Plan a surge update: create new pods beside old ones, and delete an old pod once its replacement is available.
 
@@ -149,33 +153,37 @@ def _roll_with_surge(
     more pods are available than desired.
     """
     surging = 0
-    spare = -sum(place.start for place in places)
+    excess_available = -sum(state.start for state in states)
     waiting: list[str] = []
     misscheduled: list[Object] = []
-    for place in places:
-        living = [p for p in place.pods if not meta.is_deleting(p)]
-        old = next((p for p in living if not _is_current(p, current)), None)
-        new = next((p for p in living if _is_current(p, current)), None)
+    for state in states:
+        not_deleting = [p for p in state.pods if not meta.is_deleting(p)]
+        old = next((p for p in not_deleting if not _is_current(p, current_hash)), None)
+        new = next((p for p in not_deleting if _is_current(p, current_hash)), None)
         new_is_available = new is not None and pods.is_available(new, min_ready, now)
         if old is None:
-            spare += new_is_available
+            excess_available += new_is_available
             continue
         old_is_available = pods.is_available(old, min_ready, now)
-        spare += old_is_available
+        excess_available += old_is_available
         if new is not None:
             if new_is_available or not pods.is_ready(old):
                 plan.delete.append(old)
             else:
                 surging += 1
-        elif place.start:
-            (waiting if old_is_available else plan.create).append(meta.name(place.node))
+        elif state.start and old_is_available:
+            waiting.append(meta.name(state.node))
+        elif state.start:
+            plan.create.append(meta.name(state.node))
+        elif old_is_available:
+            misscheduled.append(old)
         else:
-            (misscheduled if old_is_available else plan.delete).append(old)
+            plan.delete.append(old)
     plan.create += waiting[: max(0, surge - surging)]
-    plan.delete += misscheduled[: max(0, spare)]
+    plan.delete += misscheduled[: max(0, excess_available)]
 
 
-def _status(owner: Object, places: list[_NodeState], current: str, now: float) -> Object:
+def _status(owner: Object, states: list[_NodeState], current_hash: str, now: float) -> Object:
     min_ready = owner["spec"].get("minReadySeconds") or 0
     desired = 0
     scheduled = 0
@@ -183,19 +191,19 @@ def _status(owner: Object, places: list[_NodeState], current: str, now: float) -
     ready = 0
     available = 0
     updated = 0
-    for place in places:
-        if place.start:
+    for state in states:
+        if state.start:
             desired += 1
-            if place.pods:
+            if state.pods:
                 scheduled += 1
-                oldest = place.pods[0]
+                oldest = state.pods[0]
                 if pods.is_ready(oldest):
                     ready += 1
                     available += pods.is_available(oldest, min_ready, now)
-                updated += _is_current(oldest, current)
-        elif place.pods:
+                updated += _is_current(oldest, current_hash)
+        elif state.pods:
             misscheduled += 1
-    found = {
+    required = {
         "currentNumberScheduled": scheduled,
         "numberMisscheduled": misscheduled,
         "desiredNumberScheduled": desired,
@@ -208,4 +216,4 @@ def _status(owner: Object, places: list[_NodeState], current: str, now: float) -
         "numberUnavailable": desired - available,
         "collisionCount": (owner.get("status") or {}).get("collisionCount") or 0,
     }
-    return {**found, **{k: v for k, v in optional.items() if v}}
+    return {**required, **{k: v for k, v in optional.items() if v}}

@@ -2,7 +2,7 @@
 ``pkg/controller/deployment``.
 
 :mod:`~controllers.deployment.plan` decides everything as a function of the Deployment, its ReplicaSets and the time;
-:mod:`~controllers.deployment.controller` watches and writes. The plan uses ``template`` (hashes and names), ``revision``
-(the annotations behind ``kubectl rollout history``), ``strategy`` (surge, unavailability, proportions) and
-``status`` (what ``kubectl rollout status`` reads).
+:mod:`~controllers.deployment.controller` watches and writes. The plan uses ``template`` (hashes and names),
+``revision`` (the annotations behind ``kubectl rollout history``), ``strategy`` (surge, unavailability, proportions)
+and ``status`` (what ``kubectl rollout status`` reads).
 """

@@ -76,7 +76,7 @@ class DeploymentController(BaseController):
         )
 
     async def _has_unseen_orphan(self, wanted: Object) -> bool:
-        """Return whether a deleted Deployment has orphaned a ReplicaSet like ``wanted``, which the cache does not show yet.
+        """Return whether a deleted Deployment has orphaned a ReplicaSet like ``wanted``, unknown to the cache.
 
         Each kind has its own watch, so a new Deployment can arrive first. It must adopt that set, not create a second.
         """
@@ -111,7 +111,7 @@ class DeploymentController(BaseController):
             await self.sets_api.update(rs)
             self._record_event(deployment, plan, name)
         for rs in plan.delete:
-            await self._forget(rs)
+            await self._delete_replica_set(rs)
         # The status subresource takes annotations along with the status, as upstream's does: one write for both.
         if plan.deployment is not deployment:
             await self.api.update_status(plan.deployment)
@@ -121,7 +121,7 @@ class DeploymentController(BaseController):
             self.events.event(deployment, *plan.events[name])
 
     async def _create(self, deployment: Object, plan: Plan) -> bool:
-        """Create the new ReplicaSet and return whether it exists now. A failure is recorded in the Deployment's status."""
+        """Create the new ReplicaSet and return whether it exists. A failure is recorded in the Deployment's status."""
         assert plan.create is not None
         try:
             await self.sets_api.create(plan.create)
@@ -130,14 +130,14 @@ class DeploymentController(BaseController):
                 return await self._handle_name_conflict(deployment, plan.create)
             if error.namespace_terminating:
                 return False
-            seen = self.deployments.get(key_of(deployment)) or deployment
+            latest = self.deployments.get(key_of(deployment)) or deployment
             message = f'Failed to create new replica set "{meta.name(plan.create)}": {error}'
-            if status.has_deadline(seen):
-                fresh = {**(seen.get("status") or {})}
+            if status.has_deadline(latest):
+                new_status = {**(latest.get("status") or {})}
                 failure = status.condition("Progressing", "False", status.CREATE_ERROR, message, self.clock())
-                status.put(fresh, failure)
-                await self.api.update_status({**seen, "status": fresh})
-            self.events.event(seen, "Warning", status.CREATE_ERROR, message)
+                status.put(new_status, failure)
+                await self.api.update_status({**latest, "status": new_status})
+            self.events.event(latest, "Warning", status.CREATE_ERROR, message)
             raise
         self._record_event(deployment, plan, meta.name(plan.create))
         return True
@@ -149,17 +149,17 @@ class DeploymentController(BaseController):
         cache was behind. Otherwise increment ``status.collisionCount``, which gives the next attempt another name,
         and return False.
         """
-        found = await self.sets_api.get(meta.name(wanted), meta.namespace(wanted))
-        ours = meta.is_controlled_by(found, deployment)
-        if ours and template.equal(found["spec"]["template"], deployment["spec"]["template"]):
+        existing = await self.sets_api.get(meta.name(wanted), meta.namespace(wanted))
+        ours = meta.is_controlled_by(existing, deployment)
+        if ours and template.equal(existing["spec"]["template"], deployment["spec"]["template"]):
             return True
         # Update the version that the name was derived from: if the count has been raised since, this conflicts.
-        fresh = {**(deployment.get("status") or {})}
-        fresh["collisionCount"] = (fresh.get("collisionCount") or 0) + 1
-        await self.api.update_status({**deployment, "status": fresh})
+        new_status = {**(deployment.get("status") or {})}
+        new_status["collisionCount"] = (new_status.get("collisionCount") or 0) + 1
+        await self.api.update_status({**deployment, "status": new_status})
         return False
 
-    async def _forget(self, rs: Object) -> None:
+    async def _delete_replica_set(self, rs: Object) -> None:
         try:
             await self.sets_api.delete(meta.name(rs), meta.namespace(rs), uid=meta.uid(rs))
         except ApiError as error:

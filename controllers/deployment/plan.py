@@ -92,7 +92,7 @@ class _Rollout:
         If there is none and ``create`` is set, plan its creation.
         """
         self.new = self.current()
-        next_revision = max((revision.of(rs) for rs in self.old()), default=0) + 1
+        next_revision = max((revision.number_of(rs) for rs in self.old()), default=0) + 1
         if self.new is not None:
             unreported = status.progressing(self.status) is None or self._creation_is_unreported(self.new)
             annotations = revision.inherited(self.deployment, self.new, next_revision)
@@ -101,7 +101,7 @@ class _Rollout:
                 self._update_set(self.new, annotations=annotations)
             if (self.new["spec"].get("minReadySeconds") or 0) != min_ready:
                 self._update_set(self.new, minReadySeconds=min_ready)
-            self.revision = revision.of(self.new)
+            self.revision = revision.number_of(self.new)
             if status.has_deadline(self.deployment) and unreported:
                 self._set_progressing(status.FOUND, f'Found new replica set "{meta.name(self.new)}"')
         elif create:
@@ -128,7 +128,7 @@ class _Rollout:
         """
         completed = (status.progressing(self.status) or {}).get("reason") == status.AVAILABLE
         rolled_back = revision.HISTORY in meta.annotations(rs)
-        return completed and not rolled_back and 0 < revision.of(self.deployment) < revision.of(rs)
+        return completed and not rolled_back and 0 < revision.number_of(self.deployment) < revision.number_of(rs)
 
     def _set_progressing(self, reason: str, message: str) -> None:
         status.put(self.status, status.condition("Progressing", "True", reason, message, self.now))
@@ -274,7 +274,7 @@ class _Rollout:
         excess = len(old) - limit
         if excess <= 0:
             return
-        for rs in sorted(old, key=lambda rs: (revision.of(rs), _creation_order(rs)))[:excess]:
+        for rs in sorted(old, key=lambda rs: (revision.number_of(rs), _creation_order(rs)))[:excess]:
             observed = (rs.get("status") or {}).get("observedGeneration") or 0
             idle = replicas_of(rs) == 0 and strategy.counted([rs], "replicas") == 0
             if idle and rs["metadata"].get("generation", 0) <= observed:
@@ -293,7 +293,7 @@ class _Rollout:
         significant = {k: v for k, v in old_status.items() if v or k in ("collisionCount", "terminatingReplicas")}
         if new_status != significant:
             deployment = {**deployment, "status": new_status}
-        if self.revision and revision.of(self.deployment) != self.revision:
+        if self.revision and revision.number_of(self.deployment) != self.revision:
             annotations = {**meta.annotations(self.deployment), revision.REVISION: str(self.revision)}
             deployment = {**deployment, "metadata": {**deployment["metadata"], "annotations": annotations}}
         self.plan.deployment = deployment

@@ -24,12 +24,12 @@ _NOT_COPIED = frozenset(
 _HISTORY_LENGTH = 2000
 
 
-def of(obj: Object) -> int:
+def number_of(obj: Object) -> int:
     """Return the object's revision number, or 0 if the annotation is missing or invalid."""
-    return _number(meta.annotations(obj).get(REVISION)) or 0
+    return _parse_int(meta.annotations(obj).get(REVISION)) or 0
 
 
-def _number(text: str | None) -> int | None:
+def _parse_int(text: str | None) -> int | None:
     try:
         return int(text) if text else None
     except ValueError:
@@ -38,11 +38,11 @@ def _number(text: str | None) -> int | None:
 
 def desired_replicas(replica_set: Object) -> int | None:
     """Return the Deployment's ``spec.replicas`` at the time it last scaled this ReplicaSet."""
-    return _number(meta.annotations(replica_set).get(DESIRED))
+    return _parse_int(meta.annotations(replica_set).get(DESIRED))
 
 
 def max_replicas(replica_set: Object) -> int | None:
-    return _number(meta.annotations(replica_set).get(MAX))
+    return _parse_int(meta.annotations(replica_set).get(MAX))
 
 
 def size_annotations(replicas: int, surge: int) -> dict[str, str]:
@@ -58,15 +58,15 @@ def inherited(deployment: Object, replica_set: Object, revision: int) -> dict[st
     for name, value in meta.annotations(deployment).items():
         if name not in _NOT_COPIED:
             annotations[name] = value
-    before = annotations.get(REVISION)
-    if (_number(before) or 0) < revision:
+    previous = annotations.get(REVISION)
+    if (_parse_int(previous) or 0) < revision:
         annotations[REVISION] = str(revision)
-        if before:
-            annotations[HISTORY] = _remember(annotations.get(HISTORY, ""), before)
+        if previous:
+            annotations[HISTORY] = _append_to_history(annotations.get(HISTORY, ""), previous)
     return annotations
 
 
-def _remember(history: str, revision: str) -> str:
+def _append_to_history(history: str, revision: str) -> str:
     revisions = [r for r in history.split(",") if r] + [revision]
     while len(revisions) > 1 and len(",".join(revisions)) > _HISTORY_LENGTH:
         del revisions[0]

@@ -40,26 +40,32 @@ def condition(type_: str, state: str, reason: str, message: str, now: float) -> 
     }
 
 
-def put(status: Object, fresh: Object) -> None:
+def put(status: Object, new_condition: Object) -> None:
     """Set the condition, unless the existing one has the same status and reason."""
-    old = meta.get_condition({"status": status}, fresh["type"])
-    if old is not None and old.get("status") == fresh["status"] and old.get("reason") == fresh["reason"]:
+    old = meta.get_condition({"status": status}, new_condition["type"])
+    if (
+        old is not None
+        and old.get("status") == new_condition["status"]
+        and old.get("reason") == new_condition["reason"]
+    ):
         return
-    if old is not None and old.get("status") == fresh["status"]:
-        fresh = {**fresh, "lastTransitionTime": old.get("lastTransitionTime")}
-    drop(status, fresh["type"])
-    status.setdefault("conditions", []).append(fresh)
+    if old is not None and old.get("status") == new_condition["status"]:
+        new_condition = {**new_condition, "lastTransitionTime": old.get("lastTransitionTime")}
+    drop(status, new_condition["type"])
+    status.setdefault("conditions", []).append(new_condition)
 
 
 def drop(status: Object, type_: str) -> None:
-    left = [c for c in status.get("conditions") or () if c.get("type") != type_]
-    if left:
-        status["conditions"] = left
+    """Remove the condition of this type from the status."""
+    remaining = [c for c in status.get("conditions") or () if c.get("type") != type_]
+    if remaining:
+        status["conditions"] = remaining
     else:
         status.pop("conditions", None)
 
 
 def is_complete(deployment: Object, status: Object) -> bool:
+    """Return whether the rollout has finished: all replicas are updated and available, and no old ones remain."""
     wanted = replicas_of(deployment)
     return (
         all((status.get(f) or 0) == wanted for f in ("updatedReplicas", "replicas", "availableReplicas"))
@@ -68,17 +74,17 @@ def is_complete(deployment: Object, status: Object) -> bool:
 
 
 def _has_progressed(old: Object, new: Object) -> bool:
-    def of(status: Object, field: str) -> int:
+    def count(status: Object, field: str) -> int:
         return status.get(field) or 0
 
     def outdated(status: Object) -> int:
-        return of(status, "replicas") - of(status, "updatedReplicas")
+        return count(status, "replicas") - count(status, "updatedReplicas")
 
     return (
-        of(new, "updatedReplicas") > of(old, "updatedReplicas")
+        count(new, "updatedReplicas") > count(old, "updatedReplicas")
         or outdated(new) < outdated(old)
-        or of(new, "readyReplicas") > of(old, "readyReplicas")
-        or of(new, "availableReplicas") > of(old, "availableReplicas")
+        or count(new, "readyReplicas") > count(old, "readyReplicas")
+        or count(new, "availableReplicas") > count(old, "availableReplicas")
     )
 
 
@@ -94,7 +100,7 @@ def _has_timed_out(deployment: Object, status: Object, now: float) -> bool:
 
 
 def check_paused(deployment: Object, status: Object, now: float) -> None:
-    """Set the Progressing condition to paused or resumed, so that a pause does not count against the progress deadline."""
+    """Set the Progressing condition to paused or resumed, so that a pause does not count against the deadline."""
     if not has_deadline(deployment):
         return
     current = progressing(status)
@@ -108,28 +114,30 @@ def check_paused(deployment: Object, status: Object, now: float) -> None:
         put(status, condition("Progressing", "Unknown", RESUMED, "Deployment is resumed", now))
 
 
-def counts(deployment: Object, status: Object, new: Object | None, everyone: Sequence[Object], now: float) -> Object:
+def counts(
+    deployment: Object, status: Object, new: Object | None, replica_sets: Sequence[Object], now: float
+) -> Object:
     """Return a new Deployment status, with replica counts and the Available condition computed from the ReplicaSets.
 
-    ``everyone`` is all of its ReplicaSets, and ``new`` the one with the current template, if any. Other conditions
+    ``replica_sets`` is all of its ReplicaSets, and ``new`` the one with the current template, if any. Other conditions
     and the collision count are copied from ``status``.
     """
-    available = counted(everyone, "availableReplicas")
+    available = counted(replica_sets, "availableReplicas")
     numbers = {
         "observedGeneration": deployment["metadata"]["generation"],
-        "replicas": counted(everyone, "replicas"),
+        "replicas": counted(replica_sets, "replicas"),
         "updatedReplicas": counted([new], "replicas"),
-        "readyReplicas": counted(everyone, "readyReplicas"),
+        "readyReplicas": counted(replica_sets, "readyReplicas"),
         "availableReplicas": available,
-        "unavailableReplicas": max(0, total(everyone) - available),
+        "unavailableReplicas": max(0, total(replica_sets) - available),
     }
-    fresh: Object = {k: v for k, v in numbers.items() if v}
-    terminating = _terminating(everyone)
+    new_status: Object = {k: v for k, v in numbers.items() if v}
+    terminating = _terminating(replica_sets)
     if terminating is not None:
-        fresh["terminatingReplicas"] = terminating
+        new_status["terminatingReplicas"] = terminating
     if status.get("collisionCount") is not None:
-        fresh["collisionCount"] = status["collisionCount"]
-    fresh["conditions"] = list(status.get("conditions") or ())
+        new_status["collisionCount"] = status["collisionCount"]
+    new_status["conditions"] = list(status.get("conditions") or ())
     if available >= replicas_of(deployment) - max_unavailable(deployment):
         state = "True"
         reason = "MinimumReplicasAvailable"
@@ -138,8 +146,8 @@ def counts(deployment: Object, status: Object, new: Object | None, everyone: Seq
         state = "False"
         reason = "MinimumReplicasUnavailable"
         message = "Deployment does not have minimum availability."
-    put(fresh, condition("Available", state, reason, message, now))
-    return fresh
+    put(new_status, condition("Available", state, reason, message, now))
+    return new_status
 
 
 def _terminating(replica_sets: Sequence[Object]) -> int | None:
@@ -152,41 +160,46 @@ def _terminating(replica_sets: Sequence[Object]) -> int | None:
     return counted(replica_sets, "terminatingReplicas")
 
 
-def sync_progressing_condition(deployment: Object, old: Object, fresh: Object, new: Object | None, now: float) -> None:
-    """Set the Progressing condition in ``fresh`` to complete, progressing or timed out. ``old`` is the previous status."""
-    current = progressing(fresh)
-    if not has_deadline(deployment):
-        drop(fresh, "Progressing")
-        return
-    done_before = current is not None and current.get("reason") == AVAILABLE
-    if done_before and (fresh.get("replicas") or 0) == (fresh.get("updatedReplicas") or 0):
-        return
-    who = f'ReplicaSet "{meta.name(new)}"' if new else f'Deployment "{meta.name(deployment)}"'
-    if is_complete(deployment, fresh):
-        message = f"{who} has successfully progressed."
-        put(fresh, condition("Progressing", "True", AVAILABLE, message, now))
-    elif _has_progressed(old, fresh):
-        moving = condition("Progressing", "True", UPDATED, f"{who} is progressing.", now)
-        if current is not None and current.get("status") == "True":
-            moving["lastTransitionTime"] = current.get("lastTransitionTime")
-        # Dropped first, so that ``lastUpdateTime`` advances although status and reason are unchanged.
-        drop(fresh, "Progressing")
-        put(fresh, moving)
-    elif _has_timed_out(deployment, fresh, now):
-        put(fresh, condition("Progressing", "False", TIMED_OUT, f"{who} has timed out progressing.", now))
+def sync_progressing_condition(
+    deployment: Object, old: Object, new_status: Object, new: Object | None, now: float
+) -> None:
+    """Set the Progressing condition in the new status ``new_status`` to complete, progressing or timed out.
 
-
-def copy_failure(fresh: Object, new: Object | None, everyone: Sequence[Object]) -> None:
-    """Set the ReplicaFailure condition in the Deployment status ``fresh`` from the ``new`` ReplicaSet, or else from any
-    in ``everyone``. Remove the condition if no ReplicaSet has it.
+    ``old`` is the previous status, and ``new`` the ReplicaSet with the current template, if any.
     """
-    for rs in ([new] if new else []) + list(everyone):
+    current = progressing(new_status)
+    if not has_deadline(deployment):
+        drop(new_status, "Progressing")
+        return
+    was_complete = current is not None and current.get("reason") == AVAILABLE
+    if was_complete and (new_status.get("replicas") or 0) == (new_status.get("updatedReplicas") or 0):
+        return
+    subject = f'ReplicaSet "{meta.name(new)}"' if new else f'Deployment "{meta.name(deployment)}"'
+    if is_complete(deployment, new_status):
+        message = f"{subject} has successfully progressed."
+        put(new_status, condition("Progressing", "True", AVAILABLE, message, now))
+    elif _has_progressed(old, new_status):
+        updated = condition("Progressing", "True", UPDATED, f"{subject} is progressing.", now)
+        if current is not None and current.get("status") == "True":
+            updated["lastTransitionTime"] = current.get("lastTransitionTime")
+        # Dropped first, so that ``lastUpdateTime`` advances although status and reason are unchanged.
+        drop(new_status, "Progressing")
+        put(new_status, updated)
+    elif _has_timed_out(deployment, new_status, now):
+        put(new_status, condition("Progressing", "False", TIMED_OUT, f"{subject} has timed out progressing.", now))
+
+
+def copy_failure(new_status: Object, new: Object | None, replica_sets: Sequence[Object]) -> None:
+    """Set the ReplicaFailure condition in the Deployment's ``new_status`` from the ``new`` ReplicaSet, or else from
+    any of ``replica_sets``. Remove the condition if no ReplicaSet has it.
+    """
+    for rs in ([new] if new else []) + list(replica_sets):
         failure = meta.get_condition(rs, "ReplicaFailure")
         if failure is not None:
             time = failure.get("lastTransitionTime")
-            put(fresh, {**failure, "lastUpdateTime": time})
+            put(new_status, {**failure, "lastUpdateTime": time})
             return
-    drop(fresh, "ReplicaFailure")
+    drop(new_status, "ReplicaFailure")
 
 
 def recheck_after(deployment: Object, status: Object, now: float) -> float | None:

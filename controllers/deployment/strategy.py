@@ -46,13 +46,13 @@ def max_unavailable(deployment: Object) -> int:
     return min(_fenceposts(deployment)[1], wanted)
 
 
-def new_size(deployment: Object, new: Object, everyone: Iterable[Object]) -> int:
-    """Return the size to which the new ReplicaSet may be scaled up now. ``everyone`` is all ReplicaSets, including it."""
+def new_size(deployment: Object, new: Object, replica_sets: Iterable[Object]) -> int:
+    """Return the size to which the ``new`` ReplicaSet, one of ``replica_sets``, may be scaled up now."""
     wanted = replicas_of(deployment)
     size = replicas_of(new)
     if not is_rolling(deployment):
         return wanted
-    room = wanted + max_surge(deployment) - total(everyone)
+    room = wanted + max_surge(deployment) - total(replica_sets)
     return size if room <= 0 else size + min(room, wanted - size)
 
 
@@ -87,6 +87,7 @@ def _created(obj: Object) -> tuple[str, str]:
 
 
 def _proportion(deployment: Object, rs: Object, to_add: int, added: int) -> int:
+    """Return the ReplicaSet's share of ``to_add`` replicas, of which ``added`` have been distributed already."""
     if replicas_of(rs) == 0 or to_add == 0 or to_add == added:
         return 0
     fraction = _fraction(deployment, rs)
@@ -94,11 +95,12 @@ def _proportion(deployment: Object, rs: Object, to_add: int, added: int) -> int:
 
 
 def _fraction(deployment: Object, rs: Object) -> int:
+    """Return the change in size that keeps the ReplicaSet's share of the Deployment's maximum replica count."""
     size = replicas_of(rs)
     if replicas_of(deployment) == 0:
         return -size
-    before = revision.max_replicas(rs) or (deployment.get("status") or {}).get("replicas") or 0
-    if before == 0:
+    old_max_replicas = revision.max_replicas(rs) or (deployment.get("status") or {}).get("replicas") or 0
+    if old_max_replicas == 0:
         return 0
-    after = size * (replicas_of(deployment) + max_surge(deployment)) / before
-    return int(after + 0.5) - size
+    scaled_size = size * (replicas_of(deployment) + max_surge(deployment)) / old_max_replicas
+    return int(scaled_size + 0.5) - size

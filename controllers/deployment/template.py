@@ -11,6 +11,8 @@ HASH_LABEL = "pod-template-hash"
 
 # Upstream's alphabet: without vowels and look-alikes no hash spells a word.
 _ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
+_FNV_OFFSET_BASIS = 0x811C9DC5
+_FNV_PRIME = 0x01000193
 
 
 def safe_encode(text: str) -> str:
@@ -18,14 +20,14 @@ def safe_encode(text: str) -> str:
 
 
 def _fnv32a(data: bytes) -> int:
-    value = 0x811C9DC5
+    value = _FNV_OFFSET_BASIS
     for byte in data:
-        value = ((value ^ byte) * 0x01000193) & 0xFFFFFFFF
+        value = ((value ^ byte) * _FNV_PRIME) & 0xFFFFFFFF
     return value
 
 
 def compute_hash(template: Object, collisions: int | None) -> str:
-    """Return a stable hash of the pod template. ``collisions`` is mixed in to get another name after a hash collision."""
+    """Return a stable hash of the pod template. ``collisions`` is mixed in to get another name after a collision."""
     value = _fnv32a(orjson.dumps(template, option=orjson.OPT_SORT_KEYS))
     if collisions is not None:
         value = _fnv32a(value.to_bytes(4, "little") + collisions.to_bytes(8, "little"))
@@ -35,7 +37,8 @@ def compute_hash(template: Object, collisions: int | None) -> str:
 def _significant(value: Any) -> Any:
     """Return the value with null, {} and [] removed recursively, since they are equivalent to an absent field."""
     if isinstance(value, dict):
-        return {k: s for k, v in value.items() if (s := _significant(v)) not in (None, {}, [])}
+        pruned = {key: _significant(item) for key, item in value.items()}
+        return {key: item for key, item in pruned.items() if item not in (None, {}, [])}
     if isinstance(value, list):
         return [_significant(v) for v in value]
     return value

@@ -20,11 +20,12 @@ from minik8s.kubeclient.discovery import ApiResource, served
 
 log = logging.getLogger(__name__)
 
-#: Seconds between discovery refreshes, as upstream; and the delay after a CustomResourceDefinition changes.
+#: Seconds between discovery refreshes, as upstream.
 _REDISCOVER = 30.0
-_SOON = 0.5
-_DEFINITIONS = ("apiextensions.k8s.io", "customresourcedefinitions")
-#: Monitors are opened after a moment, and one after the other: forty TLS handshakes would delay a new cluster's nodes and first pods.
+#: Seconds from a change of a CustomResourceDefinition to the next refresh.
+_CRD_SETTLE_SECONDS = 0.5
+_CRDS = ("apiextensions.k8s.io", "customresourcedefinitions")
+#: Monitors start after a delay, and one at a time: forty TLS handshakes would hold up a new cluster's nodes and pods.
 _HEAD_START = 1.0
 _STAGGER = 0.02
 _SYNC_TIMEOUT = 30.0
@@ -33,7 +34,7 @@ _PRESENT_LIMIT = 20_000  # more than one object can name
 #: Seconds for which an owner that no monitor shows is cached as present.
 _PRESENT_TTL = Backoff(1.0, cap=60.0)
 _IGNORED = frozenset({("", "events"), ("events.k8s.io", "events")})
-_KEPT = ("name", "namespace", "uid", "resourceVersion", "ownerReferences", "finalizers", "deletionTimestamp")
+_METADATA_FIELDS = ("name", "namespace", "uid", "resourceVersion", "ownerReferences", "finalizers", "deletionTimestamp")
 
 
 #: Cache key of an owner lookup: the reference's uid, apiVersion, kind and name, and the dependent's namespace. The uid
@@ -51,7 +52,7 @@ class GarbageCollector(BaseController):
         self.events = context.recorder("garbage-collector-controller")
         self._monitors: dict[tuple[str, str], Informer] = {}
         self._running: dict[tuple[str, str], asyncio.Task[None]] = {}
-        self._redefined = asyncio.Event()
+        self._crds_changed = asyncio.Event()
         self._by_kind: dict[tuple[str, str], ApiResource] = {}
         # Owners that the server reported absent. A snapshot restore may bring them back, along with their dependents.
         self._absent: OrderedDict[OwnerKey, None] = OrderedDict()
@@ -76,38 +77,39 @@ class GarbageCollector(BaseController):
     async def run(self) -> None:
         await asyncio.sleep(_HEAD_START)
         async with asyncio.TaskGroup() as group:
-            await self._open(self._set_resources(self.context.resources), group)
+            await self._start_monitors(self._set_resources(self.context.resources), group)
             group.create_task(self.controller.run())
             while True:
                 await self._wait_for_rediscovery()
                 try:
                     resources = self._set_resources(await served(self.client))
-                    self._close(resources)
-                    await self._open(resources, group)
+                    self._stop_stale_monitors(resources)
+                    await self._start_monitors(resources, group)
                 except (ApiError, TransportError) as error:
                     log.info("discovery: %s", error or type(error).__name__)
 
     async def _wait_for_rediscovery(self) -> None:
         """Wait until discovery should be refreshed: periodically, or soon after a CRD changes."""
         with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(self._redefined.wait(), _REDISCOVER)
-            await asyncio.sleep(_SOON)  # CRDs come in batches, and are established a moment later
-        self._redefined.clear()
+            await asyncio.wait_for(self._crds_changed.wait(), _REDISCOVER)
+            await asyncio.sleep(_CRD_SETTLE_SECONDS)  # CRDs come in batches, and are established a moment later
+        self._crds_changed.clear()
 
-    def _close(self, resources: list[ApiResource]) -> None:
+    def _stop_stale_monitors(self, resources: list[ApiResource]) -> None:
         """Stop the monitors of resources that are no longer served. Their objects have already been deleted."""
-        there = {(r.group, r.plural) for r in resources}
-        for key in self._running.keys() - there:
+        served_keys = {(r.group, r.plural) for r in resources}
+        for key in self._running.keys() - served_keys:
             self._running.pop(key).cancel()
             del self._monitors[key]
 
-    async def _open(self, resources: list[ApiResource], group: asyncio.TaskGroup) -> None:
-        fresh = [r for r in resources if (r.group, r.plural) not in self._monitors]
-        for resource in fresh:
+    async def _start_monitors(self, resources: list[ApiResource], group: asyncio.TaskGroup) -> None:
+        """Start monitoring the resources that have no monitor yet, and wait for their caches to sync."""
+        unmonitored = [r for r in resources if (r.group, r.plural) not in self._monitors]
+        for resource in unmonitored:
             shared = self.context.informers.existing(resource.api_version, resource.plural)
             informer = shared or self._metadata_informer(resource)
             self._monitors[(resource.group, resource.plural)] = informer
-            await self._listen(resource, informer)
+            await self._add_handlers(resource, informer)
             if shared is None:
                 task = group.create_task(informer.run(), name=f"monitor {resource.plural}")
                 self._running[(resource.group, resource.plural)] = task
@@ -118,18 +120,18 @@ class GarbageCollector(BaseController):
                 await asyncio.gather(*waiting)
         except TimeoutError:
             # Safe to continue: an unseen owner is looked up before anything is deleted.
-            late = [i.resource.plural for i in self._monitors.values() if not i.has_synced]
-            log.warning("not synced within %g s: %s", _SYNC_TIMEOUT, ", ".join(late))
+            unsynced = [i.resource.plural for i in self._monitors.values() if not i.has_synced]
+            log.warning("not synced within %g s: %s", _SYNC_TIMEOUT, ", ".join(unsynced))
 
     def _metadata_informer(self, resource: ApiResource) -> Informer:
         def metadata_only(obj: Object) -> Object:
-            metadata = {field: obj["metadata"][field] for field in _KEPT if field in obj["metadata"]}
+            metadata = {field: obj["metadata"][field] for field in _METADATA_FIELDS if field in obj["metadata"]}
             return {"apiVersion": resource.api_version, "kind": resource.kind, "metadata": metadata}
 
         client = self.client.resource(resource.api_version, resource.plural, metadata_only=True)
         return Informer(client, transform=metadata_only)
 
-    async def _listen(self, resource: ApiResource, informer: Informer) -> None:
+    async def _add_handlers(self, resource: ApiResource, informer: Informer) -> None:
         def observe(obj: Object) -> None:
             for uid in sorted(self.graph.observe(resource, obj)):
                 self.queue.add(uid)
@@ -146,8 +148,8 @@ class GarbageCollector(BaseController):
                 self.queue.add_after(uid, batching_delay(self.graph.count_dependents(uid)))
 
         await informer.on_in_slices(appeared, lambda old, new: observe(new), forget)
-        if (resource.group, resource.plural) == _DEFINITIONS:
-            informer.on_any(lambda _: self._redefined.set())
+        if (resource.group, resource.plural) == _CRDS:
+            informer.on_any(lambda _: self._crds_changed.set())
 
     # --- decisions
 
@@ -159,39 +161,40 @@ class GarbageCollector(BaseController):
         def is_absent(reference: Object) -> bool | None:
             return self._is_absent(_owner_key(entry, reference))
 
-        found = decide(entry, self.graph, is_absent)
-        if found.action == decision.VERIFY:
-            for reference in found.owners:
+        verdict = decide(entry, self.graph, is_absent)
+        if verdict.action == decision.VERIFY:
+            for reference in verdict.owners:
                 await self._verify(entry, reference)
-            found = decide(entry, self.graph, is_absent)
-        self._requeue_on_expiry(entry, found)
-        for other in found.others:
-            if found.action == decision.KEEP:
+            verdict = decide(entry, self.graph, is_absent)
+        self._requeue_on_expiry(entry, verdict)
+        for other in verdict.others:
+            if verdict.action == decision.KEEP:
                 self.queue.add(other.uid)
-        await self._apply(entry, found)
+        await self._apply(entry, verdict)
 
     def _is_absent(self, owner: OwnerKey) -> bool | None:
+        """Return the cached result of looking up the owner: True if absent, False if present, None if unknown."""
         if owner in self._absent:
             return True
-        until, _ = self._present.get(owner, (0.0, 0))
-        return False if until > asyncio.get_running_loop().time() else None
+        expires_at, _ = self._present.get(owner, (0.0, 0))
+        return False if expires_at > asyncio.get_running_loop().time() else None
 
-    def _requeue_on_expiry(self, entry: Entry, found: Decision) -> None:
+    def _requeue_on_expiry(self, entry: Entry, verdict: Decision) -> None:
         """Requeue the object for the time when the cached lookup of one of its owners expires.
 
         This covers owners that the API server reported but no informer has shown: the deletion of such an owner may
         cause no watch event.
         """
-        if entry.deleting or found.action == decision.DELETE:
+        if entry.deleting or verdict.action == decision.DELETE:
             return
         unseen = [_owner_key(entry, r) for r in entry.owners if self.graph.owner(entry, r) is None]
-        until = min((self._present[owner][0] for owner in unseen if owner in self._present), default=math.inf)
-        if until == math.inf:
+        expires_at = min((self._present[owner][0] for owner in unseen if owner in self._present), default=math.inf)
+        if expires_at == math.inf:
             return
-        if found.action == decision.VERIFY:  # so many owners that results were evicted during the other lookups
+        if verdict.action == decision.VERIFY:  # so many owners that results were evicted during the other lookups
             self.queue.add_after(entry.uid, _PRESENT_TTL.cap)
         else:
-            self.queue.add_after(entry.uid, until - asyncio.get_running_loop().time())
+            self.queue.add_after(entry.uid, expires_at - asyncio.get_running_loop().time())
 
     async def _verify(self, entry: Entry, reference: Object) -> None:
         """Look up the owner on the API server by name *and* uid, and cache the result."""
@@ -200,8 +203,8 @@ class GarbageCollector(BaseController):
         if resource is None:
             # The kind is not served (yet), so nothing is deleted. Any user can write such a reference, so it is not
             # logged.
-            text = f"no matches for kind {quote(reference['kind'])} in version {quote(reference['apiVersion'])}"
-            raise ApiError(404, {"reason": "NotFound", "message": text})
+            message = f"no matches for kind {quote(reference['kind'])} in version {quote(reference['apiVersion'])}"
+            raise ApiError(404, {"reason": "NotFound", "message": message})
         if resource.namespaced and not entry.namespace:
             log.warning("cluster-scoped %s has the namespaced owner %s", entry, quote(reference["name"]))
             self._report_invalid_namespace(entry, reference)
@@ -210,16 +213,16 @@ class GarbageCollector(BaseController):
         api = self.client.resource(resource.api_version, resource.plural, metadata_only=True)
         try:
             live = await api.get(reference["name"], entry.namespace if resource.namespaced else None)
-            there = live["metadata"]["uid"] == reference["uid"]
+            exists = live["metadata"]["uid"] == reference["uid"]
         except ApiError as error:
             if not error.not_found:
                 raise
-            there = False
-        if there:
+            exists = False
+        if exists:
             self._cache_present(owner, resource)
             return
-        elsewhere = self.graph.get(reference["uid"])
-        if elsewhere is not None and not elsewhere.may_own(entry.namespace):
+        same_uid = self.graph.get(reference["uid"])
+        if same_uid is not None and not same_uid.may_own(entry.namespace):
             self._report_invalid_namespace(entry, reference)
         self._present.pop(owner, None)
         self._absent[owner] = None
@@ -241,8 +244,8 @@ class GarbageCollector(BaseController):
         The record expires, later with each repeated lookup. For kinds that cannot be watched it never expires, since
         their deletion is never observed.
         """
-        until, lookups = self._present.get(owner, (0.0, 0))
-        if until <= asyncio.get_running_loop().time():  # else another worker has just looked it up
+        expires_at, lookups = self._present.get(owner, (0.0, 0))
+        if expires_at <= asyncio.get_running_loop().time():  # else another worker has just looked it up
             seconds = _PRESENT_TTL.delay(lookups)
             self._remember(owner, seconds if _is_monitored(resource) else math.inf, lookups + 1)
 
@@ -253,21 +256,21 @@ class GarbageCollector(BaseController):
         if len(self._present) > _PRESENT_LIMIT:
             del self._present[next(iter(self._present))]
 
-    async def _apply(self, entry: Entry, found: Decision) -> None:
+    async def _apply(self, entry: Entry, verdict: Decision) -> None:
         try:
-            if found.action == decision.DELETE:
+            if verdict.action == decision.DELETE:
                 version = entry.version
-                if found.unblock:
+                if verdict.unblock:
                     unblocked = [{**r, "blockOwnerDeletion": False} for r in entry.owners]
                     version = (await self._patch(entry, {"ownerReferences": unblocked}))["metadata"]["resourceVersion"]
-                await self._delete(entry, found.policy, version)
-            elif found.action == decision.DROP_OWNERS:
-                lost = {r["uid"] for r in found.owners}
-                await self._write_owners(entry, [r for r in entry.owners if r["uid"] not in lost])
-            elif found.action == decision.RELEASE:
+                await self._delete(entry, verdict.policy, version)
+            elif verdict.action == decision.DROP_OWNERS:
+                dropped_uids = {r["uid"] for r in verdict.owners}
+                await self._write_owners(entry, [r for r in entry.owners if r["uid"] not in dropped_uids])
+            elif verdict.action == decision.RELEASE:
                 await self._remove_finalizer(entry, meta.FOREGROUND_FINALIZER)
-            elif found.action == decision.ORPHAN_DEPENDENTS:
-                await asyncio.gather(*(self._disown(entry.uid, d) for d in found.others))
+            elif verdict.action == decision.ORPHAN_DEPENDENTS:
+                await asyncio.gather(*(self._disown(entry.uid, d) for d in verdict.others))
                 await self._remove_finalizer(entry, meta.ORPHAN_FINALIZER)
         except ApiError as error:
             if not error.not_found:

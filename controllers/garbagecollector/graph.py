@@ -60,13 +60,17 @@ class Graph:
 
     def owner(self, entry: Entry, reference: Object) -> Entry | None:
         """Return the owner that ``reference`` names, if it is in the graph and may own ``entry``."""
-        found = self._entries.get(reference["uid"])
-        return found if found is not None and found.may_own(entry.namespace) else None
+        owner = self._entries.get(reference["uid"])
+        return owner if owner is not None and owner.may_own(entry.namespace) else None
 
     def dependents(self, uid: str) -> list[Entry]:
         owner = self._entries.get(uid)
-        found = [self._entries[d] for d in self._dependents.get(uid, ())]
-        return found if owner is None else [d for d in found if owner.may_own(d.namespace)]
+        dependents = [self._entries[dependent] for dependent in self._dependents.get(uid, ())]
+        return (
+            dependents
+            if owner is None
+            else [dependent for dependent in dependents if owner.may_own(dependent.namespace)]
+        )
 
     def count_dependents(self, uid: str) -> int:
         """Return the number of objects that name ``uid`` as an owner."""
@@ -76,7 +80,7 @@ class Graph:
         """Add or update an object, and return the uids to reprocess."""
         metadata = obj["metadata"]
         uid = metadata["uid"]
-        before = self._entries.get(uid)
+        previous = self._entries.get(uid)
         owners = metadata.get("ownerReferences") or []
         entry = Entry(
             resource,
@@ -89,42 +93,46 @@ class Graph:
             bool(metadata.get("deletionTimestamp")),
         )
         self._entries[uid] = entry
-        old_owners = before.owners if before else []
-        look: set[str] = set()
+        old_owners = previous.owners if previous else []
+        affected: set[str] = set()
         if owners != old_owners:
-            look |= self._relate(uid, old_owners, owners)
+            affected |= self._update_edges(uid, old_owners, owners)
         if entry.orphans_dependents or entry.waits_for_dependents:
-            look.add(uid)
-            if entry.waits_for_dependents and not (before and before.waits_for_dependents):
-                look.update(self._dependents.get(uid, ()))
-                look.update(r["uid"] for r in owners)
-        return look
+            affected.add(uid)
+            if entry.waits_for_dependents and not (previous and previous.waits_for_dependents):
+                affected.update(self._dependents.get(uid, ()))
+                affected.update(r["uid"] for r in owners)
+        return affected
 
     def forget(self, uid: str) -> set[str]:
         """Remove a deleted object, and return the uids to reprocess: its dependents, and owners that waited for it."""
         entry = self._entries.pop(uid, None)
         if entry is None:
             return set()
-        look = set(self._dependents.get(uid, ()))
-        look |= self._relate(uid, entry.owners, [])
-        look.discard(uid)
-        return look
+        affected = set(self._dependents.get(uid, ()))
+        affected |= self._update_edges(uid, entry.owners, [])
+        affected.discard(uid)
+        return affected
 
-    def _relate(self, uid: str, before: list[Object], after: list[Object]) -> set[str]:
-        look = set()
-        kept = {r["uid"] for r in after}
-        for reference in before:
-            owner = reference["uid"]
-            if owner not in kept:
-                dependents = self._dependents.get(owner, {})
+    def _update_edges(self, uid: str, old_references: list[Object], new_references: list[Object]) -> set[str]:
+        """Replace the object's edges to its owners, and return the uids to reprocess."""
+        affected = set()
+        new_owners = {reference["uid"] for reference in new_references}
+        for reference in old_references:
+            owner_uid = reference["uid"]
+            if owner_uid not in new_owners:
+                dependents = self._dependents.get(owner_uid, {})
                 dependents.pop(uid, None)
                 if not dependents:
-                    self._dependents.pop(owner, None)
-            look.add(owner)
-        for owner in kept:
-            self._dependents.setdefault(owner, {})[uid] = None
-            present = self._entries.get(owner)
-            if present is None or present.waits_for_dependents or not present.may_own(self._entries[uid].namespace):
-                look.add(uid)
-        # Owners only care when they wait for their dependents.
-        return {o for o in look if o == uid or ((e := self._entries.get(o)) and e.waits_for_dependents)}
+                    self._dependents.pop(owner_uid, None)
+            # An owner is affected only if it waits for its dependents.
+            owner = self._entries.get(owner_uid)
+            if owner_uid == uid or (owner and owner.waits_for_dependents):
+                affected.add(owner_uid)
+
+        for owner_uid in new_owners:
+            self._dependents.setdefault(owner_uid, {})[uid] = None
+            owner = self._entries.get(owner_uid)
+            if owner is None or owner.waits_for_dependents or not owner.may_own(self._entries[uid].namespace):
+                affected.add(uid)
+        return affected

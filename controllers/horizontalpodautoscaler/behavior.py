@@ -12,9 +12,10 @@ from typing import NamedTuple
 
 from minik8s.apimachinery.meta import Object
 
+#: A time, and a number of replicas.
 Moment = tuple[float, int]
 #: The longest window and period that an autoscaler may have, in seconds.
-_LONGEST = 3600.0
+_MAX_WINDOW = 3600.0
 
 READY = "ReadyForNewScale", "recommended size matches current size"
 _UP_STABLE = (
@@ -41,8 +42,9 @@ class History:
     down: list[Moment] = field(default_factory=list)
 
     def scaled(self, before: int, after: int, now: float) -> None:
+        """Record a scale event, and drop those that are too old for any policy."""
         changes = self.up if after > before else self.down
-        changes[:] = [*_since(changes, now - _LONGEST), (now, abs(after - before))]
+        changes[:] = [*_since(changes, now - _MAX_WINDOW), (now, abs(after - before))]
 
 
 class NormalizedReplicas(NamedTuple):
@@ -68,58 +70,65 @@ def normalize_desired_replicas(
     The recommendation is added to ``history``. ``default_window`` is the default scale-down stabilization window in
     seconds.
     """
-    least = spec.get("minReplicas", 1)
-    most = spec["maxReplicas"]
+    minimum = spec.get("minReplicas", 1)
+    maximum = spec["maxReplicas"]
     behavior = spec.get("behavior")
     up = (behavior or {}).get("scaleUp") or {}
     down = (behavior or {}).get("scaleDown") or {}
-    is_up = bool(behavior) and wanted >= current
-    window = (
-        up.get("stabilizationWindowSeconds", 0) if is_up else down.get("stabilizationWindowSeconds", default_window)
-    )
-    stable = _stabilized(wanted, history, now, window, lowest=is_up)
-    able = READY if stable == wanted else _UP_STABLE if is_up else _DOWN_STABLE
-    if behavior:
-        allowed, limited = _by_policies(current, stable, least, most, up, down, history, now)
+    scaling_up = bool(behavior) and wanted >= current
+    if scaling_up:
+        window = up.get("stabilizationWindowSeconds", 0)
+        stabilized_reason = _UP_STABLE
     else:
-        allowed, limited = _by_default_rules(current, stable, least, most)
+        window = down.get("stabilizationWindowSeconds", default_window)
+        stabilized_reason = _DOWN_STABLE
+    stable = _stabilized(wanted, history, now, window, lowest=scaling_up)
+    able = READY if stable == wanted else stabilized_reason
+    if behavior:
+        allowed, limited = _by_policies(current, stable, minimum, maximum, up, down, history, now)
+    else:
+        allowed, limited = _by_default_rules(current, stable, minimum, maximum)
     return NormalizedReplicas(allowed, able, limited, allowed != stable)
 
 
 def _stabilized(wanted: int, history: History, now: float, window: float, *, lowest: bool) -> int:
+    """Record the recommendation ``wanted``, and return the lowest or highest one of the last ``window`` seconds."""
     recent = [replicas for _, replicas in _since(history.recommendations, now - window)]
-    history.recommendations[:] = [*_since(history.recommendations, now - _LONGEST), (now, wanted)]
-    return (min if lowest else max)(wanted, *recent) if recent else wanted
+    history.recommendations[:] = [*_since(history.recommendations, now - _MAX_WINDOW), (now, wanted)]
+    candidates = [wanted, *recent]
+    return min(candidates) if lowest else max(candidates)
 
 
-def _since(moments: Iterable[Moment], time: float) -> list[Moment]:
-    return [moment for moment in moments if moment[0] > time]
+def _since(moments: Iterable[Moment], cutoff: float) -> list[Moment]:
+    return [(time, replicas) for time, replicas in moments if time > cutoff]
 
 
-def _by_default_rules(current: int, wanted: int, least: int, most: int) -> tuple[int, tuple[str, str]]:
-    fastest = max(2 * current, 4)
-    if wanted < least:
-        return least, _TOO_FEW
-    if wanted > min(most, fastest):
-        return (fastest, _TOO_FAST_UP) if most > fastest else (most, _TOO_MANY)
+def _by_default_rules(current: int, wanted: int, minimum: int, maximum: int) -> tuple[int, tuple[str, str]]:
+    """Clamp ``wanted`` for an autoscaler without ``spec.behavior``. Return the count and the reason for it."""
+    rate_limit = max(2 * current, 4)
+    if wanted < minimum:
+        return minimum, _TOO_FEW
+    if wanted > min(maximum, rate_limit):
+        return (rate_limit, _TOO_FAST_UP) if maximum > rate_limit else (maximum, _TOO_MANY)
     return wanted, _WITHIN
 
 
 def _by_policies(
-    current: int, wanted: int, least: int, most: int, up: Object, down: Object, history: History, now: float
+    current: int, wanted: int, minimum: int, maximum: int, up: Object, down: Object, history: History, now: float
 ) -> tuple[int, tuple[str, str]]:
+    """Clamp ``wanted`` to the scaling policies and the replica bounds. Return the count and the reason for it."""
     if wanted > current:
-        fastest = max(current, _limit(current, up, history.up, now, 1))
-        if wanted > min(most, fastest):
-            return (fastest, _TOO_FAST_UP) if most > fastest else (most, _TOO_MANY)
+        rate_limit = max(current, _policy_limit(current, up, history.up, now, 1))
+        if wanted > min(maximum, rate_limit):
+            return (rate_limit, _TOO_FAST_UP) if maximum > rate_limit else (maximum, _TOO_MANY)
     elif wanted < current:
-        fastest = min(current, _limit(current, down, history.down, now, -1))
-        if wanted < max(least, fastest):
-            return (fastest, _TOO_FAST_DOWN) if least < fastest else (least, _TOO_FEW)
+        rate_limit = min(current, _policy_limit(current, down, history.down, now, -1))
+        if wanted < max(minimum, rate_limit):
+            return (rate_limit, _TOO_FAST_DOWN) if minimum < rate_limit else (minimum, _TOO_FEW)
     return wanted, _WITHIN
 
 
-def _limit(current: int, rules: Object, changes: list[Moment], now: float, sign: int) -> int:
+def _policy_limit(current: int, rules: Object, changes: list[Moment], now: float, sign: int) -> int:
     """Return the highest (``sign`` 1) or lowest (``sign`` -1) replica count that the scaling policies in ``rules``
     allow now.
 

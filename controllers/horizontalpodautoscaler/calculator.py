@@ -31,10 +31,17 @@ class Settings(NamedTuple):
     less: float | None = None
     more: float | None = None
 
-    def of(self, spec: Object) -> "Settings":
+    def with_behavior(self, spec: Object) -> "Settings":
         """Return these settings with the tolerances from an autoscaler's ``spec.behavior``."""
-        less, more = ((spec.get("behavior") or {}).get(d, {}).get("tolerance") for d in ("scaleDown", "scaleUp"))
-        return self._replace(less=less and quantity.milli(less) / 1000, more=more and quantity.milli(more) / 1000)
+        behavior = spec.get("behavior") or {}
+        return self._replace(
+            less=_tolerance(behavior.get("scaleDown", {})), more=_tolerance(behavior.get("scaleUp", {}))
+        )
+
+
+def _tolerance(rules: Object) -> float | None:
+    tolerance = rules.get("tolerance")
+    return quantity.milli(tolerance) / 1000 if tolerance else tolerance
 
 
 class PodMetric(NamedTuple):
@@ -63,6 +70,7 @@ class Groups(NamedTuple):
 def group(
     pods: Iterable[Object], measured: Mapping[str, PodMetric], resource: str, settings: Settings, now: float
 ) -> Groups:
+    """Group the pods by whether their metrics can be used."""
     ready = 0
     unready = set[str]()
     missing = set[str]()
@@ -84,15 +92,16 @@ def group(
 
 
 def _is_starting(pod: Object, sample: PodMetric, settings: Settings, now: float) -> bool:
+    """Return whether the pod's CPU sample must be ignored, because the pod is still starting."""
     condition = meta.get_condition(pod, "Ready")
-    began = (pod.get("status") or {}).get("startTime")
-    if condition is None or not began or not condition.get("lastTransitionTime"):
+    start_time = (pod.get("status") or {}).get("startTime")
+    if condition is None or not start_time or not condition.get("lastTransitionTime"):
         return True
     is_ready = condition["status"] != "False"
     changed = meta.parse_time(condition["lastTransitionTime"])
-    if meta.parse_time(began) + settings.initialization > now:
+    if meta.parse_time(start_time) + settings.initialization > now:
         return not is_ready or sample.at < changed + sample.window
-    return not is_ready and meta.parse_time(began) + settings.readiness_delay > changed
+    return not is_ready and meta.parse_time(start_time) + settings.readiness_delay > changed
 
 
 def _calculate_replicas(
@@ -103,38 +112,39 @@ def _calculate_replicas(
     settings: Settings,
     now: float,
     ratio_of: Callable[[Mapping[str, int]], float],
-    full: Callable[[str], int],
+    usage_at_target: Callable[[str], int],
 ) -> int:
     """Compute the desired replicas from per-pod metrics.
 
-    ``ratio_of`` returns usage over target for a set of pods; ``full`` returns a pod's usage at target. Pods without
+    ``ratio_of`` returns usage over target for a set of pods; ``usage_at_target`` takes a pod's name. Pods without
     metrics dampen any change: they count as idle when scaling up and as busy when scaling down.
     """
     if not pods:
         raise MetricsUnavailable("no pods returned by selector while calculating replica count")
     groups = group(pods, measured, resource, settings, now)
-    left_out = groups.ignored | groups.unready
-    values = {name: sample.value for name, sample in measured.items() if name not in left_out}
+    excluded = groups.ignored | groups.unready
+    values = {name: sample.value for name, sample in measured.items() if name not in excluded}
     if not values:
         raise MetricsUnavailable("did not receive metrics for targeted pods (pods might be unready)")
     ratio = ratio_of(values)
-    cautious = bool(groups.unready) and ratio > 1.0
-    if not cautious and not groups.missing:
+    scaling_up_with_unready = bool(groups.unready) and ratio > 1.0
+    if not scaling_up_with_unready and not groups.missing:
         return current if _is_within_tolerance(ratio, settings) else math.ceil(ratio * groups.ready)
+    # Recompute with conservative values for the pods without usable metrics. Scale only if the direction holds.
     if ratio != 1.0:
-        values |= {name: full(name) if ratio < 1.0 else 0 for name in groups.missing}
-    if cautious:
+        values |= {name: usage_at_target(name) if ratio < 1.0 else 0 for name in groups.missing}
+    if scaling_up_with_unready:
         values |= dict.fromkeys(groups.unready, 0)
-    with_all = ratio_of(values)
-    if _is_within_tolerance(with_all, settings) or (ratio < 1.0) != (with_all < 1.0):
+    new_ratio = ratio_of(values)
+    if _is_within_tolerance(new_ratio, settings) or (ratio < 1.0) != (new_ratio < 1.0):
         return current
-    wanted = math.ceil(with_all * len(values))
-    return current if (wanted > current) != (with_all > 1.0) else wanted
+    wanted = math.ceil(new_ratio * len(values))
+    return current if (wanted > current) != (new_ratio > 1.0) else wanted
 
 
 def _is_within_tolerance(ratio: float, settings: Settings) -> bool:
-    own = settings.more if ratio > 1.0 else settings.less
-    return abs(1.0 - ratio) <= (settings.tolerance if own is None else own)
+    override = settings.more if ratio > 1.0 else settings.less
+    return abs(1.0 - ratio) <= (settings.tolerance if override is None else override)
 
 
 class ReplicaCalculation(NamedTuple):
@@ -161,22 +171,30 @@ def by_utilization(
 ) -> ReplicaCalculation:
     """Compute replicas for a utilization ``target``, in percent of each pod's request (or of one container's)."""
 
-    def used(values: Mapping[str, int]) -> tuple[int, int]:
+    def utilization(values: Mapping[str, int]) -> tuple[int, int]:
+        """Return the usage as a percentage of the requests, and the average usage per pod."""
         known = [name for name in values if name in requests]
-        asked = sum(requests[name] for name in known)
-        if not asked:
+        total_requests = sum(requests[name] for name in known)
+        if not total_requests:
             raise MetricsUnavailable("no metrics returned matched known pods")
         total = sum(values[name] for name in known)
-        return total * 100 // asked, total // len(known)
+        return total * 100 // total_requests, total // len(known)
 
-    def busy(name: str) -> int:
+    def usage_at_target(name: str) -> int:
         return requests[name] * max(100, target) // 100
 
     requests = {meta.name(pod): requested(pod, resource, container) for pod in pods}
     replicas = _calculate_replicas(
-        current, pods, measured, resource, settings, now, lambda values: used(values)[0] / target, busy
+        current,
+        pods,
+        measured,
+        resource,
+        settings,
+        now,
+        lambda values: utilization(values)[0] / target,
+        usage_at_target,
     )
-    percent, average = used(_counted(pods, measured, resource, settings, now))
+    percent, average = utilization(_counted(pods, measured, resource, settings, now))
     return ReplicaCalculation(replicas, average, percent)
 
 
@@ -203,8 +221,10 @@ def by_average(
 def _counted(
     pods: list[Object], measured: Mapping[str, PodMetric], resource: str, settings: Settings, now: float
 ) -> dict[str, int]:
+    """Return the metric values of the pods that are neither ignored nor unready."""
     groups = group(pods, measured, resource, settings, now)
-    return {n: sample.value for n, sample in measured.items() if n not in groups.ignored | groups.unready}
+    excluded = groups.ignored | groups.unready
+    return {name: sample.value for name, sample in measured.items() if name not in excluded}
 
 
 def by_value(current: int, total: int, target: int, pods: list[Object], settings: Settings) -> int:
@@ -233,13 +253,13 @@ def requested(pod: Object, resource: str, container: str = "") -> int:
     """Return the resource request, in milli-units, of all regular and sidecar containers, or of the named one."""
     spec = pod["spec"]
     total = 0
-    staying = [c for c in spec.get("initContainers") or () if c.get("restartPolicy") == "Always"]
-    for one in (*spec["containers"], *staying):
-        if container in ("", one["name"]):
-            amount = ((one.get("resources") or {}).get("requests") or {}).get(resource)
+    sidecars = [c for c in spec.get("initContainers") or () if c.get("restartPolicy") == "Always"]
+    for candidate in (*spec["containers"], *sidecars):
+        if container in ("", candidate["name"]):
+            amount = ((candidate.get("resources") or {}).get("requests") or {}).get(resource)
             if amount is None:
                 raise MetricsUnavailable(
-                    f"missing request for {resource} in container {one['name']} of Pod {meta.name(pod)}"
+                    f"missing request for {resource} in container {candidate['name']} of Pod {meta.name(pod)}"
                 )
             total += quantity.milli(amount)
     return total

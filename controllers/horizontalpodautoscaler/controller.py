@@ -1,7 +1,7 @@
 """The autoscaler controller: syncs each HorizontalPodAutoscaler periodically, and immediately when its spec changes."""
 
 import logging
-from typing import Any
+from collections.abc import Callable
 
 from minik8s.apimachinery import meta, selectors
 from minik8s.apimachinery.meta import Object
@@ -24,17 +24,17 @@ _NO_SELECTOR = "the HPA target's scale is missing a selector"
 class StatusBuilder:
     """Accumulates an autoscaler's new status during one sync, and records its events."""
 
-    def __init__(self, hpa: Object, tell: Any, now: float) -> None:
+    def __init__(self, hpa: Object, record_event: Callable[[Object, str, str, str], None], now: float) -> None:
         self.hpa = hpa
-        self._record_event = tell
+        self._record_event = record_event
         self._now = meta.format_time(now)
-        before = hpa.get("status") or {}
-        self.status: Object = {**before, "conditions": [dict(c) for c in before.get("conditions") or ()]}
+        old_status = hpa.get("status") or {}
+        self.status: Object = {**old_status, "conditions": [dict(c) for c in old_status.get("conditions") or ()]}
         self.has_scaled = False
 
     def condition(self, kind: str, holds: bool, reason: str, message: str) -> None:
-        found = {"type": kind, "status": str(holds), "reason": reason, "message": message}
-        meta.set_condition(self.status, found, self._now)
+        condition = {"type": kind, "status": str(holds), "reason": reason, "message": message}
+        meta.set_condition(self.status, condition, self._now)
 
     def event(self, kind: str, reason: str, message: str) -> None:
         self._record_event(self.hpa, kind, reason, message)
@@ -46,13 +46,13 @@ class StatusBuilder:
             self.has_scaled = True
 
 
-def _returns_from_zero(hpa: Object) -> bool:
+def _may_scale_from_zero(hpa: Object) -> bool:
     """Return whether the autoscaler may scale its target up from zero replicas. It may only if it scaled the target to
     zero itself: a user who sets zero replicas disables autoscaling.
     """
     spec = hpa["spec"]
-    is_known = any(metric.get("type") in ("Object", "External") for metric in spec.get("metrics") or ())
-    return meta.condition_is_true(hpa, "ScaledToZero") and (is_known or spec.get("minReplicas", 1) > 0)
+    has_podless_metric = any(metric.get("type") in ("Object", "External") for metric in spec.get("metrics") or ())
+    return meta.condition_is_true(hpa, "ScaledToZero") and (has_podless_metric or spec.get("minReplicas", 1) > 0)
 
 
 class HorizontalController(BaseController):
@@ -92,176 +92,187 @@ class HorizontalController(BaseController):
         if hpa is None:
             return
         self.queue.add_after(key, self.period)
-        draft = StatusBuilder(hpa, self.events.event, self.clock())
-        await self._decide(draft, self.histories.setdefault(key, History()))
-        if draft.status != (hpa.get("status") or {}):
-            await self._store(draft)
+        builder = StatusBuilder(hpa, self.events.event, self.clock())
+        await self._reconcile_autoscaler(builder, self.histories.setdefault(key, History()))
+        if builder.status != (hpa.get("status") or {}):
+            await self._write_status(builder)
 
-    async def _store(self, draft: StatusBuilder) -> None:
+    async def _write_status(self, builder: StatusBuilder) -> None:
         try:
-            await self.api.update_status({**draft.hpa, "status": draft.status})
+            await self.api.update_status({**builder.hpa, "status": builder.status})
         except ApiError as error:
-            if not (error.conflict and draft.has_scaled):
+            if not (error.conflict and builder.has_scaled):
                 raise
             # Retry now: no later sync would set ScaledToZero, without which the target never scales up from zero.
-            newest = await self.api.get(meta.name(draft.hpa), meta.namespace(draft.hpa))
-            await self.api.update_status({**newest, "status": draft.status})
+            newest = await self.api.get(meta.name(builder.hpa), meta.namespace(builder.hpa))
+            await self.api.update_status({**newest, "status": builder.status})
 
-    async def _decide(self, draft: StatusBuilder, history: History) -> None:
-        hpa = draft.hpa
+    async def _reconcile_autoscaler(self, builder: StatusBuilder, history: History) -> None:
+        """Read the target's scale, compute the desired replicas, and rescale the target if they differ."""
+        hpa = builder.hpa
         try:
             scale, resource = await self.targets.scale(meta.namespace(hpa), hpa["spec"]["scaleTargetRef"])
         except NoTarget as error:
-            draft.event("Warning", "FailedGetScale", str(error))
+            builder.event("Warning", "FailedGetScale", str(error))
             message = f"the HPA controller was unable to get the target's current scale: {error}"
-            draft.condition("AbleToScale", False, "FailedGetScale", message)
+            builder.condition("AbleToScale", False, "FailedGetScale", message)
             return
         message = "the HPA controller was able to get the target's current scale"
-        draft.condition("AbleToScale", True, "SucceededGetScale", message)
-        draft.status.pop("currentMetrics", None)
+        builder.condition("AbleToScale", True, "SucceededGetScale", message)
+        builder.status.pop("currentMetrics", None)
         current = (scale.get("spec") or {}).get("replicas", 0)
         if not history.recommendations:
             history.recommendations.append((self.clock(), current))
-        wanted, why = await self._desired_replicas(draft, scale, current, history)
+        wanted, reason = await self._desired_replicas(builder, scale, current, history)
         if wanted is None:
-            draft.replicas(current, draft.status.get("desiredReplicas", 0))
+            builder.replicas(current, builder.status.get("desiredReplicas", 0))
         elif wanted == current:
-            draft.replicas(current, current)
-        elif current or _returns_from_zero(await self.api.get(meta.name(hpa), meta.namespace(hpa))):
+            builder.replicas(current, current)
+        elif current or _may_scale_from_zero(await self.api.get(meta.name(hpa), meta.namespace(hpa))):
             # Only the server knows who scaled to zero: the cached condition may be stale.
-            await self._scale(draft, scale, resource, current, wanted, why, history)
+            await self._scale(builder, scale, resource, current, wanted, reason, history)
 
     async def _desired_replicas(
-        self, draft: StatusBuilder, scale: Object, current: int, history: History
+        self, builder: StatusBuilder, scale: Object, current: int, history: History
     ) -> tuple[int | None, str]:
         """Return the desired replica count (None if unknown) and the reason for it."""
-        spec = draft.hpa["spec"]
-        least = spec.get("minReplicas", 1)
-        most = spec["maxReplicas"]
-        if not current and not _returns_from_zero(draft.hpa):
+        spec = builder.hpa["spec"]
+        min_replicas = spec.get("minReplicas", 1)
+        max_replicas = spec["maxReplicas"]
+        if not current and not _may_scale_from_zero(builder.hpa):
             message = "scaling is disabled since the replica count of the target is zero"
-            draft.condition("ScalingActive", False, "ScalingDisabled", message)
+            builder.condition("ScalingActive", False, "ScalingDisabled", message)
             return current, ""
-        if current > most:
-            return most, "Current number of replicas above Spec.MaxReplicas"
-        if 0 < current < least:
-            return least, "Current number of replicas below Spec.MinReplicas"
-        proposal = await self._propose(draft, scale, current)
+        if current > max_replicas:
+            return max_replicas, "Current number of replicas above Spec.MaxReplicas"
+        if 0 < current < min_replicas:
+            return min_replicas, "Current number of replicas below Spec.MinReplicas"
+        proposal = await self._propose(builder, scale, current)
         if proposal is None:
             return None, ""
-        why = f"{proposal.metric} above target" if proposal.replicas > current else "All metrics below target"
-        verdict = behavior.normalize_desired_replicas(
+        reason = f"{proposal.metric} above target" if proposal.replicas > current else "All metrics below target"
+        normalized = behavior.normalize_desired_replicas(
             spec, current, proposal.replicas, history, self.clock(), self.window
         )
-        draft.condition("AbleToScale", True, *verdict.able)
-        draft.condition("ScalingLimited", verdict.is_limited, *verdict.limited)
-        return max(verdict.replicas, least) if not current else verdict.replicas, why
+        builder.condition("AbleToScale", True, *normalized.able)
+        builder.condition("ScalingLimited", normalized.is_limited, *normalized.limited)
+        if not current:
+            return max(normalized.replicas, min_replicas), reason
+        return normalized.replicas, reason
 
     async def _scale(
         self,
-        draft: StatusBuilder,
+        builder: StatusBuilder,
         scale: Object,
         resource: ApiResource,
         current: int,
         wanted: int,
-        why: str,
+        reason: str,
         history: History,
     ) -> None:
+        """Set the target's replicas to ``wanted``, and record the outcome in conditions and events."""
         try:
             await self.targets.set(scale, resource, wanted)
         except (ApiError, TransportError) as error:
             text = str(error) or type(error).__name__
-            draft.event("Warning", "FailedRescale", f"New size: {wanted}; reason: {why}; error: {text}")
+            builder.event("Warning", "FailedRescale", f"New size: {wanted}; reason: {reason}; error: {text}")
             message = f"the HPA controller was unable to update the target scale: {text}"
-            draft.condition("AbleToScale", False, "FailedUpdateScale", message)
-            draft.replicas(current, draft.status.get("desiredReplicas", 0))
+            builder.condition("AbleToScale", False, "FailedUpdateScale", message)
+            builder.replicas(current, builder.status.get("desiredReplicas", 0))
             return
         message = f"the HPA controller was able to update the target scale to {wanted}"
-        draft.condition("AbleToScale", True, "SucceededRescale", message)
-        draft.event("Normal", "SuccessfulRescale", f"New size: {wanted}; reason: {why}")
-        log.info("%s: from %d to %d replicas: %s", key_of(draft.hpa), current, wanted, why)
+        builder.condition("AbleToScale", True, "SucceededRescale", message)
+        builder.event("Normal", "SuccessfulRescale", f"New size: {wanted}; reason: {reason}")
+        log.info("%s: from %d to %d replicas: %s", key_of(builder.hpa), current, wanted, reason)
         history.scaled(current, wanted, self.clock())
-        draft.replicas(current, wanted, scaled=True)
+        builder.replicas(current, wanted, scaled=True)
         if wanted:
             message = "the HPA controller did not scale the workload to zero"
-            draft.condition("ScaledToZero", False, "NotScaledToZero", message)
+            builder.condition("ScaledToZero", False, "NotScaledToZero", message)
         else:
-            draft.condition("ScaledToZero", True, "ScaledToZero", "the HPA controller scaled the workload to zero")
+            builder.condition("ScaledToZero", True, "ScaledToZero", "the HPA controller scaled the workload to zero")
 
     # --- metrics
 
-    async def _propose(self, draft: StatusBuilder, scale: Object, current: int) -> Proposal | None:
+    async def _propose(self, builder: StatusBuilder, scale: Object, current: int) -> Proposal | None:
         """Evaluate each of the autoscaler's metrics, and return the result that calls for the most replicas. Return
         None if all metrics fail, or if some fail and the rest would scale down.
         """
-        subject = self._subject(draft, scale, current)
-        if subject is None:
+        target = self._scale_target(builder, scale, current)
+        if target is None:
             return None
         best: Proposal | None = None
         failures: list[MetricError] = []
-        metrics = draft.hpa["spec"].get("metrics") or []
+        metrics = builder.hpa["spec"].get("metrics") or []
         statuses = []
         for metric in metrics:
             try:
-                proposal = await self.proposals.propose(metric, subject)
+                proposal = await self.proposals.propose(metric, target)
             except MetricError as failure:
-                draft.event("Warning", failure.reason, str(failure))
+                builder.event("Warning", failure.reason, str(failure))
                 failures.append(failure)
                 statuses.append({"type": ""})
                 continue
             statuses.append(proposal.status)
             if best is None or proposal.replicas > best.replicas:
                 best = proposal
-        draft.status["currentMetrics"] = statuses
+        builder.status["currentMetrics"] = statuses
         if best is None or (failures and best.replicas < current):
             first = failures[0]
             message = f"the HPA was unable to compute the replica count: {first}"
-            draft.condition("ScalingActive", False, first.reason, message)
-            text = f"invalid metrics ({len(failures)} invalid out of {len(metrics)}), first error is: {first.context}{first}"
-            draft.event("Warning", "FailedComputeMetricsReplicas", text)
+            builder.condition("ScalingActive", False, first.reason, message)
+            summary = f"invalid metrics ({len(failures)} invalid out of {len(metrics)})"
+            builder.event(
+                "Warning", "FailedComputeMetricsReplicas", f"{summary}, first error is: {first.context}{first}"
+            )
             return None
         message = f"the HPA was able to successfully calculate a replica count from {best.metric}"
-        draft.condition("ScalingActive", True, "ValidMetricFound", message)
+        builder.condition("ScalingActive", True, "ValidMetricFound", message)
         return best
 
-    def _subject(self, draft: StatusBuilder, scale: Object, current: int) -> ScaleTarget | None:
+    def _scale_target(self, builder: StatusBuilder, scale: Object, current: int) -> ScaleTarget | None:
         """Resolve the scale target's pods. Return None if its selector is missing, invalid or ambiguous."""
-        key = key_of(draft.hpa)
+        key = key_of(builder.hpa)
+        namespace = meta.namespace(builder.hpa)
         status = scale.get("status") or {}
-        text = status.get("selector", "")
+        selector_text = status.get("selector", "")
         self.selectors.pop(key, None)
-        event = "InvalidSelector"
-        reason = "InvalidSelector"
-        if not text:
-            event = "SelectorRequired"
-            why = "selector is required"
-            message = _NO_SELECTOR
-        else:
-            try:
-                selector = selectors.parse_labels(text)
-                self.selectors[key] = selector
-                pods = self._selected(meta.namespace(draft.hpa), selector)
-                rivals = self._autoscalers_selecting(key, pods)
-                if len(rivals) < 2:
-                    existing, settings = status.get("replicas", 0), self.settings.of(draft.hpa["spec"])
-                    return ScaleTarget(meta.namespace(draft.hpa), current, existing, text, pods, settings)
-                event = "AmbiguousSelector"
-                reason = "AmbiguousSelector"
-                why = f"pods by selector {text} are controlled by multiple HPAs: [{' '.join(rivals)}]"
-                message = why
-            except selectors.SelectorError as error:
-                why = f"couldn't convert selector into a corresponding internal selector object: {error}"
-                message = why
-        draft.event("Warning", event, why)
-        draft.condition("ScalingActive", False, reason, message)
-        draft.event("Warning", "FailedComputeMetricsReplicas", why)
-        return None
+        if not selector_text:
+            builder.event("Warning", "SelectorRequired", "selector is required")
+            builder.condition("ScalingActive", False, "InvalidSelector", _NO_SELECTOR)
+            builder.event("Warning", "FailedComputeMetricsReplicas", "selector is required")
+            return None
 
-    def _selected(self, namespace: str, selector: Selector) -> list[Object]:
-        return labelindex.selected(self.pods, namespace, selector)
+        try:
+            selector = selectors.parse_labels(selector_text)
+        except selectors.SelectorError as error:
+            message = f"couldn't convert selector into a corresponding internal selector object: {error}"
+            self._reject_selector(builder, "InvalidSelector", message)
+            return None
+
+        self.selectors[key] = selector
+        pods = labelindex.selected(self.pods, namespace, selector)
+        autoscalers = self._autoscalers_selecting(key, pods)
+        if len(autoscalers) > 1:
+            message = f"pods by selector {selector_text} are controlled by multiple HPAs: [{' '.join(autoscalers)}]"
+            self._reject_selector(builder, "AmbiguousSelector", message)
+            return None
+        settings = self.settings.with_behavior(builder.hpa["spec"])
+        return ScaleTarget(namespace, current, status.get("replicas", 0), selector_text, pods, settings)
+
+    def _reject_selector(self, builder: StatusBuilder, reason: str, message: str) -> None:
+        builder.event("Warning", reason, message)
+        builder.condition("ScalingActive", False, reason, message)
+        builder.event("Warning", "FailedComputeMetricsReplicas", message)
 
     def _autoscalers_selecting(self, key: str, pods: list[Object]) -> list[str]:
         """Return the keys of all autoscalers, including this one, that select any of these pods."""
-        namespace = meta.split_key(key)[0]
-        others = {k: s for k, s in self.selectors.items() if k != key and meta.split_key(k)[0] == namespace}
-        return sorted([key, *(k for k, s in others.items() if any(s.matches(meta.labels(pod)) for pod in pods))])
+        namespace, _ = meta.split_key(key)
+        keys = [key]
+        for other_key, selector in self.selectors.items():
+            other_namespace, _ = meta.split_key(other_key)
+            if other_key == key or other_namespace != namespace:
+                continue
+            if any(selector.matches(meta.labels(pod)) for pod in pods):
+                keys.append(other_key)
+        return sorted(keys)

@@ -16,9 +16,9 @@ from minik8s.kubeclient import ApiError, Client, TransportError
 _CUSTOM = "/apis/custom.metrics.k8s.io"
 _EXTERNAL = "/apis/external.metrics.k8s.io/v1beta1"
 #: Default metric window, in seconds.
-_WINDOW = 60.0
+_DEFAULT_WINDOW = 60.0
 #: A safe path segment: metric names may contain colons, but must not allow path traversal.
-_NAME = re.compile(r"(?!\.{1,2}$)[\w.:-]{1,253}", re.ASCII)
+_PATH_SEGMENT = re.compile(r"(?!\.{1,2}$)[\w.:-]{1,253}", re.ASCII)
 
 
 class Metric(NamedTuple):
@@ -28,7 +28,7 @@ class Metric(NamedTuple):
     selector: str
 
     @classmethod
-    def of(cls, identifier: Object) -> "Metric":
+    def from_identifier(cls, identifier: Object) -> "Metric":
         selector = identifier.get("selector")
         return cls(identifier["name"], str(selectors.from_label_selector(selector)) if selector else "")
 
@@ -39,86 +39,89 @@ class MetricsClient:
 
     async def resource(self, name: str, container: str, namespace: str, selector: str) -> dict[str, PodMetric]:
         """Fetch resource usage per pod, or for one container of each. Pods with incomplete metrics are omitted."""
-        about = f"unable to get metrics for resource {name}: unable to fetch metrics from resource metrics API"
+        error_prefix = f"unable to get metrics for resource {name}: unable to fetch metrics from resource metrics API"
         path = f"/apis/metrics.k8s.io/v1beta1/namespaces/{namespace}/pods"
-        items = await self._items(path, about, labelSelector=selector)
-        found = {}
+        items = await self._items(path, error_prefix, labelSelector=selector)
+        by_pod = {}
         for item in items:
-            value = _used(item, name, container)
+            value = _pod_usage(item, name, container)
             if value is not None:
-                found[meta.name(item)] = PodMetric(value, meta.parse_time(item["timestamp"]), duration(item["window"]))
+                by_pod[meta.name(item)] = PodMetric(value, meta.parse_time(item["timestamp"]), duration(item["window"]))
         if not items:
             raise MetricsUnavailable(
                 f"unable to get metrics for resource {name}: no metrics returned from resource metrics API"
             )
-        return found
+        return by_pod
 
     async def pods(self, metric: Metric, namespace: str, selector: str) -> dict[str, PodMetric]:
-        about = f"unable to get metric {metric.name}: unable to fetch metrics from custom metrics API"
-        path = f"{await self._custom(about)}/namespaces/{namespace}/pods/*/{_segment(metric.name)}"
-        items = await self._items(path, about, labelSelector=selector, metricLabelSelector=metric.selector)
+        """Fetch a custom metric of each pod that ``selector`` matches."""
+        error_prefix = f"unable to get metric {metric.name}: unable to fetch metrics from custom metrics API"
+        path = f"{await self._custom_api_path(error_prefix)}/namespaces/{namespace}/pods/*/{_segment(metric.name)}"
+        items = await self._items(path, error_prefix, labelSelector=selector, metricLabelSelector=metric.selector)
         if not items:
             raise MetricsUnavailable(f"unable to get metric {metric.name}: no metrics returned from custom metrics API")
-        return {item["describedObject"]["name"]: _measured(item) for item in items}
+        return {item["describedObject"]["name"]: _parse_sample(item) for item in items}
 
     async def object(self, metric: Metric, namespace: str, resource: str, name: str) -> int:
         """Fetch a custom metric of one object. ``resource`` is like ``ingresses.networking.k8s.io``, ``services`` or
         ``namespaces``.
         """
-        about = f"unable to get metric {metric.name}: unable to fetch metrics from custom metrics API"
-        place = f"{_segment(name)}/metrics" if resource == "namespaces" else f"{namespace}/{resource}/{_segment(name)}"
-        path = f"{await self._custom(about)}/namespaces/{place}/{_segment(metric.name)}"
-        items = await self._items(path, about, metricLabelSelector=metric.selector)
+        error_prefix = f"unable to get metric {metric.name}: unable to fetch metrics from custom metrics API"
+        if resource == "namespaces":
+            object_path = f"{_segment(name)}/metrics"
+        else:
+            object_path = f"{namespace}/{resource}/{_segment(name)}"
+        path = f"{await self._custom_api_path(error_prefix)}/namespaces/{object_path}/{_segment(metric.name)}"
+        items = await self._items(path, error_prefix, metricLabelSelector=metric.selector)
         if len(items) != 1:
-            raise MetricsUnavailable(f"{about}: {len(items)} values for one object")
-        return _measured(items[0]).value
+            raise MetricsUnavailable(f"{error_prefix}: {len(items)} values for one object")
+        return _parse_sample(items[0]).value
 
     async def external(self, metric: Metric, namespace: str) -> int:
         """Fetch an external metric, summed over all series that its selector matches."""
-        about = f"unable to get external metric {namespace}/{metric.name}: unable to fetch metrics from external metrics API"
+        failure = f"unable to get external metric {namespace}/{metric.name}"
+        error_prefix = f"{failure}: unable to fetch metrics from external metrics API"
         path = f"{_EXTERNAL}/namespaces/{namespace}/{_segment(metric.name)}"
-        items = await self._items(path, about, labelSelector=metric.selector)
+        items = await self._items(path, error_prefix, labelSelector=metric.selector)
         if not items:
-            raise MetricsUnavailable(
-                f"unable to get external metric {namespace}/{metric.name}: no metrics returned from external metrics API"
-            )
-        return sum(_measured(item).value for item in items)
+            raise MetricsUnavailable(f"{failure}: no metrics returned from external metrics API")
+        return sum(_parse_sample(item).value for item in items)
 
-    async def _custom(self, about: str) -> str:
+    async def _custom_api_path(self, error_prefix: str) -> str:
         """Return the base path of the custom metrics API in the version that the adapter prefers."""
-        group = await self._get(_CUSTOM, about)
+        group = await self._get(_CUSTOM, error_prefix)
         try:
             return f"{_CUSTOM}/{_segment(group['preferredVersion']['version'])}"
         except (KeyError, TypeError) as error:
-            raise MetricsUnavailable(f"{about}: malformed response: {error!r}") from None
+            raise MetricsUnavailable(f"{error_prefix}: malformed response: {error!r}") from None
 
-    async def _items(self, path: str, about: str, **params: str) -> list[Object]:
-        response = await self._get(path, about, **params)
+    async def _items(self, path: str, error_prefix: str, **params: str) -> list[Object]:
+        response = await self._get(path, error_prefix, **params)
         try:
             items = list(response.get("items") or ())
             for item in items:
-                _check(item)
+                _validate_item(item)
         except (TypeError, KeyError, ValueError, AttributeError) as error:
-            raise MetricsUnavailable(f"{about}: malformed response: {error!r}") from None
+            raise MetricsUnavailable(f"{error_prefix}: malformed response: {error!r}") from None
         return items
 
-    async def _get(self, path: str, about: str, **params: str) -> Any:
+    async def _get(self, path: str, error_prefix: str, **params: str) -> Any:
         try:
             return await self._client.json("GET", path, params=params)
         except (ApiError, TransportError, ValueError) as error:
-            raise MetricsUnavailable(f"{about}: {error or type(error).__name__}") from None
+            raise MetricsUnavailable(f"{error_prefix}: {error or type(error).__name__}") from None
 
 
 def _segment(name: str) -> str:
-    if not _NAME.fullmatch(name):
+    if not _PATH_SEGMENT.fullmatch(name):
         raise MetricsUnavailable(f"invalid metric name {name!r}")
     return name
 
 
-def _check(item: Object) -> None:
-    """Raise an error if a metrics item is malformed."""
+def _validate_item(item: Object) -> None:
+    """Raise an error if a metrics item is malformed. ``str.encode`` raises TypeError for a name that is no string."""
     if "value" in item:
-        _measured(item)
+        _parse_sample(item)
         if "describedObject" in item:
             str.encode(item["describedObject"]["name"])
     else:
@@ -131,13 +134,14 @@ def _check(item: Object) -> None:
                 quantity.milli(amount)
 
 
-def _measured(item: Object) -> PodMetric:
+def _parse_sample(item: Object) -> PodMetric:
     window = item.get("windowSeconds", item.get("window"))
     at = meta.parse_time(item["timestamp"]) if item.get("timestamp") else 0.0
-    return PodMetric(quantity.milli(item["value"]), at, _WINDOW if window is None else float(window))
+    return PodMetric(quantity.milli(item["value"]), at, _DEFAULT_WINDOW if window is None else float(window))
 
 
-def _used(item: Object, resource: str, container: str) -> int | None:
+def _pod_usage(item: Object, resource: str, container: str) -> int | None:
+    """Return the usage of one container, or of all if ``container`` is empty. None means that data is missing."""
     used = [c["usage"].get(resource) for c in item["containers"] if container in ("", c["name"])]
     if not used or None in used:
         return None

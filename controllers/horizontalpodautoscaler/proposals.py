@@ -12,6 +12,15 @@ from minik8s.controllers.horizontalpodautoscaler.calculator import MetricsUnavai
 from minik8s.controllers.horizontalpodautoscaler.metrics_client import Metric, MetricsClient
 from minik8s.controllers.horizontalpodautoscaler.scale_client import NoTarget, ScaleClient
 
+#: How error messages refer to a metric, by source type. ``{}`` stands for its name.
+_ERROR_LABELS = {
+    "Resource": "{} resource",
+    "ContainerResource": "{} container",
+    "Pods": "pods",
+    "Object": "object",
+    "External": "{} external",
+}
+
 
 class ScaleTarget(NamedTuple):
     """The workload being scaled: its desired ``replicas``, its ``existing`` replicas, and the ``pods`` that
@@ -37,7 +46,7 @@ class Proposal(NamedTuple):
 
 
 class MetricError(Exception):
-    """A metric could not be evaluated. ``reason`` and the message go into its event; ``context`` identifies the metric."""
+    """A metric could not be evaluated. ``reason`` and the message go into its event; ``context`` names the metric."""
 
     def __init__(self, reason: str, why: str, context: str = "") -> None:
         super().__init__(why)
@@ -46,11 +55,13 @@ class MetricError(Exception):
 
 
 class Proposals:
+    """Evaluates metric specs, with one method for each metric source type."""
+
     def __init__(self, sources: MetricsClient, targets: ScaleClient, clock: Callable[[], float]) -> None:
-        self._sources = sources
+        self._metrics = sources
         self._targets = targets
         self._clock = clock
-        self._types: dict[str, Callable[[Object, ScaleTarget], Awaitable[Proposal]]] = {
+        self._evaluators: dict[str, Callable[[Object, ScaleTarget], Awaitable[Proposal]]] = {
             "Resource": self._resource,
             "ContainerResource": self._container_resource,
             "Pods": self._pods,
@@ -61,84 +72,88 @@ class Proposals:
     async def propose(self, metric: Object, subject: ScaleTarget) -> Proposal:
         """Fetch one metric and return its replica proposal. Raises :class:`MetricError` if it cannot be evaluated."""
         kind = metric.get("type", "")
-        if kind not in self._types:
+        if kind not in self._evaluators:
             raise MetricError("InvalidMetricSourceType", f'unknown metric source type "{kind}"')
         field = kind[0].lower() + kind[1:]
-        context = {"Object": "object", "Pods": "pods", "Resource": "{} resource", "ContainerResource": "{} container"}
         source = metric.get(field) or {}
-        named = context.get(kind, "{} external").format(source.get("name") or (source.get("metric") or {}).get("name"))
+        name = source.get("name") or (source.get("metric") or {}).get("name")
+        label = _ERROR_LABELS[kind].format(name)
         try:
-            return await self._types[kind](source, subject)
+            return await self._evaluators[kind](source, subject)
         except (MetricsUnavailable, NoTarget) as error:
-            raise MetricError(f"FailedGet{kind}Metric", str(error), f"failed to get {named} metric value: ") from None
+            raise MetricError(f"FailedGet{kind}Metric", str(error), f"failed to get {label} metric value: ") from None
 
     async def _resource(self, source: Object, subject: ScaleTarget, container: str = "") -> Proposal:
         name = source["name"]
         target = source["target"]
         now = self._clock()
         percent = target.get("averageUtilization")
-        what = f"failed to get {name} {'usage' if percent is None else 'utilization'}: "
+        error_prefix = f"failed to get {name} {'usage' if percent is None else 'utilization'}: "
         try:
-            measured = await self._sources.resource(name, container, subject.namespace, subject.selector)
+            measured = await self._metrics.resource(name, container, subject.namespace, subject.selector)
             if percent is None:
                 amount = quantity.milli(target["averageValue"])
-                use = calculator.by_average(
+                calculation = calculator.by_average(
                     subject.replicas, amount, subject.pods, measured, name, subject.settings, now
                 )
             else:
-                use = calculator.by_utilization(
+                calculation = calculator.by_utilization(
                     subject.replicas, percent, subject.pods, measured, name, container, subject.settings, now
                 )
         except MetricsUnavailable as error:
-            raise MetricsUnavailable(f"{what}{error}") from None
-        current: Object = {"averageValue": quantity.from_milli(use.average)}
+            raise MetricsUnavailable(f"{error_prefix}{error}") from None
+        current: Object = {"averageValue": quantity.from_milli(calculation.average)}
         described = f"{name} {'container ' if container else ''}resource"
         if percent is not None:
-            current["averageUtilization"] = use.percent
+            current["averageUtilization"] = calculation.percent
             described += " utilization (percentage of request)"
         status = {"name": name, "current": current}
         if container:
-            return Proposal(use.replicas, described, _status("ContainerResource", {**status, "container": container}))
-        return Proposal(use.replicas, described, _status("Resource", status))
+            return Proposal(
+                calculation.replicas, described, _status("ContainerResource", {**status, "container": container})
+            )
+        return Proposal(calculation.replicas, described, _status("Resource", status))
 
     async def _container_resource(self, source: Object, subject: ScaleTarget) -> Proposal:
         return await self._resource(source, subject, source["container"])
 
     async def _pods(self, source: Object, subject: ScaleTarget) -> Proposal:
-        metric = Metric.of(source["metric"])
+        metric = Metric.from_identifier(source["metric"])
         target = quantity.milli(source["target"]["averageValue"])
-        measured = await self._sources.pods(metric, subject.namespace, subject.selector)
-        use = calculator.by_average(
+        measured = await self._metrics.pods(metric, subject.namespace, subject.selector)
+        calculation = calculator.by_average(
             subject.replicas, target, subject.pods, measured, "", subject.settings, self._clock()
         )
-        status = {"metric": source["metric"], "current": {"averageValue": quantity.from_milli(use.average)}}
-        return Proposal(use.replicas, f"pods metric {metric.name}", _status("Pods", status))
+        status = {"metric": source["metric"], "current": {"averageValue": quantity.from_milli(calculation.average)}}
+        return Proposal(calculation.replicas, f"pods metric {metric.name}", _status("Pods", status))
 
     async def _object(self, source: Object, subject: ScaleTarget) -> Proposal:
-        metric = Metric.of(source["metric"])
+        metric = Metric.from_identifier(source["metric"])
         described = source["describedObject"]
         (resource, *_) = await self._targets.resources(described.get("apiVersion", ""), described["kind"])
         plural = f"{resource.plural}.{resource.group}" if resource.group else resource.plural
-        total = await self._sources.object(metric, subject.namespace, plural, described["name"])
+        total = await self._metrics.object(metric, subject.namespace, plural, described["name"])
         replicas, current = self._replicas_for_total(total, source["target"], subject)
         status = {"metric": source["metric"], "describedObject": described, "current": current}
         return Proposal(replicas, f"{described['kind']} metric {metric.name}", _status("Object", status))
 
     async def _external(self, source: Object, subject: ScaleTarget) -> Proposal:
-        metric = Metric.of(source["metric"])
-        total = await self._sources.external(metric, subject.namespace)
+        metric = Metric.from_identifier(source["metric"])
+        total = await self._metrics.external(metric, subject.namespace)
         replicas, current = self._replicas_for_total(total, source["target"], subject)
         status = {"metric": source["metric"], "current": current}
-        named = f"external metric {metric.name}({metric.selector or 'nil'})"
-        return Proposal(replicas, named, _status("External", status))
+        label = f"external metric {metric.name}({metric.selector or 'nil'})"
+        return Proposal(replicas, label, _status("External", status))
 
     def _replicas_for_total(self, total: int, target: Object, subject: ScaleTarget) -> tuple[int, Object]:
         """Return the desired replicas for an object or external metric whose value is ``total`` milli-units, and the
         ``current`` field of its entry in ``status.currentMetrics``.
         """
         if "averageValue" in target:
-            use = calculator.by_share(subject.existing, total, quantity.milli(target["averageValue"]), subject.settings)
-            return use.replicas, {"averageValue": quantity.from_milli(use.average)}
+            calculation = calculator.by_share(
+                subject.existing, total, quantity.milli(target["averageValue"]), subject.settings
+            )
+            return calculation.replicas, {"averageValue": quantity.from_milli(calculation.average)}
         amount = quantity.milli(target["value"])
         replicas = calculator.by_value(subject.replicas, total, amount, subject.pods, subject.settings)
         return replicas, {"value": quantity.from_milli(total)}

@@ -6,7 +6,7 @@ from minik8s.kubeclient import ApiError, Client, TransportError
 from minik8s.kubeclient.discovery import ApiResource, served
 
 #: Minimum seconds between discovery refreshes for unknown kinds.
-_AGAIN = 10.0
+_REDISCOVERY_SECONDS = 10.0
 
 
 class NoTarget(Exception):
@@ -19,38 +19,38 @@ class ScaleClient:
     def __init__(self, client: Client, resources: list[ApiResource]) -> None:
         self._client = client
         self._resources = resources
-        self._asked = 0.0
+        self._discovered_at = 0.0
 
     async def resources(self, api_version: str, kind: str) -> list[ApiResource]:
         """Return the API resources of that group and kind, the requested version first. Raises :class:`NoTarget` if
         there is none.
         """
         group = api_version.rpartition("/")[0]
-        found = self._find(group, kind)
-        if not found and current_world().monotonic() > self._asked + _AGAIN:
-            self._asked = current_world().monotonic()
+        matching = self._find(group, kind)
+        if not matching and current_world().monotonic() > self._discovered_at + _REDISCOVERY_SECONDS:
+            self._discovered_at = current_world().monotonic()
             try:
                 self._resources = await served(self._client)
             except (ApiError, TransportError) as error:
                 raise NoTarget(f"discovery failed: {error or type(error).__name__}") from None
-            found = self._find(group, kind)
-        if not found:
+            matching = self._find(group, kind)
+        if not matching:
             raise NoTarget(f'no matches for kind "{kind}" in group "{group}"')
-        return sorted(found, key=lambda resource: resource.api_version != api_version)
+        return sorted(matching, key=lambda resource: resource.api_version != api_version)
 
     def _find(self, group: str, kind: str) -> list[ApiResource]:
         return [resource for resource in self._resources if (resource.group, resource.kind) == (group, kind)]
 
     async def scale(self, namespace: str, reference: Object) -> tuple[Object, ApiResource]:
         """Return the referenced object's Scale and its API resource. Raises :class:`NoTarget`."""
-        first: Exception | None = None
+        first_error: Exception | None = None
         for resource in await self.resources(reference.get("apiVersion", ""), reference["kind"]):
             try:
                 client = self._client.resource(resource.api_version, resource.plural)
                 return await client.get(reference["name"], namespace, subresource="scale"), resource
             except (ApiError, TransportError) as error:
-                first = first or error
-        raise NoTarget(str(first) or type(first).__name__)
+                first_error = first_error or error
+        raise NoTarget(str(first_error) or type(first_error).__name__)
 
     async def set(self, scale: Object, resource: ApiResource, replicas: int) -> None:
         """Update the Scale's replica count. Raises ApiError, including on a conflict."""

@@ -1,7 +1,7 @@
 """Delays and limits the retries of failed pods (upstream: pkg/controller/job/backoff_utils.go).
 
-The delay is 10 s, doubled with each consecutive failure up to 10 minutes. With ``backoffLimitPerIndex`` each index has its own
-delay and limit; its failure count travels from a pod to its replacement in annotations.
+The delay is 10 s, doubled with each consecutive failure up to 10 minutes. With ``backoffLimitPerIndex`` each index has
+its own delay and limit; its failure count travels from a pod to its replacement in annotations.
 """
 
 from collections.abc import Iterable
@@ -24,8 +24,9 @@ class BackoffRecord:
         self._last_success = 0.0
         self._failures: dict[str, float] = {}
 
-    def observe(self, job: Object, own: Iterable[Object], now: float) -> None:
-        for pod in own:
+    def observe(self, job: Object, job_pods: Iterable[Object], now: float) -> None:
+        """Record the failed pods, and forget failures that precede the latest success."""
+        for pod in job_pods:
             if has_succeeded(pod):
                 self._last_success = max(self._last_success, finished_at(pod) or 0.0)
             # A terminating pod without the finalizer has been seen before, or the controller itself deleted it.
@@ -35,7 +36,10 @@ class BackoffRecord:
 
     def remaining(self, now: float) -> float:
         """Return the seconds until a pod may be created; zero or less means now."""
-        return max(self._failures.values()) + _BACKOFF.delay(len(self._failures) - 1) - now if self._failures else 0.0
+        if not self._failures:
+            return 0.0
+        last_failure = max(self._failures.values())
+        return last_failure + _BACKOFF.delay(len(self._failures) - 1) - now
 
 
 def is_per_index(job: Object) -> bool:
@@ -70,5 +74,6 @@ def annotations_after(job: Object, failed: Object | None) -> dict[str, str]:
     if failed is None:
         return {FAILURES: "0"}
     counts = {name: _count(failed, name) for name in (FAILURES, IGNORED_FAILURES)}
-    counts[IGNORED_FAILURES if failure.match_pod_failure_policy(job, failed)[0] == failure.IGNORE else FAILURES] += 1
+    action, _ = failure.match_pod_failure_policy(job, failed)
+    counts[IGNORED_FAILURES if action == failure.IGNORE else FAILURES] += 1
     return {name: str(count) for name, count in counts.items() if count or name == FAILURES}

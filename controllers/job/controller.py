@@ -17,6 +17,9 @@ from minik8s.kubeclient import ApiError
 from minik8s.kubeclient.informer import key_of
 from minik8s.kubeclient.rest import STRATEGIC_MERGE_PATCH
 
+#: The value of ``spec.managedBy`` that selects this controller.
+_CONTROLLER_NAME = "kubernetes.io/job-controller"
+
 
 class JobController(BaseController):
     name = "job-controller"
@@ -88,36 +91,38 @@ class JobController(BaseController):
             await self._free_orphan(key.removeprefix("orphan/"))
             return
         job = self.jobs.get(key)
-        if (
-            job is None
-            or job["spec"].get("managedBy", "kubernetes.io/job-controller") != "kubernetes.io/job-controller"
-        ):
+        if job is None or job["spec"].get("managedBy", _CONTROLLER_NAME) != _CONTROLLER_NAME:
             return
-        behind = int(job["metadata"]["resourceVersion"]) < self._written.get(key, 0)
-        if behind or not self.expectations.satisfied(key):
+        cache_is_stale = int(job["metadata"]["resourceVersion"]) < self._written.get(key, 0)
+        if cache_is_stale or not self.expectations.satisfied(key):
             return  # the pending watch events requeue the key
         owned = [pod.object for pod in self.pods.owned_by(job)]
         released = self._released.setdefault(key, {}) if meta.is_deleting(job) else None
         if released and any(int(p["metadata"]["resourceVersion"]) < released.get(meta.uid(p), 0) for p in owned):
             return
         self.throttle.synced(key)
-        if end_of(job) is not None:
-            self._failures.pop(meta.uid(job), None)
-            plan = reconcile(job, owned, self.clock())
-        else:
-            failures = self._failures.setdefault(meta.uid(job), BackoffRecord())
-            plan = reconcile(job, await self._claim(job, owned), self.clock(), failures)
-            if meta.is_deleting(job):
-                # A terminating Job releases no pods, so a foreground deletion would wait for these forever.
-                plan.release += [pod for pod in owned if not selector_of(job).matches(meta.labels(pod))]
-            if (namespace := self.namespaces.get(meta.namespace(job))) is not None and meta.is_deleting(namespace):
-                # Pods are deleted before the Job is, and one that waits for its replacement would wait for ever.
-                plan.release = list(
-                    {meta.uid(p): p for p in (*plan.release, *filter(meta.is_deleting, owned))}.values()
-                )
+        plan = await self._plan(job, owned)
         if plan.recheck_after is not None:
             self.queue.add_after(key, plan.recheck_after)
         await self._apply(key, job, plan)
+
+    async def _plan(self, job: Object, owned: list[Object]) -> Plan:
+        """Plan the sync, and add the finalizer removals that keep a deletion from hanging."""
+        if end_of(job) is not None:
+            self._failures.pop(meta.uid(job), None)
+            return reconcile(job, owned, self.clock())
+
+        failures = self._failures.setdefault(meta.uid(job), BackoffRecord())
+        plan = reconcile(job, await self._claim(job, owned), self.clock(), failures)
+        if meta.is_deleting(job):
+            # A terminating Job releases no pods, so a foreground deletion would wait for these forever.
+            plan.release += [pod for pod in owned if not selector_of(job).matches(meta.labels(pod))]
+        namespace = self.namespaces.get(meta.namespace(job))
+        if namespace is not None and meta.is_deleting(namespace):
+            # Pods are deleted before the Job is, and one that waits for its replacement would wait forever.
+            by_uid = {meta.uid(pod): pod for pod in (*plan.release, *filter(meta.is_deleting, owned))}
+            plan.release = list(by_uid.values())
+        return plan
 
     async def _claim(self, job: Object, owned: list[Object]) -> list[Object]:
         manager = ControllerRefManager(job, self.api, self.pods_api, [FINALIZER])
@@ -137,11 +142,11 @@ class JobController(BaseController):
             patched = await self._remove_finalizer(pod)
             if patched is not None and key in self._released:
                 self._released[key][meta.uid(pod)] = int(patched["metadata"]["resourceVersion"])
-        doomed = [*plan.delete, *plan.drop]
-        if doomed:
-            self.expectations.expect_deletions(key, (meta.uid(p) for p in doomed))
+        to_delete = [*plan.delete, *plan.drop]
+        if to_delete:
+            self.expectations.expect_deletions(key, (meta.uid(p) for p in to_delete))
             error = await self.control.delete_many(
-                job, doomed, lambda pod: self.expectations.deletion_observed(key, meta.uid(pod))
+                job, to_delete, lambda pod: self.expectations.deletion_observed(key, meta.uid(pod))
             )
         if error is not None:
             raise error
@@ -151,10 +156,10 @@ class JobController(BaseController):
         ``status.active``.
         """
         self.expectations.expect_creations(key, len(plan.create))
-        numbers = iter(plan.create)
+        indexes = iter(plan.create)
 
         async def create() -> None:
-            index = next(numbers)
+            index = next(indexes)
             await self.control.create(job, orjson.dumps(make(job, index, plan.annotations.get(index))))
 
         created, error = await slow_start(len(plan.create), create)
@@ -198,8 +203,8 @@ class JobController(BaseController):
         await self._remove_finalizer(pod, if_unchanged=True)
 
 
-def _differs(before: Object, fresh: Object) -> bool:
+def _differs(old_status: Object, new_status: Object) -> bool:
     def significant(status: Object) -> Object:
         return {k: v for k, v in status.items() if v not in (None, 0, {}, [])}
 
-    return significant(before) != significant(fresh)
+    return significant(old_status) != significant(new_status)

@@ -1,8 +1,8 @@
 """Counts finished pods exactly once, across crashes at any point.
 
-First the uids go into the status (``uncountedTerminatedPods``), then the pods lose their finalizer, then the uids become part of the
-numbers. A pod that has lost its finalizer and is not listed has been counted; one that is listed will be. Completed and failed
-indexes are sets, so they need no such list.
+First the uids go into the status (``uncountedTerminatedPods``), then the pods lose their finalizer, then the uids
+become part of the numbers. A pod that has lost its finalizer and is not listed has been counted; one that is listed
+will be. Completed and failed indexes are sets, so they need no such list.
 """
 
 from collections.abc import Iterable
@@ -43,71 +43,81 @@ class Count:
     held: dict[int, Object] = field(default_factory=dict)
 
 
-def count(job: Object, own: Iterable[Object], *, ending: bool, release_all: bool = False) -> Count:
+def count(job: Object, job_pods: Iterable[Object], *, ending: bool, release_all: bool = False) -> Count:
     """Count the Job's finished pods.
 
     ``ending`` means that the Job is failing, so unfinished pods count as failed. With it or ``release_all``, no pod
     keeps its finalizer.
     """
-    own = list(own)
+    job_pods = list(job_pods)
     release_all = release_all or ending
-    tracked = {meta.uid(pod): pod for pod in own if is_tracked(pod)}
-    found = _from_status(job, tracked)
-    found.fatal = next(
-        (why for action, why in (failure.match_pod_failure_policy(job, p) for p in own) if action == failure.FAIL_JOB),
-        "",
-    )
+    tracked = {meta.uid(pod): pod for pod in job_pods if is_tracked(pod)}
+    counts = _from_status(job, tracked)
+    counts.fatal = _fail_job_message(job, job_pods)
     if is_indexed(job):
-        _finish_indexes(job, tracked.values(), found)
+        _finish_indexes(job, tracked.values(), counts)
     if backoff.is_per_index(job) and not release_all:
-        found.held = _awaiting_replacement(job, own, found)
-    held = {meta.uid(pod) for pod in found.held.values()}
-    listed = {*found.uncounted["succeeded"], *found.uncounted["failed"]}
-    totals = {kind: found.counted[kind] + len(uids) for kind, uids in found.uncounted.items()}
+        counts.held = _awaiting_replacement(job, job_pods, counts)
+    held = {meta.uid(pod) for pod in counts.held.values()}
+    listed = {*counts.uncounted["succeeded"], *counts.uncounted["failed"]}
+    totals = {outcome: counts.counted[outcome] + len(uids) for outcome, uids in counts.uncounted.items()}
     for uid, pod in tracked.items():
-        if not (release_all or uid in listed or has_succeeded(pod) or has_failed(job, pod)):
+        is_finished = uid in listed or has_succeeded(pod) or has_failed(job, pod)
+        if not (release_all or is_finished):
             continue
-        kind = None if uid in listed else _outcome(job, pod, ending)
-        if kind:
-            totals[kind] += 1
-        if len(found.listed) < _BATCH and uid not in held:
-            found.listed.append(pod)
-            if kind:
-                found.uncounted[kind].append(uid)
-    found.succeeded = len(found.completed) if is_indexed(job) else totals["succeeded"]
-    found.failed = totals["failed"]
-    return found
+        outcome = None if uid in listed else _outcome(job, pod, ending)
+        if outcome:
+            totals[outcome] += 1
+        if len(counts.listed) < _BATCH and uid not in held:
+            counts.listed.append(pod)
+            if outcome:
+                counts.uncounted[outcome].append(uid)
+    counts.succeeded = len(counts.completed) if is_indexed(job) else totals["succeeded"]
+    counts.failed = totals["failed"]
+    return counts
+
+
+def _fail_job_message(job: Object, job_pods: list[Object]) -> str:
+    """Return the message for the first pod that matches a FailJob rule, or an empty string."""
+    for pod in job_pods:
+        action, message = failure.match_pod_failure_policy(job, pod)
+        if action == failure.FAIL_JOB:
+            return message
+    return ""
 
 
 def _from_status(job: Object, tracked: dict[str, Object]) -> Count:
     """Return the counts in the status, plus the uncounted pods that have lost their finalizer or are deleted."""
     status = job.get("status") or {}
-    found = Count(0, 0)
-    for kind in ("succeeded", "failed"):
-        before = (status.get("uncountedTerminatedPods") or {}).get(kind) or ()
-        found.uncounted[kind] = [uid for uid in before if uid in tracked]
-        found.counted[kind] = (status.get(kind) or 0) + len(before) - len(found.uncounted[kind])
+    counts = Count(0, 0)
+    for outcome in ("succeeded", "failed"):
+        uncounted = (status.get("uncountedTerminatedPods") or {}).get(outcome) or ()
+        counts.uncounted[outcome] = [uid for uid in uncounted if uid in tracked]
+        counts.counted[outcome] = (status.get(outcome) or 0) + len(uncounted) - len(counts.uncounted[outcome])
     # An Indexed Job can be scaled down.
-    found.completed = indexes.parse(status.get("completedIndexes") or "", job["spec"].get("completions"))
-    found.failed_indexes = indexes.parse(status.get("failedIndexes") or "", job["spec"].get("completions"))
-    return found
+    counts.completed = indexes.parse(status.get("completedIndexes") or "", job["spec"].get("completions"))
+    counts.failed_indexes = indexes.parse(status.get("failedIndexes") or "", job["spec"].get("completions"))
+    return counts
 
 
-def _finish_indexes(job: Object, tracked: Iterable[Object], found: Count) -> None:
+def _finish_indexes(job: Object, tracked: Iterable[Object], counts: Count) -> None:
+    """Add the indexes that the ``tracked`` pods have completed or failed for good to ``counts``."""
     for pod in tracked:
         index = valid_index(job, pod)
-        if index is None or index in found.completed or index in found.failed_indexes:
+        if index is None or index in counts.completed or index in counts.failed_indexes:
             continue
         if has_succeeded(pod):
-            found.completed.add(index)
+            counts.completed.add(index)
         elif backoff.is_per_index(job) and has_failed(job, pod) and backoff.fails_index(job, pod):
-            found.failed_indexes.add(index)
+            counts.failed_indexes.add(index)
 
 
-def _awaiting_replacement(job: Object, own: list[Object], found: Count) -> dict[int, Object]:
+def _awaiting_replacement(job: Object, job_pods: list[Object], counts: Count) -> dict[int, Object]:
     """Return, by completion index, the latest failed pod of each unfinished index that has no active pod."""
-    settled = found.completed | found.failed_indexes | {valid_index(job, pod) for pod in own if pods.is_active(pod)}
-    failed = sorted((pod for pod in own if is_tracked(pod) and has_failed(job, pod)), key=backoff.earlier_failures)
+    settled = (
+        counts.completed | counts.failed_indexes | {valid_index(job, pod) for pod in job_pods if pods.is_active(pod)}
+    )
+    failed = sorted((pod for pod in job_pods if is_tracked(pod) and has_failed(job, pod)), key=backoff.earlier_failures)
     return {index: pod for pod in failed if (index := valid_index(job, pod)) is not None and index not in settled}
 
 

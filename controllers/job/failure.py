@@ -13,28 +13,30 @@ def match_pod_failure_policy(job: Object, pod: Object) -> tuple[str, str]:
     """Return the action of the first pod failure rule that matches (default Count), and the message for FailJob."""
     if (pod.get("status") or {}).get("phase") != "Failed":
         return COUNT, ""
-    for number, rule in enumerate((job["spec"].get("podFailurePolicy") or {}).get("rules") or ()):
-        why = _by_exit_codes(pod, rule.get("onExitCodes")) or _by_conditions(pod, rule.get("onPodConditions"))
-        if why:
+    for index, rule in enumerate((job["spec"].get("podFailurePolicy") or {}).get("rules") or ()):
+        match = _by_exit_codes(pod, rule.get("onExitCodes")) or _by_conditions(pod, rule.get("onPodConditions"))
+        if match:
             action = rule["action"] if rule["action"] in (FAIL_JOB, FAIL_INDEX, IGNORE) else COUNT
-            return action, f"{why} matching {rule['action']} rule at index {number}"
+            return action, f"{match} matching {rule['action']} rule at index {index}"
     return COUNT, ""
 
 
 def _by_exit_codes(pod: Object, rule: Object | None) -> str:
+    """Describe the container whose exit code matches an ``onExitCodes`` rule, or return an empty string."""
     if not rule:
         return ""
     status = pod.get("status") or {}
-    for state in [*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ())]:
-        code = ((state.get("state") or {}).get("terminated") or {}).get("exitCode")
-        if not code or (rule.get("containerName") and rule["containerName"] != state["name"]):
+    for container in [*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ())]:
+        code = ((container.get("state") or {}).get("terminated") or {}).get("exitCode")
+        if not code or (rule.get("containerName") and rule["containerName"] != container["name"]):
             continue
         if (code in rule["values"]) == (rule["operator"] == "In"):
-            return f"Container {state['name']} for pod {meta.key(pod)} failed with exit code {code}"
+            return f"Container {container['name']} for pod {meta.key(pod)} failed with exit code {code}"
     return ""
 
 
 def _by_conditions(pod: Object, patterns: list[Object] | None) -> str:
+    """Describe the pod condition that matches an ``onPodConditions`` pattern, or return an empty string."""
     for pattern in patterns or ():
         condition = meta.get_condition(pod, pattern["type"])
         if condition is not None and condition.get("status") == pattern.get("status", "True"):

@@ -5,20 +5,27 @@ from collections.abc import Iterable
 
 def parse(text: str, below: int | None = None) -> set[int]:
     """Parse a list like ``1,3-5`` into a set, omitting indexes greater than or equal to ``below``."""
-    found: set[int] = set()
+    indexes: set[int] = set()
     for part in filter(None, (text or "").split(",")):
         first, _, last = part.partition("-")
         end = int(last or first) + 1
-        found.update(range(int(first), end if below is None else min(end, below)))
-    return found
+        indexes.update(range(int(first), end if below is None else min(end, below)))
+    return indexes
 
 
 def render(indexes: Iterable[int]) -> str:
-    parts: list[list[int]] = []
+    """Format the indexes in ascending order, with consecutive ones as intervals."""
+    intervals: list[range] = []
     for index in sorted(set(indexes)):
-        if parts and parts[-1][1] == index - 1:
-            parts[-1][1] = index
+        if intervals and intervals[-1].stop == index:
+            intervals[-1] = range(intervals[-1].start, index + 1)
         else:
-            parts.append([index, index])
-    # As upstream writes them: two neighbours are joined by a comma, three by a dash.
-    return ",".join(f"{a}" if a == b else f"{a},{b}" if b == a + 1 else f"{a}-{b}" for a, b in parts)
+            intervals.append(range(index, index + 1))
+    return ",".join(map(_render_interval, intervals))
+
+
+def _render_interval(interval: range) -> str:
+    # As upstream writes them: two neighbours are joined by a comma, three or more by a dash.
+    if len(interval) < 3:
+        return ",".join(map(str, interval))
+    return f"{interval[0]}-{interval[-1]}"

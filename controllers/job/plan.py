@@ -11,7 +11,9 @@ from minik8s.controllers.job.backoff import BackoffRecord
 from minik8s.controllers.job.counting import Count, count
 from minik8s.controllers.job.pod import index_of, is_indexed, is_tracked, only_replaces_failed, valid_index
 
+#: The most pods created or deleted in one sync.
 _BURST = 500
+_DEFAULT_BACKOFF_LIMIT = 6
 
 
 @dataclass
@@ -46,109 +48,117 @@ def end_of(job: Object) -> Object | None:
     return None
 
 
-def reconcile(job: Object, own: list[Object], now: float, failures: BackoffRecord | None = None) -> Plan:
+def reconcile(job: Object, job_pods: list[Object], now: float, failures: BackoffRecord | None = None) -> Plan:
     """Plan one sync of a Job. ``failures`` carries the back-off state between syncs, and is updated in place."""
     if end_of(job) is not None:
-        return Plan(status=job.get("status") or {}, release=[pod for pod in own if is_tracked(pod)])
+        return Plan(status=job.get("status") or {}, release=[pod for pod in job_pods if is_tracked(pod)])
     failures = failures or BackoffRecord()
     if not backoff.is_per_index(job):
-        failures.observe(job, own, now)
-    return _Step(job, own, now, failures).take()
+        failures.observe(job, job_pods, now)
+    return _JobSync(job, job_pods, now, failures).run()
 
 
-class _Step:
-    def __init__(self, job: Object, own: list[Object], now: float, failures: BackoffRecord) -> None:
+class _JobSync:
+    """The state of one sync of an unfinished Job, from which :meth:`run` builds the plan."""
+
+    def __init__(self, job: Object, job_pods: list[Object], now: float, failures: BackoffRecord) -> None:
         self.job = job
         self.spec = job["spec"]
         self.now = now
         self.failures = failures
         self.plan = Plan()
-        self.own = own
-        self.active = [p for p in own if pods.is_active(p)]
-        self.terminating = [p for p in own if meta.is_deleting(p) and not pods.is_terminal(p)]
-        self.before = job.get("status") or {}
+        self.job_pods = job_pods
+        self.active = [p for p in job_pods if pods.is_active(p)]
+        self.terminating = [p for p in job_pods if meta.is_deleting(p) and not pods.is_terminal(p)]
+        self.old_status = job.get("status") or {}
         self.status: Object = {
-            k: v for k, v in self.before.items() if k in ("startTime", "completionTime") and v is not None
+            k: v for k, v in self.old_status.items() if k in ("startTime", "completionTime") and v is not None
         }
-        self.status["conditions"] = [dict(c) for c in self.before.get("conditions") or ()]
+        self.status["conditions"] = [dict(c) for c in self.old_status.get("conditions") or ()]
         self.suspended = bool(self.spec.get("suspend"))
 
-    def take(self) -> Plan:
+    def run(self) -> Plan:
         deleting = meta.is_deleting(self.job)
-        found = count(self.job, self.own, ending=False, release_all=deleting)
+        counts = count(self.job, self.job_pods, ending=False, release_all=deleting)
         if self.suspended:
             self.status.pop("startTime", None)
         elif "startTime" not in self.status:
             self.status["startTime"] = meta.format_time(self.now)
-        target = self._target() or self._outcome_condition(found)
+        target = self._decided_outcome() or self._outcome_condition(counts)
         if target is not None:
-            found = count(self.job, self.own, ending=target["type"] == "FailureTarget", release_all=True)
-            self._end(target, found)
+            counts = count(self.job, self.job_pods, ending=target["type"] == "FailureTarget", release_all=True)
+            self._finish(target, counts)
         elif self.suspended and not deleting:
             self._suspend()
         elif not deleting:
             self._resume()
-            self._manage(found)
+            self._manage_pods(counts)
         dropped = {meta.uid(pod) for pod in self.plan.drop}
-        self.plan.release = [pod for pod in found.listed if meta.uid(pod) not in dropped]
-        self._fill_status(found)
+        self.plan.release = [pod for pod in counts.listed if meta.uid(pod) not in dropped]
+        self._fill_status(counts)
         return self.plan
 
     # --- completion
 
-    def _target(self) -> Object | None:
+    def _decided_outcome(self) -> Object | None:
         """Return the FailureTarget or SuccessCriteriaMet condition, if the Job's outcome is already decided."""
         for type_ in ("FailureTarget", "SuccessCriteriaMet"):
             if meta.condition_is_true(self.job, type_):
                 return meta.get_condition(self.job, type_)
         return None
 
-    def _outcome_condition(self, found: Count) -> Object | None:
-        if found.fatal:
-            return _condition("FailureTarget", "PodFailurePolicy", found.fatal)
+    def _outcome_condition(self, counts: Count) -> Object | None:
+        """Return a FailureTarget or SuccessCriteriaMet condition if the Job must end now, else None."""
+        if counts.fatal:
+            return _condition("FailureTarget", "PodFailurePolicy", counts.fatal)
         limit = self.spec.get("backoffLimit")
-        limit = 6 if limit is None else limit
-        if found.failed > limit or self._restarted_too_often(limit):
+        limit = _DEFAULT_BACKOFF_LIMIT if limit is None else limit
+        if counts.failed > limit or self._restarted_too_often(limit):
             return _condition("FailureTarget", "BackoffLimitExceeded", "Job has reached the specified backoff limit")
-        if self._is_late():
+        if self._past_deadline():
             return _condition("FailureTarget", "DeadlineExceeded", "Job was active longer than specified deadline")
         completions = self.spec.get("completions")
-        most = self.spec.get("maxFailedIndexes")
-        if most is not None and len(found.failed_indexes) > most:
+        max_failed_indexes = self.spec.get("maxFailedIndexes")
+        if max_failed_indexes is not None and len(counts.failed_indexes) > max_failed_indexes:
             message = "Job has exceeded the specified maximal number of failed indexes"
             return _condition("FailureTarget", "MaxFailedIndexesExceeded", message)
-        if found.failed_indexes and len(found.failed_indexes) + len(found.completed) >= completions:
+        if counts.failed_indexes and len(counts.failed_indexes) + len(counts.completed) >= completions:
             return _condition("FailureTarget", "FailedIndexes", "Job has failed indexes")
-        if (rule := success.matched_rule(self.job, found.completed)) is not None:
+        if (rule := success.matched_rule(self.job, counts.completed)) is not None:
             return _condition("SuccessCriteriaMet", "SuccessPolicy", f"Matched rules at index {rule}")
         # Without completions it is a work queue: done when one pod has succeeded and no other stays active.
         is_idle = not self.active or (self.suspended and not meta.is_deleting(self.job))
-        done = found.succeeded > 0 and is_idle if completions is None else found.succeeded >= completions
-        if done:
+        if completions is None:
+            is_complete = counts.succeeded > 0 and is_idle
+        else:
+            is_complete = counts.succeeded >= completions
+        if is_complete:
             return _condition("SuccessCriteriaMet", "CompletionsReached", "Reached expected number of succeeded pods")
         return None
 
     def _restarted_too_often(self, limit: int) -> bool:
+        """Return whether container restarts under ``restartPolicy: OnFailure`` have used up the backoff limit."""
         if self.spec["template"]["spec"].get("restartPolicy") != "OnFailure":
             return False
         restarts = 0
         for pod in self.active:
             status = pod.get("status") or {}
             if status.get("phase") in ("Running", "Pending"):
-                both = [*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())]
-                restarts += sum(c.get("restartCount") or 0 for c in both)
+                containers = [*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())]
+                restarts += sum(c.get("restartCount") or 0 for c in containers)
         return restarts > 0 if limit == 0 else restarts >= limit
 
-    def _is_late(self) -> bool:
+    def _past_deadline(self) -> bool:
+        """Return whether ``activeDeadlineSeconds`` has passed. If it is still ahead, schedule a resync for then."""
         deadline = self.spec.get("activeDeadlineSeconds")
         if deadline is None or self.suspended or "startTime" not in self.status:
             return False
-        left = meta.parse_time(self.status["startTime"]) + deadline - self.now
-        if left > 0:
-            self._recheck(left)
-        return left <= 0
+        seconds_left = meta.parse_time(self.status["startTime"]) + deadline - self.now
+        if seconds_left > 0:
+            self._recheck(seconds_left)
+        return seconds_left <= 0
 
-    def _end(self, target: Object, found: Count) -> None:
+    def _finish(self, target: Object, counts: Count) -> None:
         """Finish the Job: set the condition ``target`` (FailureTarget or SuccessCriteriaMet) and delete the active
         pods. Once all pods have stopped and been counted, also set Failed or Complete.
         """
@@ -160,19 +170,19 @@ class _Step:
         else:
             self.plan.delete = list(self.active)
         # No pod of a finished Job has the finalizer.
-        if self.active or self.terminating or found.listed:
+        if self.active or self.terminating or counts.listed:
             return
         final = {**target, "type": "Complete" if succeeded else "Failed"}
         final.pop("lastTransitionTime", None)
         final["lastProbeTime"] = stamp
         meta.set_condition(self.status, final, stamp)
         if self.spec.get("completions") != 0:  # a suspended Job has lost the start time that a finished one needs
-            self.status.setdefault("startTime", self.before.get("startTime") or stamp)
+            self.status.setdefault("startTime", self.old_status.get("startTime") or stamp)
         if not succeeded:
             self.plan.events.append(("Warning", target["reason"], target["message"]))
             return
         self.status["completionTime"] = max(stamp, self.status.get("startTime", ""))  # the clock may have gone back
-        if self.spec.get("completions") is not None and found.succeeded > self.spec["completions"]:
+        if self.spec.get("completions") is not None and counts.succeeded > self.spec["completions"]:
             message = "Too many succeeded pods running after completion count reached"
             self.plan.events.append(("Warning", "TooManySucceededPods", message))
         self.plan.events.append(("Normal", "Completed", "Job completed"))
@@ -198,14 +208,15 @@ class _Step:
 
     # --- scaling
 
-    def _manage(self, found: Count) -> None:
+    def _manage_pods(self, counts: Count) -> None:
+        """Plan the creations or deletions that bring the active pods to the wanted number."""
         parallelism = self.spec.get("parallelism")
         parallelism = 1 if parallelism is None else parallelism
         completions = self.spec.get("completions")
         if completions is None:
-            wanted = len(self.active) if found.succeeded > 0 else parallelism
+            wanted = len(self.active) if counts.succeeded > 0 else parallelism
         else:
-            wanted = max(0, min(parallelism, completions - found.succeeded))
+            wanted = max(0, min(parallelism, completions - counts.succeeded))
         self.plan.drop = self._surplus(wanted)[:_BURST]
         occupied = len(self.active) + (len(self.terminating) if only_replaces_failed(self.job) else 0)
         missing = min(wanted - occupied, _BURST)
@@ -214,7 +225,7 @@ class _Step:
         if (wait := self.failures.remaining(self.now)) > 0:
             self._recheck(wait)
         elif is_indexed(self.job):
-            self._start_indexes(found, missing)
+            self._start_indexes(counts, missing)
         else:
             self.plan.create = [None] * missing
 
@@ -225,19 +236,20 @@ class _Step:
         if is_indexed(self.job):
             taken = {valid_index(self.job, pod) for pod in self.active} - {None}
             if len(taken) < len(self.active):
-                best = {valid_index(self.job, pod): pod for pod in _deletion_order(self.active)}
-                return [p for p in self.active if (i := valid_index(self.job, p)) is None or best[i] is not p]
+                preferred = {valid_index(self.job, pod): pod for pod in _deletion_order(self.active)}
+                preferred.pop(None, None)
+                return [pod for pod in self.active if preferred.get(valid_index(self.job, pod)) is not pod]
         extra = len(self.active) - wanted
         return _deletion_order(self.active)[:extra] if extra > 0 else []
 
-    def _start_indexes(self, found: Count, most: int) -> None:
-        """Plan a pod for each of the first ``most`` completion indexes that still need one. An index in back-off is
+    def _start_indexes(self, counts: Count, limit: int) -> None:
+        """Plan a pod for each of the first ``limit`` completion indexes that still need one. An index in back-off is
         skipped, and a resync is scheduled for when its back-off ends.
         """
         occupying = self.active + (self.terminating if only_replaces_failed(self.job) else [])
-        taken = found.completed | found.failed_indexes | {index_of(pod) for pod in occupying}
-        for index in islice((i for i in range(self.spec["completions"]) if i not in taken), most):
-            failed = found.held.get(index)
+        taken = counts.completed | counts.failed_indexes | {index_of(pod) for pod in occupying}
+        for index in islice((i for i in range(self.spec["completions"]) if i not in taken), limit):
+            failed = counts.held.get(index)
             if failed is not None and (wait := backoff.remaining_for_index(failed, self.now)) > 0:
                 self._recheck(wait)
                 continue
@@ -251,23 +263,23 @@ class _Step:
 
     # --- the status
 
-    def _fill_status(self, found: Count) -> None:
+    def _fill_status(self, counts: Count) -> None:
         status = self.status
-        gone = {meta.uid(p) for p in (*self.plan.delete, *self.plan.drop)}
-        staying = [p for p in self.active if meta.uid(p) not in gone]
+        deleted_uids = {meta.uid(p) for p in (*self.plan.delete, *self.plan.drop)}
+        still_active = [p for p in self.active if meta.uid(p) not in deleted_uids]
         numbers = {
-            "active": len(staying) + len(self.plan.create),
-            "succeeded": len(found.completed) if is_indexed(self.job) else found.counted["succeeded"],
-            "failed": found.counted["failed"],
+            "active": len(still_active) + len(self.plan.create),
+            "succeeded": len(counts.completed) if is_indexed(self.job) else counts.counted["succeeded"],
+            "failed": counts.counted["failed"],
         }
         status.update({k: v for k, v in numbers.items() if v})
-        status["ready"] = sum(pods.is_ready(p) for p in staying)
+        status["ready"] = sum(pods.is_ready(p) for p in still_active)
         status["terminating"] = len(self.terminating) + len(self.plan.delete) + len(self.plan.drop)
-        status["uncountedTerminatedPods"] = {k: v for k, v in found.uncounted.items() if v}
-        if is_indexed(self.job) and found.completed:
-            status["completedIndexes"] = indexes.render(found.completed)
+        status["uncountedTerminatedPods"] = {k: v for k, v in counts.uncounted.items() if v}
+        if is_indexed(self.job) and counts.completed:
+            status["completedIndexes"] = indexes.render(counts.completed)
         if backoff.is_per_index(self.job):
-            status["failedIndexes"] = indexes.render(found.failed_indexes)
+            status["failedIndexes"] = indexes.render(counts.failed_indexes)
         if not status["conditions"]:
             del status["conditions"]
         self.plan.status = status
@@ -287,7 +299,8 @@ def _deletion_order(active: list[Object]) -> list[Object]:
         is_running = (pod.get("status") or {}).get("phase") == "Running"
         is_ready = pods.is_ready(pod)
         ready_since = pods.ready_since(pod) if is_ready else 0.0
-        created = meta.parse_time(stamp) if (stamp := pod["metadata"].get("creationTimestamp")) else 0.0
+        timestamp = pod["metadata"].get("creationTimestamp")
+        created = meta.parse_time(timestamp) if timestamp else 0.0
         return bool(pods.node_name(pod)), is_running, is_ready, -ready_since, -pods.max_restarts(pod), -created
 
     return sorted(active, key=progress)

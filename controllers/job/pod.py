@@ -55,7 +55,7 @@ def has_failed(job: Object, pod: Object) -> bool:
 
 
 def finished_at(pod: Object) -> float | None:
-    """Return when the pod's last container exited; failing that, when it became unready, was deleted, or was created."""
+    """Return when the pod's last container exited, or else when it became unready, was deleted or was created."""
     status = pod.get("status") or {}
     metadata = pod["metadata"]
     sidecars = {c["name"] for c in pod["spec"].get("initContainers") or () if c.get("restartPolicy") == "Always"}

@@ -33,10 +33,10 @@ PROVISIONER_ANNOTATIONS = (
     "volume.beta.kubernetes.io/storage-provisioner",
 )
 #: Resync period of pending claims, as upstream: their class may have been created meanwhile.
-_AGAIN = 15.0
+_RESYNC_SECONDS = 15.0
 #: The queue key that requeues all pending claims, and its delay: volumes arrive in batches.
-_WAITING = ""
-_SOON = 0.1
+_ALL_PENDING_KEY = ""
+_BATCH_SECONDS = 0.1
 
 
 class PersistentVolumeController(BaseController):
@@ -49,20 +49,20 @@ class PersistentVolumeController(BaseController):
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        claims = self.watch("v1", "persistentvolumeclaims")
-        known = self.watch("v1", "persistentvolumes")
+        claim_informer = self.watch("v1", "persistentvolumeclaims")
+        volume_informer = self.watch("v1", "persistentvolumes")
         self.pods = self.watch("v1", "pods")
         index_claims(self.pods)
-        self.claims = MutationCache(claims)
-        self.volumes = MutationCache(known)
+        self.claims = MutationCache(claim_informer)
+        self.volumes = MutationCache(volume_informer)
         self.claims_api = self.client.resource("v1", "persistentvolumeclaims")
         self.volumes_api = self.client.resource("v1", "persistentvolumes")
         self.classes_api = self.client.resource("storage.k8s.io/v1", "storageclasses")
         self.events = context.recorder("persistentvolume-controller")
-        claims.add_index("waiting", lambda claim: [] if volumes.is_bound(claim) else [""])
-        self._cached = claims
-        claims.on_any(self._claim_changed)
-        known.on_any(self._volume_changed)
+        claim_informer.add_index("waiting", lambda claim: [] if volumes.is_bound(claim) else [""])
+        self._claim_informer = claim_informer
+        claim_informer.on_any(self._claim_changed)
+        volume_informer.on_any(self._volume_changed)
 
     def _claim_changed(self, claim: Object) -> None:
         self.queue.add(key_of(claim))
@@ -75,11 +75,11 @@ class PersistentVolumeController(BaseController):
         if reference:
             self.queue.add(f"{reference['namespace']}/{reference['name']}")
         elif (volume.get("status") or {}).get("phase") == "Available":
-            self.queue.add_after(_WAITING, _SOON)
+            self.queue.add_after(_ALL_PENDING_KEY, _BATCH_SECONDS)
 
     async def reconcile(self, key: str) -> None:
-        if key == _WAITING:
-            for waiting in self._cached.by_index("waiting", ""):
+        if key == _ALL_PENDING_KEY:
+            for waiting in self._claim_informer.by_index("waiting", ""):
                 self.queue.add(key_of(waiting))
         elif "/" in key:
             if (claim := self.claims.get(key)) is not None:
@@ -90,19 +90,19 @@ class PersistentVolumeController(BaseController):
     def _record_event(self, obj: Object, event: Event) -> None:
         self.events.event(obj, event.type, event.reason, event.message)
 
-    # --- claims -------------------------------------------------------------------------------------------------
+    # --- claims
 
     async def _sync_claim(self, claim: Object) -> None:
-        storage_class = None if volumes.is_bound(claim) else await self._class(claim)
+        storage_class = None if volumes.is_bound(claim) else await self._storage_class(claim)
         delayed = (storage_class or {}).get("volumeBindingMode") == volumes.WAIT_FOR_CONSUMER
         users = self.pods.by_index("claim", meta.key(claim)) if delayed else []
         waiting = [meta.name(p) for p in users if not pods.is_terminal(p) and not p["spec"].get("nodeName")]
         step = claim_step(claim, self.volumes.list(), self.volumes.get, delayed=delayed, pods=waiting)
         if not isinstance(step, Bind) and await self._assign_default_class(claim):
             return
-        await self._do_for_claim(claim, step, storage_class)
+        await self._apply_claim_step(claim, step, storage_class)
 
-    async def _do_for_claim(self, claim: Object, step: ClaimStep, storage_class: Object | None) -> None:
+    async def _apply_claim_step(self, claim: Object, step: ClaimStep, storage_class: Object | None) -> None:
         match step:
             case Bind(volume):
                 await self._bind(claim, volume)
@@ -110,15 +110,15 @@ class PersistentVolumeController(BaseController):
             case Provision():
                 await self._provision(claim, storage_class)
             case Phase(name, event, once):
-                before = (claim.get("status") or {}).get("phase")
+                old_phase = (claim.get("status") or {}).get("phase")
                 await self._set_claim_status(claim, name)
-                if event is not None and not (once and before == name):
+                if event is not None and not (once and old_phase == name):
                     self._record_event(claim, event)
                 if name == "Lost":
                     return
-        self.queue.add_after(meta.key(claim), _AGAIN)
+        self.queue.add_after(meta.key(claim), _RESYNC_SECONDS)
 
-    async def _class(self, claim: Object) -> Object | None:
+    async def _storage_class(self, claim: Object) -> Object | None:
         name = volumes.class_of(claim)
         if not name:
             return None
@@ -135,10 +135,10 @@ class PersistentVolumeController(BaseController):
         """
         if volumes.has_class(claim) or claim["spec"].get("volumeName"):
             return False
-        found = default_storage_class((await self.classes_api.list())["items"])
-        if found is None:
+        default_class = default_storage_class((await self.classes_api.list())["items"])
+        if default_class is None:
             return False
-        spec = {**claim["spec"], "storageClassName": meta.name(found)}
+        spec = {**claim["spec"], "storageClassName": meta.name(default_class)}
         self.claims.put(await self.claims_api.update({**claim, "spec": spec}))
         return True
 
@@ -148,15 +148,15 @@ class PersistentVolumeController(BaseController):
             self.claims.put(await self.claims_api.update_status({**claim, "status": status}))
 
     async def _bind(self, claim: Object, volume: Object) -> None:
-        """Bind the volume to the claim and then the claim to the volume; the next sync completes a half-done binding."""
-        linked = volumes.bound(volume, claim)
-        if linked is not volume:
-            linked = self.volumes.put(await self.volumes_api.update(linked))
-        await self._set_volume_phase(linked, "Bound")
-        complete = claim_bound(claim, volume)
-        if complete is not claim:
-            complete = self.claims.put(await self.claims_api.update(complete))
-        await self._set_claim_status(complete, "Bound", volume)
+        """Bind the volume to the claim, and then the claim to the volume. The next sync completes a partial binding."""
+        bound_volume = volumes.bound(volume, claim)
+        if bound_volume is not volume:
+            bound_volume = self.volumes.put(await self.volumes_api.update(bound_volume))
+        await self._set_volume_phase(bound_volume, "Bound")
+        bound_claim = claim_bound(claim, volume)
+        if bound_claim is not claim:
+            bound_claim = self.claims.put(await self.claims_api.update(bound_claim))
+        await self._set_claim_status(bound_claim, "Bound", volume)
 
     async def _provision(self, claim: Object, storage_class: Object | None) -> None:
         """Annotate the claim with its class's provisioner, which then creates the volume."""
@@ -169,12 +169,12 @@ class PersistentVolumeController(BaseController):
             return
         provisioner = storage_class["provisioner"]
         if provisioner.startswith("kubernetes.io/"):
-            why = f"no volume plugin matched name: {provisioner}"
-            self._record_event(claim, Event("Warning", "ProvisioningFailed", why))
+            problem = f"no volume plugin matched name: {provisioner}"
+            self._record_event(claim, Event("Warning", "ProvisioningFailed", problem))
             return
-        named = {**meta.annotations(claim), **dict.fromkeys(PROVISIONER_ANNOTATIONS, provisioner)}
-        if named != meta.annotations(claim):
-            metadata = {**claim["metadata"], "annotations": named}
+        annotations = {**meta.annotations(claim), **dict.fromkeys(PROVISIONER_ANNOTATIONS, provisioner)}
+        if annotations != meta.annotations(claim):
+            metadata = {**claim["metadata"], "annotations": annotations}
             claim = self.claims.put(await self.claims_api.update({**claim, "metadata": metadata}))
         message = (
             f"Waiting for a volume to be created either by the external provisioner '{provisioner}' or manually by the "
@@ -183,27 +183,26 @@ class PersistentVolumeController(BaseController):
         )
         self._record_event(claim, Event("Normal", "ExternalProvisioning", message))
 
-    # --- volumes ------------------------------------------------------------------------------------------------
+    # --- volumes
 
     async def _sync_volume(self, volume: Object) -> None:
         claim = await self._claim_of(volume)
-        await self._do_for_volume(volume, claim, volume_step(volume, claim))
+        await self._apply_volume_step(volume, claim, volume_step(volume, claim))
 
-    async def _do_for_volume(self, volume: Object, claim: Object | None, step: VolumeStep) -> None:
+    async def _apply_volume_step(self, volume: Object, claim: Object | None, step: VolumeStep) -> None:
         match step:
             case Phase(name):
                 await self._set_volume_phase(volume, name)
             case Finish():
-                assert claim is not None, "only a claim's side can be missing"
+                assert claim is not None, "Finish is planned only for an existing claim"
                 self.queue.add(meta.key(claim))
             case Mismatch(volume_event, claim_event):
-                assert claim is not None, "only what is there can be of another mode"
+                assert claim is not None, "Mismatch is planned only for an existing claim"
                 self._record_event(volume, volume_event)
                 self._record_event(claim, claim_event)
             case Unbind():
-                await self._set_volume_phase(
-                    self.volumes.put(await self.volumes_api.update(unbound(volume))), "Available"
-                )
+                volume = self.volumes.put(await self.volumes_api.update(unbound(volume)))
+                await self._set_volume_phase(volume, "Available")
             case Reclaim():
                 await self._reclaim(volume)
 
@@ -230,24 +229,26 @@ class PersistentVolumeController(BaseController):
         status = volume.get("status") or {}
         if status.get("phase") == phase:
             return volume
-        fresh = {"phase": phase, **({"message": event.message} if event else {})}
+        new_status = {"phase": phase}
         if event:
+            new_status["message"] = event.message
             self._record_event(volume, event)
-        return self.volumes.put(await self.volumes_api.update_status({**volume, "status": fresh}))
+        return self.volumes.put(await self.volumes_api.update_status({**volume, "status": new_status}))
 
     async def _reclaim(self, volume: Object) -> None:
+        """Mark the volume Released, or Failed if no plugin can carry out its reclaim policy."""
         if (volume.get("status") or {}).get("phase") != "Failed":
             volume = await self._set_volume_phase(volume, "Released")
         policy = volume["spec"].get("persistentVolumeReclaimPolicy")
         if policy == "Recycle":
-            why = Event("Warning", "VolumeFailedRecycle", "No recycler plugin found for the volume!")
-            await self._set_volume_phase(volume, "Failed", why)
+            event = Event("Warning", "VolumeFailedRecycle", "No recycler plugin found for the volume!")
+            await self._set_volume_phase(volume, "Failed", event)
         elif policy == "Delete" and not _has_external_provisioner(volume):
             name = meta.name(volume)
-            text = f'error getting deleter volume plugin for volume "{name}": no deletable volume plugin matched'
-            await self._set_volume_phase(volume, "Failed", Event("Warning", "VolumeFailedDelete", text))
+            message = f'error getting deleter volume plugin for volume "{name}": no deletable volume plugin matched'
+            await self._set_volume_phase(volume, "Failed", Event("Warning", "VolumeFailedDelete", message))
 
 
 def _has_external_provisioner(volume: Object) -> bool:
-    maker = meta.annotations(volume).get(volumes.PROVISIONED_BY, "")
-    return bool(maker and not maker.startswith("kubernetes.io/")) or "csi" in volume["spec"]
+    provisioner = meta.annotations(volume).get(volumes.PROVISIONED_BY, "")
+    return bool(provisioner and not provisioner.startswith("kubernetes.io/")) or "csi" in volume["spec"]

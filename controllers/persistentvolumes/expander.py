@@ -14,7 +14,8 @@ class ExpandController(BaseController):
 
     def __init__(self, context: Context) -> None:
         super().__init__(context)
-        self.claims, self.volumes = self.watch("v1", "persistentvolumeclaims"), self.watch("v1", "persistentvolumes")
+        self.claims = self.watch("v1", "persistentvolumeclaims")
+        self.volumes = self.watch("v1", "persistentvolumes")
         self.events = context.recorder("volume_expand")
         self.claims.on(self._enqueue_claim, self._changed)
 

@@ -65,13 +65,14 @@ class LocalProvisioner(BaseController):
             if claim is not None and _needs_provisioning(claim):
                 await self._provision(claim)
             elif claim is not None and volumes.needs_expansion(claim):
-                await self._grow(claim)
+                await self._expand(claim)
         elif (volume := self.volumes.get(key)) is not None:
             await self._clean_up(volume)
 
     # --- provisioning
 
     async def _provision(self, claim: Object) -> None:
+        """Create the claim's directory on the selected node, and then the PersistentVolume for it."""
         name = f"pvc-{meta.uid(claim)}"  # never the claim's own name: two claims may share that
         if self.volumes.get(name) is not None:
             return
@@ -99,6 +100,7 @@ class LocalProvisioner(BaseController):
         self.events.event(claim, "Normal", "ProvisioningSucceeded", f"Successfully provisioned volume {name}")
 
     def _node_for(self, claim: Object) -> Object:
+        """Return the node selected for the claim. Raises ``CannotProvision`` if the claim uses unsupported features."""
         if (claim["spec"].get("volumeMode") or "Filesystem") != "Filesystem":
             raise CannotProvision("only volumeMode Filesystem is supported")
         if claim["spec"].get("dataSource") or claim["spec"].get("dataSourceRef"):
@@ -115,8 +117,8 @@ class LocalProvisioner(BaseController):
 
     async def _reschedule_claim(self, claim: Object) -> None:
         """Remove the selected-node annotation, so that the scheduler replaces a node that is gone or unreachable."""
-        left = {k: v for k, v in meta.annotations(claim).items() if k != volumes.SELECTED_NODE}
-        await self.claims_api.update({**claim, "metadata": {**claim["metadata"], "annotations": left}})
+        annotations = {k: v for k, v in meta.annotations(claim).items() if k != volumes.SELECTED_NODE}
+        await self.claims_api.update({**claim, "metadata": {**claim["metadata"], "annotations": annotations}})
 
     async def _call_kubelet(self, node: Object, method: str, name: str) -> Any:
         """Call the kubelet's ``/local-volumes/NAME`` endpoint through the API server's node proxy."""
@@ -127,7 +129,7 @@ class LocalProvisioner(BaseController):
         path = self.client.resource("v1", "nodes").path(name=meta.name(node), subresource="proxy")
         return await self.client.json(method, f"{path}/local-volumes/{name}", timeout=_REMOVAL_SECONDS)
 
-    async def _grow(self, claim: Object) -> None:
+    async def _expand(self, claim: Object) -> None:
         """Expand the volume and then the claim, so that a crash in between leaves a claim that is retried."""
         volume = self.volumes.get(claim["spec"].get("volumeName") or "")
         if volume is None or meta.annotations(volume).get(volumes.PROVISIONED_BY) != PROVISIONER:
@@ -142,15 +144,16 @@ class LocalProvisioner(BaseController):
     # --- deleting
 
     async def _clean_up(self, volume: Object) -> None:
+        """Delete a released volume and its directory, if its reclaim policy is Delete."""
         if volume["spec"].get("persistentVolumeReclaimPolicy") != "Delete":
-            await remove_finalizer(self.volumes_api, volume, FINALIZER)  # the data stay, whatever becomes of the object
+            await remove_finalizer(self.volumes_api, volume, FINALIZER)  # the data is retained, so nothing to wait for
             return
         if (volume.get("status") or {}).get("phase") != "Released":
             return
         if meta.is_deleting(volume) and not has_finalizer(volume, FINALIZER):
             return
         node = self._node_of(volume)
-        if node is not None:  # else the data went with their node
+        if node is not None:  # otherwise the data disappeared with the node
             try:
                 await self._call_kubelet(node, "DELETE", meta.name(volume))
             except (ApiError, TransportError, OSError) as error:
@@ -164,14 +167,14 @@ class LocalProvisioner(BaseController):
             await remove_finalizer(self.volumes_api, live, FINALIZER)
 
     def _node_of(self, volume: Object) -> Object | None:
-        return next((n for n in self.nodes.list() if volumes.reachable_from(volume, meta.labels(n))), None)
+        return next((node for node in self.nodes.list() if volumes.reachable_from(volume, meta.labels(node))), None)
 
 
 def _make_directory(path: Path) -> None:
     path.parent.mkdir(mode=0o750, exist_ok=True)
     with suppress(FileExistsError):
         path.mkdir()
-        path.chmod(0o777)  # its user is not known yet
+        path.chmod(0o777)  # the uid of the pod that will use it is not known yet
 
 
 def _remove_directory(path: Path) -> None:
@@ -200,7 +203,7 @@ def volume_for(claim: Object, name: str, storage_class: Object, node: Object, pa
     """Build a ``local`` PersistentVolume for the claim, with node affinity to ``node``."""
     policy = storage_class.get("reclaimPolicy") or "Delete"
     host = meta.labels(node).get(_HOSTNAME) or meta.name(node)
-    here = {"key": _HOSTNAME, "operator": "In", "values": [host]}
+    on_this_node = {"key": _HOSTNAME, "operator": "In", "values": [host]}
     return {
         "apiVersion": "v1",
         "kind": "PersistentVolume",
@@ -217,6 +220,6 @@ def volume_for(claim: Object, name: str, storage_class: Object, node: Object, pa
             "storageClassName": meta.name(storage_class),
             "volumeMode": "Filesystem",
             "local": {"path": path},
-            "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [here]}]}},
+            "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [on_this_node]}]}},
         },
     }

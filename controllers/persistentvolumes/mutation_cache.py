@@ -19,20 +19,20 @@ class MutationCache:
         return obj
 
     def get(self, key: str) -> Object | None:
-        shown = self._informer.get(key)
+        cached = self._informer.get(key)
         written = self._newer.get(key)
         if written is None:
-            return shown
-        if shown is None or _revision(shown) >= _revision(written):
-            # Gone, or caught up.
+            return cached
+        if cached is None or _revision(cached) >= _revision(written):
+            # The object was deleted, or the informer has caught up.
             del self._newer[key]
-            return shown
+            return cached
         return written
 
     def list(self) -> list[Object]:
         if not self._newer:
             return self._informer.list()
-        return [found for key in list(self._informer.keys()) if (found := self.get(key)) is not None]
+        return [obj for key in list(self._informer.keys()) if (obj := self.get(key)) is not None]
 
 
 def _revision(obj: Object) -> int:

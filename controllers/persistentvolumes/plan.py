@@ -80,27 +80,27 @@ def claim_step(
     WaitForFirstConsumer. ``pods`` names the unscheduled pods that use the claim.
     """
     if volumes.BIND_COMPLETED in meta.annotations(claim):
-        return _bound_claim(claim, get)
+        return _bound_claim_step(claim, get)
     if claim["spec"].get("volumeName"):
-        return _asking_for(claim, get(claim["spec"]["volumeName"]))
-    found = volumes.find_matching_volume(claim, known, delayed=delayed)
-    if found is not None:
-        return Bind(found)
+        return _prebound_claim_step(claim, get(claim["spec"]["volumeName"]))
+    match = volumes.find_matching_volume(claim, known, delayed=delayed)
+    if match is not None:
+        return Bind(match)
     if delayed and volumes.SELECTED_NODE not in meta.annotations(claim):
-        return Phase("Pending", _waiting(pods))
+        return Phase("Pending", _waiting_event(pods))
     if volumes.class_of(claim):
         return Provision()
     return Phase("Pending", _NOTHING_TO_BIND)
 
 
-def _waiting(pods: Sequence[str]) -> Event:
+def _waiting_event(pods: Sequence[str]) -> Event:
     if not pods:
         return Event("Normal", "WaitForFirstConsumer", "waiting for first consumer to be created before binding")
-    who = f"pod {pods[0]}" if len(pods) == 1 else f"pods {','.join(pods)}"
-    return Event("Normal", "WaitForPodScheduled", f"waiting for {who} to be scheduled")
+    consumers = f"pod {pods[0]}" if len(pods) == 1 else f"pods {','.join(pods)}"
+    return Event("Normal", "WaitForPodScheduled", f"waiting for {consumers} to be scheduled")
 
 
-def _asking_for(claim: Object, volume: Object | None) -> ClaimStep:
+def _prebound_claim_step(claim: Object, volume: Object | None) -> ClaimStep:
     """Return the step for a claim that sets ``volumeName``: it binds to that volume or stays pending."""
     if volume is None:
         return Phase("Pending")
@@ -109,9 +109,11 @@ def _asking_for(claim: Object, volume: Object | None) -> ClaimStep:
     name = quote(meta.name(volume))
     if volume["spec"].get("claimRef"):
         return Phase("Pending", Event("Warning", "FailedBinding", f"volume {name} already bound to a different claim."))
-    wrong = mismatch(volume, claim)
-    if wrong:
-        return Phase("Pending", Event("Warning", "VolumeMismatch", f"Cannot bind to requested volume {name}: {wrong}"))
+    problem = mismatch(volume, claim)
+    if problem:
+        return Phase(
+            "Pending", Event("Warning", "VolumeMismatch", f"Cannot bind to requested volume {name}: {problem}")
+        )
     return Bind(volume)
 
 
@@ -132,7 +134,8 @@ def mismatch(volume: Object, claim: Object) -> str:
     return ""
 
 
-def _bound_claim(claim: Object, get: Callable[[str], Object | None]) -> ClaimStep:
+def _bound_claim_step(claim: Object, get: Callable[[str], Object | None]) -> ClaimStep:
+    """Return the step for a claim that was bound before: it stays bound, or is Lost."""
     name = claim["spec"].get("volumeName")
     if not name:
         return _lost("ClaimLost", "Bound claim has lost reference to PersistentVolume. Data on the volume is lost!")
@@ -162,22 +165,22 @@ def volume_step(volume: Object, claim: Object | None) -> VolumeStep:
     if wanted == meta.name(volume):
         return Phase("Bound")
     if wanted:
-        made_for_it = volumes.PROVISIONED_BY in meta.annotations(volume)
+        was_provisioned = volumes.PROVISIONED_BY in meta.annotations(volume)
         deletes = volume["spec"].get("persistentVolumeReclaimPolicy") == "Delete"
-        return Reclaim() if made_for_it and deletes else Unbind()
+        return Reclaim() if was_provisioned and deletes else Unbind()
     if volumes.same_mode(claim, volume):
         return Finish()
-    end = "due to incompatible volumeMode."
+    cause = "due to incompatible volumeMode."
     return Mismatch(
         Event(
             "Warning",
             "VolumeMismatch",
-            f"Cannot bind PersistentVolume to requested PersistentVolumeClaim {quote(meta.name(claim))} {end}",
+            f"Cannot bind PersistentVolume to requested PersistentVolumeClaim {quote(meta.name(claim))} {cause}",
         ),
         Event(
             "Warning",
             "VolumeMismatch",
-            f"Cannot bind PersistentVolume {quote(meta.name(volume))} to requested PersistentVolumeClaim {end}",
+            f"Cannot bind PersistentVolume {quote(meta.name(volume))} to requested PersistentVolumeClaim {cause}",
         ),
     )
 
@@ -209,8 +212,8 @@ def claim_bound(claim: Object, volume: Object) -> Object:
 
 def claim_status(claim: Object, phase: str, volume: Object | None) -> Object:
     """Return the claim's status for this phase. A bound claim's capacity is kept, since it may be expanding."""
-    of_volume = ("accessModes", "capacity", "currentVolumeAttributesClassName")
-    status = {k: v for k, v in (claim.get("status") or {}).items() if volume or k not in of_volume}
+    volume_fields = ("accessModes", "capacity", "currentVolumeAttributesClassName")
+    status = {k: v for k, v in (claim.get("status") or {}).items() if volume or k not in volume_fields}
     if volume is not None:
         status["accessModes"] = volume["spec"].get("accessModes") or []
         if status.get("phase") != phase:

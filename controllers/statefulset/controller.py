@@ -14,8 +14,9 @@ from minik8s.controllers.statefulset.plan import Plan, reconcile
 from minik8s.kubeclient import ApiError
 from minik8s.kubeclient.informer import key_of
 
-#: A claim goes with its pod sooner than with its set.
+#: Ranks how long a claim lives with each kind of owner: a pod is deleted sooner than its StatefulSet.
 _LIFETIMES = {"Pod": 0, "StatefulSet": 1}
+_RETAINED = 2
 
 
 class StatefulSetController(BaseController):
@@ -61,23 +62,23 @@ class StatefulSetController(BaseController):
         owner = self.sets.get(key)
         if owner is None or skip_if_managed_elsewhere(owner, self.events):
             return
-        own = await self._claim(owner)
+        set_pods = await self._claim(owner)
         history = await self.revisions.claim(owner, self.api)
         try:
             update = await self.revisions.update_revision(owner, history)
         except HashCollision:
-            state = owner.get("status") or {}
-            bumped = {**state, "collisionCount": (state.get("collisionCount") or 0) + 1}
-            await self.api.update_status({**owner, "status": bumped})
+            old_status = owner.get("status") or {}
+            new_status = {**old_status, "collisionCount": (old_status.get("collisionCount") or 0) + 1}
+            await self.api.update_status({**owner, "status": new_status})
             return
         by_name = {meta.name(r): r for r in [*history, update]}
         current = (owner.get("status") or {}).get("currentRevision") or ""
         if current not in by_name:
             current = meta.name(update)
-        plan = reconcile(owner, own, current, meta.name(update), self.clock())
+        plan = reconcile(owner, set_pods, current, meta.name(update), self.clock())
         try:
             if not meta.is_deleting(owner):
-                for pod in own:
+                for pod in set_pods:
                     await self._sync_pod(owner, pod, plan.held_from)
             await self._apply(owner, plan, by_name)
         finally:
@@ -85,20 +86,16 @@ class StatefulSetController(BaseController):
             await self._write_status(owner, plan.status)
         if plan.recheck_after is not None:
             self.queue.add_after(key, plan.recheck_after)
-        live = {current, meta.name(update)} | {meta.labels(p).get("controller-revision-hash", "") for p in own}
+        live = {current, meta.name(update)} | {meta.labels(p).get("controller-revision-hash", "") for p in set_pods}
         await self.revisions.truncate(owner, self.revisions.history(owner), live)
 
     async def _claim(self, owner: Object) -> list[Object]:
+        """Adopt and release pods, and return those that the set owns afterwards."""
+        owned = [pod.object for pod in self.pods.owned_by(owner)]
+        orphans = [pod.object for pod in self.pods.orphans(meta.namespace(owner))]
+        adoptable = [pod for pod in orphans if identity.ordinal_of(owner, pod) is not None]
         manager = ControllerRefManager(owner, self.api, self.pods_api)
-        return await manager.claim_objects(
-            selector_of(owner),
-            [p.object for p in self.pods.owned_by(owner)],
-            [
-                p.object
-                for p in self.pods.orphans(meta.namespace(owner))
-                if identity.ordinal_of(owner, p.object) is not None
-            ],
-        )
+        return await manager.claim_objects(selector_of(owner), owned, adoptable)
 
     async def _apply(self, owner: Object, plan: Plan, revisions: dict[str, Object]) -> None:
         for ordinal, revision in plan.create:
@@ -156,15 +153,15 @@ class StatefulSetController(BaseController):
             raise
         self._record_event(owner, "delete", f"Pod {meta.name(pod)}", None)
 
-    def _record_event(self, owner: Object, verb: str, what: str, error: Exception | None) -> None:
+    def _record_event(self, owner: Object, verb: str, subject: str, error: Exception | None) -> None:
         """Record an event with upstream's wording, such as ``create Pod web-0 in StatefulSet web successful``."""
-        where = f"{verb} {what} in StatefulSet {meta.name(owner)}"
+        action = f"{verb} {subject} in StatefulSet {meta.name(owner)}"
         reason = verb.capitalize()
         if error is None:
-            outcome = "success" if what.startswith("Claim") else "successful"
-            self.events.event(owner, "Normal", f"Successful{reason}", f"{where} {outcome}")
+            outcome = "success" if subject.startswith("Claim") else "successful"
+            self.events.event(owner, "Normal", f"Successful{reason}", f"{action} {outcome}")
         else:
-            self.events.event(owner, "Warning", f"Failed{reason}", f"{where} failed error: {error}")
+            self.events.event(owner, "Warning", f"Failed{reason}", f"{action} failed error: {error}")
 
     async def _sync_pod(self, owner: Object, pod: Object, held_from: int | None) -> None:
         """Restore a pod's identifying labels and, if it is pending, its missing claims. Give its claims the owners that
@@ -177,46 +174,56 @@ class StatefulSetController(BaseController):
             return
         is_desired = ordinal in identity.ordinals(owner)
         is_held = held_from is not None and (ordinal >= held_from or not is_desired)
-        changed = False
+        changed = await self._restore_labels(pod, ordinal)
+
         lacks_claim = False
-        if meta.labels(pod).get(identity.NAME_LABEL) != meta.name(pod) and not meta.is_deleting(pod):
-            labels = {**meta.labels(pod), identity.NAME_LABEL: meta.name(pod), identity.INDEX_LABEL: str(ordinal)}
-            guard = {"resourceVersion": pod["metadata"]["resourceVersion"]}
-            await self.pods_api.patch(meta.name(pod), {"metadata": {**guard, "labels": labels}}, meta.namespace(pod))
-            changed = True
         for template in owner["spec"].get("volumeClaimTemplates") or ():
-            name = identity.claim_name(owner, template, ordinal)
-            claim = self.claims.get(f"{meta.namespace(owner)}/{name}")
+            claim = self.claims.get(f"{meta.namespace(owner)}/{identity.claim_name(owner, template, ordinal)}")
             if claim is None:
                 lacks_claim = True
-                continue
-            deletes = retention.deletes(owner, "whenScaled") or retention.deletes(owner, "whenDeleted")
-            if deletes and retention.has_foreign_controller(claim, owner, pod):
-                message = f"PersistentVolumeClaim {name} has another controller: the retention policy is ignored for it"
-                self.events.event(owner, "Warning", "ConflictingController", message)
-            references = retention.desired_owner_references(claim, owner, pod)
-            if references is not None and (not is_held or _keeps_longer(references, claim)):
-                await self.claims_api.update(
-                    {**claim, "metadata": {**claim["metadata"], "ownerReferences": references}}
-                )
+            elif await self._sync_claim_owners(owner, pod, claim, is_held=is_held):
                 changed = changed or is_desired
-        is_pending = (pod.get("status") or {}).get("phase") == "Pending"
-        if lacks_claim and is_desired and not is_held and is_pending and not meta.is_deleting(pod):
+
+        is_pending = (pod.get("status") or {}).get("phase") == "Pending" and not meta.is_deleting(pod)
+        may_start = is_desired and not is_held
+        if lacks_claim and is_pending and may_start:
             await self._create_claims(owner, ordinal)
         if changed:
             self._record_event(owner, "update", f"Pod {meta.name(pod)}", None)
 
-    async def _write_status(self, owner: Object, fresh: Object) -> None:
-        before = owner.get("status") or {}
-        if {k: v for k, v in before.items() if k != "conditions"} != fresh:
-            conditions = {"conditions": before["conditions"]} if before.get("conditions") else {}
-            await self.api.update_status({**owner, "status": {**fresh, **conditions}})
+    async def _restore_labels(self, pod: Object, ordinal: int) -> bool:
+        """Restore the pod's name and index labels. Return whether the pod was patched."""
+        if meta.labels(pod).get(identity.NAME_LABEL) == meta.name(pod) or meta.is_deleting(pod):
+            return False
+        labels = {**meta.labels(pod), identity.NAME_LABEL: meta.name(pod), identity.INDEX_LABEL: str(ordinal)}
+        metadata = {"resourceVersion": pod["metadata"]["resourceVersion"], "labels": labels}
+        await self.pods_api.patch(meta.name(pod), {"metadata": metadata}, meta.namespace(pod))
+        return True
+
+    async def _sync_claim_owners(self, owner: Object, pod: Object, claim: Object, *, is_held: bool) -> bool:
+        """Give the claim the ownerReferences that the retention policy asks for. Return whether it was updated."""
+        deletes = retention.deletes(owner, "whenScaled") or retention.deletes(owner, "whenDeleted")
+        if deletes and retention.has_foreign_controller(claim, owner, pod):
+            name = meta.name(claim)
+            message = f"PersistentVolumeClaim {name} has another controller: the retention policy is ignored for it"
+            self.events.event(owner, "Warning", "ConflictingController", message)
+        references = retention.desired_owner_references(claim, owner, pod)
+        if references is None or (is_held and not _keeps_longer(references, claim)):
+            return False
+        await self.claims_api.update({**claim, "metadata": {**claim["metadata"], "ownerReferences": references}})
+        return True
+
+    async def _write_status(self, owner: Object, new_status: Object) -> None:
+        old_status = owner.get("status") or {}
+        if {k: v for k, v in old_status.items() if k != "conditions"} != new_status:
+            conditions = {"conditions": old_status["conditions"]} if old_status.get("conditions") else {}
+            await self.api.update_status({**owner, "status": {**new_status, **conditions}})
 
 
 def _keeps_longer(references: list[OwnerReference], claim: Object) -> bool:
     """Return whether these ownerReferences would have the claim deleted later than its own, or never."""
 
     def lifetime(owners: Iterable[OwnerReference]) -> int:
-        return min((_LIFETIMES.get(owner["kind"], 2) for owner in owners), default=2)
+        return min((_LIFETIMES.get(owner["kind"], _RETAINED) for owner in owners), default=_RETAINED)
 
     return lifetime(references) > lifetime(meta.owner_references(claim))

@@ -39,9 +39,14 @@ def make_pod(owner: Object, template: Object, revision: str, ordinal: int) -> Ob
     """Build the pod for an ordinal from the ``template`` of ``revision``. Claim templates replace volumes of the same
     name.
     """
-    source = template.get("metadata") or {}
+    template_metadata = template.get("metadata") or {}
     name = pod_name(owner, ordinal)
-    labels = {**(source.get("labels") or {}), NAME_LABEL: name, INDEX_LABEL: str(ordinal), POD_LABEL: revision}
+    labels = {
+        **(template_metadata.get("labels") or {}),
+        NAME_LABEL: name,
+        INDEX_LABEL: str(ordinal),
+        POD_LABEL: revision,
+    }
     metadata: Object = {
         "name": name,
         "generateName": f"{meta.name(owner)}-",
@@ -50,8 +55,8 @@ def make_pod(owner: Object, template: Object, revision: str, ordinal: int) -> Ob
         "ownerReferences": [meta.controller_reference(owner)],
     }
     for field in ("annotations", "finalizers"):
-        if source.get(field):
-            metadata[field] = source[field]
+        if template_metadata.get(field):
+            metadata[field] = template_metadata[field]
     spec = {**template["spec"], "hostname": name}
     if owner["spec"].get("serviceName"):
         spec["subdomain"] = owner["spec"]["serviceName"]
@@ -59,9 +64,12 @@ def make_pod(owner: Object, template: Object, revision: str, ordinal: int) -> Ob
         c["metadata"]["name"]: claim_name(owner, c, ordinal) for c in owner["spec"].get("volumeClaimTemplates") or ()
     }
     if claims:
-        others = [v for v in spec.get("volumes") or () if v["name"] not in claims]
-        mine = [{"name": n, "persistentVolumeClaim": {"claimName": claim}} for n, claim in claims.items()]
-        spec["volumes"] = mine + others
+        other_volumes = [v for v in spec.get("volumes") or () if v["name"] not in claims]
+        claim_volumes = [
+            {"name": volume_name, "persistentVolumeClaim": {"claimName": claim}}
+            for volume_name, claim in claims.items()
+        ]
+        spec["volumes"] = claim_volumes + other_volumes
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
 
 
@@ -69,7 +77,7 @@ def make_claims(owner: Object, ordinal: int) -> list[Object]:
     """Build the PersistentVolumeClaims for the pod with this ordinal. They get an ownerReference to the StatefulSet
     only if its ``whenDeleted`` retention policy is Delete.
     """
-    found = []
+    claims = []
     for claim in owner["spec"].get("volumeClaimTemplates") or ():
         labels = {
             **(claim["metadata"].get("labels") or {}),
@@ -85,5 +93,7 @@ def make_claims(owner: Object, ordinal: int) -> list[Object]:
         policy = owner["spec"].get("persistentVolumeClaimRetentionPolicy") or {}
         if policy.get("whenDeleted") == "Delete":
             metadata["ownerReferences"] = [meta.controller_reference(owner)]
-        found.append({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": claim["spec"]})
-    return found
+        claims.append(
+            {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": claim["spec"]}
+        )
+    return claims

@@ -38,7 +38,7 @@ class Plan:
     held_from: int | None = None
 
 
-def _is_burst(owner: Object) -> bool:
+def _is_parallel(owner: Object) -> bool:
     return owner["spec"].get("podManagementPolicy") == "Parallel"
 
 
@@ -63,22 +63,23 @@ def _is_rolling(owner: Object) -> bool:
     return (owner["spec"].get("updateStrategy") or {}).get("type", "RollingUpdate") == "RollingUpdate"
 
 
-def status(owner: Object, own: list[Object], current: str, update: str, now: float) -> Object:
+def status(owner: Object, set_pods: list[Object], current: str, update: str, now: float) -> Object:
     """Compute the StatefulSet's status from its pods. ``current`` and ``update`` are its revision names."""
     min_ready = owner["spec"].get("minReadySeconds") or 0
-    living = [p for p in own if not meta.is_deleting(p)]
+    not_deleting = [p for p in set_pods if not meta.is_deleting(p)]
     counts = {
-        "readyReplicas": sum(_is_running_and_ready(p) for p in own),
-        "currentReplicas": sum(_revision(p) == current for p in living),
-        "updatedReplicas": sum(_revision(p) == update for p in living),
+        "readyReplicas": sum(_is_running_and_ready(p) for p in set_pods),
+        "currentReplicas": sum(_revision(p) == current for p in not_deleting),
+        "updatedReplicas": sum(_revision(p) == update for p in not_deleting),
     }
-    available = sum(_is_running_and_ready(p) and pods.is_available(p, min_ready, now) for p in own)
-    if _is_rolling(owner) and counts["updatedReplicas"] == counts["readyReplicas"] == len(own) >= len(ordinals(owner)):
+    available = sum(_is_running_and_ready(p) and pods.is_available(p, min_ready, now) for p in set_pods)
+    all_updated_and_ready = counts["updatedReplicas"] == counts["readyReplicas"] == len(set_pods)
+    if _is_rolling(owner) and all_updated_and_ready and len(set_pods) >= len(ordinals(owner)):
         counts["currentReplicas"] = counts["updatedReplicas"]
         current = update
-    found: Object = {
+    new_status: Object = {
         "observedGeneration": owner["metadata"].get("generation", 0),
-        "replicas": len(own),
+        "replicas": len(set_pods),
         **{k: v for k, v in counts.items() if v},
         "availableReplicas": available,
         "currentRevision": current,
@@ -86,37 +87,46 @@ def status(owner: Object, own: list[Object], current: str, update: str, now: flo
     }
     collisions = (owner.get("status") or {}).get("collisionCount")
     # The API shows a collision count of zero as well.
-    found["collisionCount"] = collisions or 0
-    return found
+    new_status["collisionCount"] = collisions or 0
+    return new_status
 
 
-def reconcile(owner: Object, own: list[Object], current: str, update: str, now: float) -> Plan:
-    plan = Plan(status=status(owner, own, current, update, now))
+def reconcile(owner: Object, set_pods: list[Object], current: str, update: str, now: float) -> Plan:
+    """Plan one sync of a StatefulSet. ``current`` and ``update`` are the names of its revisions."""
+    plan = Plan(status=status(owner, set_pods, current, update, now))
     if meta.is_deleting(owner):
         return plan
-    _Step(owner, own, current, update, now, plan).take()
+    _StatefulSetSync(owner, set_pods, current, update, now, plan).run()
     return plan
 
 
-class _Step:
-    def __init__(self, owner: Object, own: list[Object], current: str, update: str, now: float, plan: Plan) -> None:
+class _StatefulSetSync:
+    """The state of one sync, from which :meth:`run` fills the plan."""
+
+    def __init__(
+        self, owner: Object, set_pods: list[Object], current: str, update: str, now: float, plan: Plan
+    ) -> None:
         self.owner = owner
         self.current = current
         self.update = update
         self.now = now
         self.plan = plan
         self.min_ready = owner["spec"].get("minReadySeconds") or 0
-        self.monotonic = not _is_burst(owner)
+        self.monotonic = not _is_parallel(owner)
         self.ordinals = ordinals(owner)
         self.wanted: dict[int, Object] = {}
         condemned: dict[int, Object] = {}
-        for pod in own:
+        for pod in set_pods:
             ordinal = ordinal_of(owner, pod)
-            if ordinal is not None:
-                (self.wanted if ordinal in self.ordinals else condemned)[ordinal] = pod
-        self.condemned = [condemned[o] for o in sorted(condemned, reverse=True)]
-        everyone = [self.wanted[o] for o in sorted(self.wanted)] + self.condemned[::-1]
-        self.first_unhealthy = next((p for p in everyone if not self._healthy(p)), None)
+            if ordinal is None:
+                continue
+            if ordinal in self.ordinals:
+                self.wanted[ordinal] = pod
+            else:
+                condemned[ordinal] = pod
+        self.condemned = [condemned[ordinal] for ordinal in sorted(condemned, reverse=True)]
+        by_ordinal = [self.wanted[ordinal] for ordinal in sorted(self.wanted)] + self.condemned[::-1]
+        self.first_unhealthy = next((p for p in by_ordinal if not self._healthy(p)), None)
 
     def _healthy(self, pod: Object) -> bool:
         return _is_running_and_ready(pod) and not meta.is_deleting(pod)
@@ -132,33 +142,35 @@ class _Step:
         self.plan.recheck_after = wait if after is None else min(after, wait)
         return False
 
-    def take(self) -> None:
-        if self._grow() or self._shrink():
+    def run(self) -> None:
+        if self._scale_up() or self._scale_down():
             return
         if not _is_rolling(self.owner):
             return
         rolling = (self.owner["spec"].get("updateStrategy") or {}).get("rollingUpdate") or {}
-        most = scaled(rolling.get("maxUnavailable"), len(self.ordinals), round_up=False, default=1)
-        self._roll(max(most, 1))
+        max_unavailable = scaled(rolling.get("maxUnavailable"), len(self.ordinals), round_up=False, default=1)
+        self._rolling_update(max(max_unavailable, 1))
 
-    def _roll(self, most: int) -> None:
-        """Delete outdated pods from the highest ordinal down to the partition while fewer than ``most`` are unavailable.
+    def _rolling_update(self, max_unavailable: int) -> None:
+        """Delete outdated pods from the highest ordinal down to the partition, within ``max_unavailable``.
 
         An unavailable one is always deleted: that costs no availability, and it must not block the update that would
         repair it. With OrderedReady there is none by now.
         """
-        available = {o for o, pod in self.wanted.items() if self._healthy(pod) and self._available(pod)}
+        available = {ordinal for ordinal, pod in self.wanted.items() if self._healthy(pod) and self._available(pod)}
         lowest = self.ordinals.start + partition_of(self.owner)
         outdated = [
-            o for o, pod in self.wanted.items() if o >= lowest and _revision(pod) != self.update and pods.is_active(pod)
+            ordinal
+            for ordinal, pod in self.wanted.items()
+            if ordinal >= lowest and _revision(pod) != self.update and pods.is_active(pod)
         ]
-        budget = most - (len(self.ordinals) - len(available))
+        budget = max_unavailable - (len(self.ordinals) - len(available))
         for ordinal in sorted(outdated, reverse=True):
             if ordinal not in available or budget > 0:
                 self.plan.delete.append(self.wanted[ordinal])
                 budget -= ordinal in available
 
-    def _grow(self) -> bool:
+    def _scale_up(self) -> bool:
         """Plan the creation of missing pods and the deletion of terminated ones.
 
         Return True if nothing more may be planned in this sync: the OrderedReady policy must wait for a pod, or the
@@ -188,7 +200,7 @@ class _Step:
         held = _is_rolling(self.owner) and ordinal < self.ordinals.start + partition_of(self.owner)
         return self.current if held else self.update
 
-    def _shrink(self) -> bool:
+    def _scale_down(self) -> bool:
         """Plan the deletion of pods outside the desired ordinals, highest first.
 
         Return True if the OrderedReady policy must wait for such a pod before anything more is planned. An

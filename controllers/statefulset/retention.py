@@ -16,7 +16,7 @@ def deletes(owner: Object, when: str) -> bool:
 
 def has_foreign_controller(claim: Object, owner: Object, pod: Object) -> bool:
     controller = meta.controller_of(claim)
-    return controller is not None and not any(_names(controller, obj) for obj in (owner, pod))
+    return controller is not None and not any(_refers_to(controller, obj) for obj in (owner, pod))
 
 
 def desired_owner_references(claim: Object, owner: Object, pod: Object) -> list[OwnerReference] | None:
@@ -26,21 +26,27 @@ def desired_owner_references(claim: Object, owner: Object, pod: Object) -> list[
     StatefulSet or pod with the same name but another uid.
     """
     current = list(meta.owner_references(claim))
-    if any(_names(r, obj) and r["uid"] != meta.uid(obj) for r in current for obj in (owner, pod)):
+    if any(
+        _refers_to(reference, obj) and reference["uid"] != meta.uid(obj)
+        for reference in current
+        for obj in (owner, pod)
+    ):
         return None
-    wanted = [r for r in current if r["uid"] not in (meta.uid(owner), meta.uid(pod))]
+    wanted = [reference for reference in current if reference["uid"] not in (meta.uid(owner), meta.uid(pod))]
     if not has_foreign_controller(claim, owner, pod):
         if deletes(owner, "whenScaled") and ordinal_of(owner, pod) not in ordinals(owner):
             wanted.append(meta.controller_reference(pod))
         elif deletes(owner, "whenDeleted"):
             wanted.append(meta.controller_reference(owner))
-    return None if len(wanted) == len(current) and all(r in current for r in wanted) else wanted
+    return None if len(wanted) == len(current) and all(reference in current for reference in wanted) else wanted
 
 
 def is_stale(claim: Object, pod_name: str) -> bool:
-    """Whether the claim is about to be garbage collected with an earlier pod of this name."""
-    return any((r["kind"], r["name"]) == ("Pod", pod_name) for r in meta.owner_references(claim))
+    """Return whether the claim is about to be garbage collected with an earlier pod of this name."""
+    return any(
+        (reference["kind"], reference["name"]) == ("Pod", pod_name) for reference in meta.owner_references(claim)
+    )
 
 
-def _names(reference: OwnerReference, obj: Object) -> bool:
+def _refers_to(reference: OwnerReference, obj: Object) -> bool:
     return (reference["kind"], reference["name"]) == (obj["kind"], meta.name(obj))

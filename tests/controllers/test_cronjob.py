@@ -7,7 +7,7 @@ import pytest
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.cronjob.plan import SCHEDULED, reconcile
-from minik8s.controllers.cronjob.schedule import Schedule, ScheduleError
+from minik8s.apimachinery.cron import Schedule, ScheduleError
 from tests.controllers.objects import metadata
 
 

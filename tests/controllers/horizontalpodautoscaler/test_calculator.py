@@ -54,12 +54,12 @@ def test_replicas_follow_usage_beyond_the_tolerance() -> None:
 
 def test_autoscaler_can_override_tolerance_per_direction() -> None:
     behavior = {"scaleUp": {"tolerance": "0"}, "scaleDown": {"tolerance": "500m"}}
-    own, three = SETTINGS.of({"behavior": behavior}), [pod(i) for i in range(3)]
+    own, three = SETTINGS.with_behavior({"behavior": behavior}), [pod(i) for i in range(3)]
     assert by_value(3, 105, 100, three, SETTINGS) == 3
     assert by_value(3, 105, 100, three, own) == 4
     assert by_value(3, 60, 100, three, SETTINGS) == 2
     assert by_value(3, 60, 100, three, own) == 3
-    assert SETTINGS.of({}) == SETTINGS
+    assert SETTINGS.with_behavior({}) == SETTINGS
 
 
 def test_pods_without_metrics_dampen_scaling() -> None:

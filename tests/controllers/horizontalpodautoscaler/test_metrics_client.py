@@ -32,7 +32,7 @@ def sources(adapter: Adapter) -> MetricsClient:
 async def test_fetches_a_custom_pod_metric() -> None:
     items = ({"describedObject": {"name": n}, "timestamp": AT, "value": v} for n, v in (("a", "1500m"), ("b", "2")))
     adapter = Adapter(*items)
-    metric = Metric.of({"name": "hits", "selector": {"matchLabels": {"verb": "GET"}}})
+    metric = Metric.from_identifier({"name": "hits", "selector": {"matchLabels": {"verb": "GET"}}})
     found = await sources(adapter).pods(metric, "shop", "app=web")
     assert found == {"a": PodMetric(1500, 1_700_000_000), "b": PodMetric(2000, 1_700_000_000)}
     assert adapter.asked == "/apis/custom.metrics.k8s.io/v1beta2/namespaces/shop/pods/*/hits"
