@@ -20,7 +20,7 @@ class Labelled(Protocol):
 
 
 class PodAffinityTerm:
-    """A parsed (anti-)affinity term: it selects pods, and ``topology_key`` is the node label that defines co-location."""
+    """A parsed (anti-)affinity term. It selects pods, and the node label ``topology_key`` defines co-location."""
 
     __slots__ = ("namespace_selector", "namespaces", "selector", "topology_key")
 
@@ -54,18 +54,22 @@ class WeightedTerm(NamedTuple):
 
 
 #: Longer terms are not cached, to bound memory.
-_LONGEST = 4096
+_MAX_CACHED_BYTES = 4096
 
 
 @lru_cache(maxsize=1024)
-def _shared(owner_namespace: str, term: bytes) -> PodAffinityTerm:
+def _cached_term(owner_namespace: str, term: bytes) -> PodAffinityTerm:
     return PodAffinityTerm(owner_namespace, orjson.loads(term))
 
 
 def _term(owner: Labelled, term: Object) -> PodAffinityTerm:
     """Return the parsed term from a cache, so that replicas share one object and it is matched only once."""
     text = orjson.dumps(term, option=orjson.OPT_SORT_KEYS)
-    return _shared(owner.namespace, text) if len(text) <= _LONGEST else PodAffinityTerm(owner.namespace, term)
+    return (
+        _cached_term(owner.namespace, text)
+        if len(text) <= _MAX_CACHED_BYTES
+        else PodAffinityTerm(owner.namespace, term)
+    )
 
 
 def affinity_terms(owner: Labelled, affinity: Object | None) -> list[PodAffinityTerm]:

@@ -150,7 +150,7 @@ class Algorithm:
         filters = [f for plugin in self._global if (f := plugin.filter(pod, self.cluster)) is not None]
         return self._search(pod, candidates, self._shape(pod, cache=all_nodes), filters, all_nodes=all_nodes)[0]
 
-    # --- filtering ----------------------------------------------------------------------------------------------
+    # --- filtering
 
     def _narrow(self, pod: PodInfo, nodes: Sequence[NodeInfo]) -> tuple[Sequence[NodeInfo], frozenset[str]]:
         names: set[str] | None = None
@@ -263,7 +263,7 @@ class Algorithm:
         rejection = self._filter_dry_run(pod, node, self.cluster)
         return rejection if rejection is not None else self._filter_with_nominated_pods(pod, node)
 
-    # --- scoring ------------------------------------------------------------------------------------------------
+    # --- scoring
 
     def _total_scores(self, pod: PodInfo, feasible: Sequence[NodeInfo], shape: _Shape) -> list[float]:
         cached = shape.results

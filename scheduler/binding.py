@@ -39,6 +39,8 @@ class Reservations:
 
 
 class PodWriter:
+    """Makes the scheduler's writes to pods."""
+
     def __init__(self, client: Client, scheduler_name: str) -> None:
         self._client = client
         self._scheduler_name = scheduler_name
@@ -94,10 +96,10 @@ class PodWriter:
         await self._pods.patch(pod.name, patch, pod.namespace, content_type=STRATEGIC_MERGE_PATCH, subresource="status")
 
 
-async def write_best_effort(write: Callable[..., Awaitable[None]], pod: PodInfo, *what: Any) -> None:
+async def write_best_effort(write: Callable[..., Awaitable[None]], pod: PodInfo, *arguments: Any) -> None:
     """Run a best-effort pod status write, logging API and transport errors instead of raising them."""
     try:
-        await write(pod, *what)
+        await write(pod, *arguments)
     except ApiError as error:
         # Deleted or bound concurrently; the informer will report it.
         log.log(logging.DEBUG if error.not_found or error.conflict else logging.WARNING, "%s: %s", pod.key, error)
@@ -107,11 +109,11 @@ async def write_best_effort(write: Callable[..., Awaitable[None]], pod: PodInfo,
 
 def _changed_condition(pod: Object, type_: str, value: str, reason: str, message: str) -> Object | None:
     """Return the condition to write, or None when the pod already has exactly this one."""
-    known = meta.get_condition(pod, type_) or {}
+    current = meta.get_condition(pod, type_) or {}
     wanted: Object = {"type": type_, "status": value, "reason": reason, "message": message}
     if generation := pod["metadata"].get("generation"):
         wanted["observedGeneration"] = generation
-    if wanted.items() <= known.items():
+    if wanted.items() <= current.items():
         return None
-    since = known.get("lastTransitionTime") if known.get("status") == value else None
-    return {**wanted, "lastProbeTime": None, "lastTransitionTime": since or meta.now_rfc3339()}
+    last_transition = current.get("lastTransitionTime") if current.get("status") == value else None
+    return {**wanted, "lastProbeTime": None, "lastTransitionTime": last_transition or meta.now_rfc3339()}

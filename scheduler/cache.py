@@ -99,7 +99,7 @@ class Cache:
     def sizes(self) -> dict[str, int]:
         return {"nodes": len(self.nodes), "pods": len(self._pod_nodes), "assumed_pods": len(self._assumed)}
 
-    # --- nodes --------------------------------------------------------------------------------------------------
+    # --- nodes
 
     def set_node(self, node: Object) -> tuple[NodeInfo, ClusterEvent]:
         """Add or update a Node. Return its NodeInfo, and the flags for what changed (none for a heartbeat)."""
@@ -149,7 +149,7 @@ class Cache:
             else:
                 self._image_nodes.pop(image, None)
 
-    # --- pods ---------------------------------------------------------------------------------------------------
+    # --- pods
 
     def assume(self, pod: PodInfo, node_name: str) -> None:
         assert pod.uid not in self._pod_nodes, f"{pod.key} is assumed twice"

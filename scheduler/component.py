@@ -65,15 +65,16 @@ async def served_resources(client: Client, versions: Sequence[str]) -> set[tuple
     ready.
     """
     await client.wait_ready()
-    found: set[tuple[str, str]] = set()
+    served: set[tuple[str, str]] = set()
     for version in versions:
         path = f"/apis/{version}" if "/" in version else f"/api/{version}"
         listed = await _get_with_retry(client, path)
-        found |= {(version, resource["name"]) for resource in listed.get("resources") or ()}
-    return found
+        served |= {(version, resource["name"]) for resource in listed.get("resources") or ()}
+    return served
 
 
 async def _get_with_retry(client: Client, path: str) -> Object:
+    """GET a discovery document, retrying until it succeeds. Return an empty dict for an unserved API version."""
     delays = Backoff(0.05, cap=2.0).delays()
     retries = RetryLog(log, client.config.server)
     while True:
@@ -95,6 +96,7 @@ def _setup(
     storage: Storage,
     devices: DynamicResources,
 ) -> Setup:
+    """Return the profiles of the configuration or, without one, the default profile."""
     if configuration is not None:
         from minik8s.scheduler.configuration.configured import configured
 
@@ -117,7 +119,9 @@ class _Parts:
             return factory.informer(*kind) if kind in served else None
 
         services = factory.informer(*_SERVICES)
-        owners = {owner: i for owner, kind in _OWNERS.items() if (i := informer(kind)) is not None}
+        owners = {
+            owner: owner_informer for owner, kind in _OWNERS.items() if (owner_informer := informer(kind)) is not None
+        }
         budgets = informer(_BUDGETS)
         list_budgets: Callable[[], list[Object]] = budgets.list if budgets is not None else list
         rng = current_world().random
@@ -172,9 +176,11 @@ async def run(options: Options, world: World = MACHINE) -> None:
     enter(world)
     client = Client(Config.load(options.kubeconfig or None), user_agent="kube-scheduler")
     health = HealthServer.of(options)
-    shared = Deduplicator()
+    deduplicate = Deduplicator()
     # Extenders, which only a configuration file can add, are sent whole pods.
-    factory = InformerFactory(client, transform=shared if options.configuration else lambda obj: shared(trimmed(obj)))
+    factory = InformerFactory(
+        client, transform=deduplicate if options.configuration else lambda obj: deduplicate(trimmed(obj))
+    )
     started = False
     health.add_check("apiserver", client.not_ready, ready_only=True)
     health.add_check("informers", lambda: factory.unsynced() if started else "not started", ready_only=True)

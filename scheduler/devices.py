@@ -20,7 +20,7 @@ from minik8s.scheduler.pod import PodInfo
 
 log = logging.getLogger(__name__)
 
-_TRIES = 5
+_MAX_ATTEMPTS = 5
 
 #: Amounts of a device's capacities, by name.
 Amounts = dict[str, Quantity]
@@ -38,21 +38,21 @@ class Devices(LazyInformers):
         self.api = client.resource(resourceclaims.API_VERSION, "resourceclaims")
         self._claims = self.informer(ClusterEvent.DEVICE_CLAIM, self.api)
 
-        def of_devices(event: ClusterEvent, plural: str) -> Informer:
+        def dra_informer(event: ClusterEvent, plural: str) -> Informer:
             return self.informer(event, client.resource(resourceclaims.API_VERSION, plural))
 
-        self.classes = of_devices(ClusterEvent.DEVICE_CLASS, "deviceclasses")
-        self.slices = of_devices(ClusterEvent.DEVICE_SLICE, "resourceslices")
-        self.taint_rules = of_devices(ClusterEvent.DEVICE_TAINT, "devicetaintrules")
-        self.slices.add_index("node", lambda found: [found["spec"].get("nodeName") or ""])
-        self.slices.add_index("pool", lambda found: [pool_of(found)])
+        self.classes = dra_informer(ClusterEvent.DEVICE_CLASS, "deviceclasses")
+        self.slices = dra_informer(ClusterEvent.DEVICE_SLICE, "resourceslices")
+        self.taint_rules = dra_informer(ClusterEvent.DEVICE_TAINT, "devicetaintrules")
+        self.slices.add_index("node", lambda slice_: [slice_["spec"].get("nodeName") or ""])
+        self.slices.add_index("pool", lambda slice_: [pool_of(slice_)])
         #: Allocations that are being written, by the claim's key.
         self.promised: dict[str, Object] = {}
         self._written: dict[str, Object] = {}  # our claim updates that the watch has not shown yet
-        self._taken: dict[str, tuple[tuple[DeviceId, Amounts | None], ...]] = {}
+        self._allocated: dict[str, tuple[tuple[DeviceId, Amounts | None], ...]] = {}
         self.in_use: Counter[DeviceId] = Counter()
         self.shares: dict[DeviceId, list[Amounts]] = {}
-        #: Changes when a slice does.
+        #: Incremented on every ResourceSlice change, which invalidates cached selector results.
         self.epoch = 0
 
     # --- state
@@ -82,16 +82,16 @@ class Devices(LazyInformers):
         if event is not ClusterEvent.DEVICE_CLAIM or changed is None:
             return
         key = meta.key(changed)
-        ours = self._written.get(key)
-        if ours is not None and (new is None or _revision(new) >= _revision(ours)):
+        written = self._written.get(key)
+        if written is not None and (new is None or _revision(new) >= _revision(written)):
             del self._written[key]
         self.count(key)
 
     def wrote(self, claim: Object) -> None:
         """Cache the result of our own claim update until the watch catches up."""
         key = meta.key(claim)
-        shown = self._claims.get(key)
-        if shown is not None and _revision(shown) < _revision(claim):
+        cached = self._claims.get(key)
+        if cached is not None and _revision(cached) < _revision(claim):
             self._written[key] = claim
         self.count(key)
 
@@ -101,7 +101,7 @@ class Devices(LazyInformers):
         """
         claim = self.claim(key)
         allocation = self.promised.get(key) or (resourceclaims.allocation(claim) if claim is not None else None)
-        for device, share in self._taken.pop(key, ()):
+        for device, share in self._allocated.pop(key, ()):
             self.in_use[device] -= 1
             if not self.in_use[device]:
                 del self.in_use[device]
@@ -110,11 +110,15 @@ class Devices(LazyInformers):
                 if not self.shares[device]:
                     del self.shares[device]
         results = resourceclaims.results(allocation)
-        taken = tuple(((r["driver"], r["pool"], r["device"]), _share(r)) for r in results if not r.get("adminAccess"))
-        if taken:
-            self._taken[key] = taken
-            self.in_use.update(device for device, _ in taken)
-            for device, share in taken:
+        allocated = tuple(
+            ((result["driver"], result["pool"], result["device"]), _share(result))
+            for result in results
+            if not result.get("adminAccess")
+        )
+        if allocated:
+            self._allocated[key] = allocated
+            self.in_use.update(device for device, _ in allocated)
+            for device, share in allocated:
                 if share is not None:
                     self.shares.setdefault(device, []).append(share)
 
@@ -126,9 +130,9 @@ def _share(result: Object) -> Amounts | None:
     return {name: quantity.parse(str(amount)) for name, amount in (result.get("consumedCapacity") or {}).items()}
 
 
-def pool_of(found: Object) -> str:
+def pool_of(slice_: Object) -> str:
     """Return a ResourceSlice's pool key, ``driver/pool``; pool names are unique only per driver."""
-    return f"{found['spec']['driver']}/{found['spec']['pool']['name']}"
+    return f"{slice_['spec']['driver']}/{slice_['spec']['pool']['name']}"
 
 
 class PendingClaim(NamedTuple):
@@ -144,19 +148,21 @@ class DeviceReservation:
     def __init__(self, devices: Devices, pod: PodInfo, wanted: Sequence[PendingClaim]) -> None:
         self._devices = devices
         self._pod = pod
-        self._wanted = wanted
+        self._pending = wanted
         for key, allocation in self._allocations():
             devices.promised[key] = allocation
             devices.count(key)
 
     def _allocations(self) -> Iterator[tuple[str, Object]]:
-        return ((meta.key(w.claim), w.allocation) for w in self._wanted if w.allocation is not None)
+        return (
+            (meta.key(pending.claim), pending.allocation) for pending in self._pending if pending.allocation is not None
+        )
 
     async def bind(self) -> None:
         """Write the allocations and reservations. Raises NotBound; completed writes remain and are reused on retry."""
         try:
-            for wanted in self._wanted:
-                await self._write(wanted)
+            for pending in self._pending:
+                await self._write(pending)
         except (ApiError, TransportError) as error:
             raise NotBound(f"{error or type(error).__name__}") from None
         finally:
@@ -164,19 +170,21 @@ class DeviceReservation:
                 self._devices.promised.pop(key, None)
                 self._devices.count(key)
 
-    async def _write(self, wanted: PendingClaim) -> None:
-        claim = wanted.claim
+    async def _write(self, pending: PendingClaim) -> None:
+        """Update one claim, reading it again after each conflict."""
+        claim = pending.claim
         api = self._devices.api
-        for attempt in range(_TRIES):
+        for attempt in range(_MAX_ATTEMPTS):
             try:
-                self._devices.wrote(await self._written(claim, wanted.allocation))
+                self._devices.wrote(await self._update_claim(claim, pending.allocation))
                 return
             except ApiError as error:
-                if not error.conflict or attempt == _TRIES - 1:
+                if not error.conflict or attempt == _MAX_ATTEMPTS - 1:
                     raise
                 claim = await api.get(meta.name(claim), meta.namespace(claim))
 
-    async def _written(self, claim: Object, allocation: Object | None) -> Object:
+    async def _update_claim(self, claim: Object, allocation: Object | None) -> Object:
+        """Write the allocation, if it is new, and the pod's reservation to the claim. Return the updated claim."""
         if meta.is_deleting(claim):
             raise NotBound(f"claim {meta.key(claim)} got deleted in the meantime")
         status = dict(claim.get("status") or {})

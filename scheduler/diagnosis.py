@@ -6,8 +6,8 @@ from collections.abc import Iterable, Mapping
 from minik8s.apimachinery import nodeverdicts
 from minik8s.scheduler.framework import Rejection
 
-#: Events and conditions carry no more than this.
-_LIMIT = 1024
+#: The longest message that fits in an event or a condition.
+_MAX_MESSAGE_LENGTH = 1024
 
 
 def reason_counts(rejections: Mapping[str, Rejection]) -> Counter[str]:
@@ -16,8 +16,8 @@ def reason_counts(rejections: Mapping[str, Rejection]) -> Counter[str]:
 
 def availability(total: int, counts: Mapping[str, int]) -> str:
     """Format rejection counts like ``0/3 nodes are available: 1 Insufficient cpu, 2 node(s) were unschedulable.``"""
-    told = ", ".join(sorted(f"{count} {reason}" for reason, count in counts.items() if count))
-    return f"0/{total} nodes are available: {told}." if told else f"0/{total} nodes are available:"
+    summary = ", ".join(sorted(f"{count} {reason}" for reason, count in counts.items() if count))
+    return f"0/{total} nodes are available: {summary}." if summary else f"0/{total} nodes are available:"
 
 
 class FitError(Exception):
@@ -73,4 +73,4 @@ class FitError(Exception):
             text = availability(self.total, counts)
         if self.post_filter:
             text += f" {self.post_filter}"
-        return text if len(text) <= _LIMIT else text[: _LIMIT - 4] + " ..."
+        return text if len(text) <= _MAX_MESSAGE_LENGTH else text[: _MAX_MESSAGE_LENGTH - 4] + " ..."

@@ -23,7 +23,7 @@ class ClusterEvent(IntFlag):
     DEVICE_CLASS = auto()
     DEVICE_SLICE = auto()
     DEVICE_TAINT = auto()
-    #: About the waiting pod itself.
+    #: An update of the pending pod itself.
     OWN_CHANGE = auto()
 
     FREED = POD_SCALED_DOWN | POD_DELETE

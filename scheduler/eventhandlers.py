@@ -37,7 +37,7 @@ class EventHandlers:
         self._queue = queue
         self._nominator = nominator
         self._schedulers = schedulers
-        self._needs = needs
+        self._lazy_informers = needs
 
     def attach(self, factory: InformerFactory) -> None:
         factory.informer("v1", "nodes").on(
@@ -49,7 +49,7 @@ class EventHandlers:
             self.namespace_changed, lambda old, new: self.namespace_changed(new), self.namespace_deleted
         )
 
-    # --- nodes and namespaces -----------------------------------------------------------------------------------
+    # --- nodes and namespaces
 
     def node_changed(self, node: Object) -> None:
         info, change = self._cache.set_node(node)
@@ -62,31 +62,31 @@ class EventHandlers:
     def namespace_changed(self, namespace: Object) -> None:
         name = namespace["metadata"]["name"]
         labels = namespace["metadata"].get("labels") or {}
-        known = self._cache.namespace_labels.get(name)
+        old_labels = self._cache.namespace_labels.get(name)
         self._cache.namespace_labels[name] = labels
-        if known is not None and known != labels:
+        if old_labels is not None and old_labels != labels:
             self._queue.move(ClusterEvent.NAMESPACE_LABELS)
 
     def namespace_deleted(self, namespace: Object) -> None:
         self._cache.namespace_labels.pop(namespace["metadata"]["name"], None)
 
-    # --- pods ---------------------------------------------------------------------------------------------------
+    # --- pods
 
     def pod_added(self, pod: Object) -> None:
         info = PodInfo(pod)
         if info.node_name:
-            self._placed(info)
+            self._add_bound_pod(info)
         else:
-            self._waiting(info)
+            self._update_pending_pod(info)
 
     def pod_updated(self, old: Object, new: Object) -> None:
         info = PodInfo(new)
         if not info.node_name:
-            self._waiting(info)
-            if _claims(old) != _claims(new):
+            self._update_pending_pod(info)
+            if _claim_statuses(old) != _claim_statuses(new):
                 self._queue.activate({info.uid})
         elif not old["spec"].get("nodeName"):
-            self._placed(info)
+            self._add_bound_pod(info)
         else:
             self._update_bound_pod(info)
 
@@ -96,12 +96,13 @@ class EventHandlers:
         self._queue.delete(uid)
         self._nominator.withdraw(uid)
         # Also if the last seen version predates the binding: an assumed pod must not outlive its deletion.
-        gone = self._cache.pod(uid)
-        if gone is not None:
+        cached = self._cache.pod(uid)
+        if cached is not None:
             self._cache.remove_pod(uid)
-            self._queue.move(ClusterEvent.POD_DELETE, gone, None)
+            self._queue.move(ClusterEvent.POD_DELETE, cached, None)
 
-    def _waiting(self, info: PodInfo) -> None:
+    def _update_pending_pod(self, info: PodInfo) -> None:
+        """Queue or update a pod without a node, if it is for one of this process's schedulers."""
         if info.scheduler_name not in self._schedulers:
             return
         if self._cache.is_assumed(info.uid):
@@ -115,16 +116,16 @@ class EventHandlers:
         self._enqueue(info)
 
     def _enqueue(self, info: PodInfo) -> None:
-        if any(need.holds(info, self._enqueue, self._queue.move) for need in self._needs):
+        if any(informers.holds(info, self._enqueue, self._queue.move) for informers in self._lazy_informers):
             self._queue.causes.defer(info.uid)  # keeps the pod in its trace while it is held
         else:
             self._queue.update(info)
 
     def _forget(self, uid: str) -> None:
-        for need in self._needs:
-            need.forget(uid)
+        for informers in self._lazy_informers:
+            informers.forget(uid)
 
-    def _placed(self, info: PodInfo) -> None:
+    def _add_bound_pod(self, info: PodInfo) -> None:
         """Move a newly bound pod from the queue to the cache, whichever scheduler bound it."""
         self._cache.set_pod(info)
         self._forget(info.uid)
@@ -133,19 +134,19 @@ class EventHandlers:
         self._queue.move(ClusterEvent.POD_ADD, None, info)
 
     def _update_bound_pod(self, info: PodInfo) -> None:
-        before = self._cache.pod(info.uid)
+        previous = self._cache.pod(info.uid)
         self._cache.set_pod(info)
-        if before is None or before is self._cache.pod(info.uid):
+        if previous is None or previous is self._cache.pod(info.uid):
             return  # no change that affects other pods
         event = ClusterEvent(0)
-        if before.labels != info.labels:
+        if previous.labels != info.labels:
             event |= ClusterEvent.POD_LABELS
-        if before.requests != info.requests:
+        if previous.requests != info.requests:
             event |= ClusterEvent.POD_SCALED_DOWN
         if event:
-            self._queue.move(event, before, info)
+            self._queue.move(event, previous, info)
 
 
-def _claims(pod: Object) -> Any:
+def _claim_statuses(pod: Object) -> Any:
     """Return the pod's ``status.resourceClaimStatuses``."""
     return (pod.get("status") or {}).get("resourceClaimStatuses")

@@ -137,7 +137,7 @@ class SchedulingLoop:
                 else:
                     self._binding_slots.release()  # deleted or bound meanwhile
 
-    # --- one pod ------------------------------------------------------------------------------------------------
+    # --- one pod
 
     def _schedule(self, pod: QueuedPodInfo) -> None:
         with self._queue.causes.resume(pod.info.uid, "Schedule", __name__, pod.info.name):

@@ -62,7 +62,7 @@ class _Metrics:
         )
 
 
-def _own() -> _Metrics:
+def _metrics() -> _Metrics:
     return current_world().local(_Metrics)
 
 
@@ -73,41 +73,43 @@ preemption_victims = MACHINE.local(_Metrics).preemption_victims
 
 def algorithm_ran(seconds: float) -> None:
     """Record the time spent filtering and scoring nodes for one pod."""
-    _own().algorithm_seconds.observe(seconds)
+    _metrics().algorithm_seconds.observe(seconds)
 
 
 def preemption_attempted() -> None:
     """Count one attempt at preemption."""
-    _own().preemption_attempts.inc()
+    _metrics().preemption_attempts.inc()
 
 
 def preempted(victims: int) -> None:
     """Record the number of pods that one preemption evicted."""
-    _own().preemption_victims.observe(victims)
+    _metrics().preemption_victims.observe(victims)
 
 
 def attempted(result: str, seconds: float) -> None:
     """Record a scheduling attempt and its duration. ``result`` is scheduled, unschedulable or error."""
-    _own().attempts.labels(result, _PROFILE).inc()
-    _own().attempt_seconds.labels(result, _PROFILE).observe(seconds)
+    _metrics().attempts.labels(result, _PROFILE).inc()
+    _metrics().attempt_seconds.labels(result, _PROFILE).observe(seconds)
 
 
 def scheduled(attempts: int, waited: float) -> None:
-    _own().pod_attempts.observe(attempts)
-    _own().sli_seconds.labels(str(min(attempts, 15)) if attempts < 16 else "16+").observe(waited)
+    """Record how many attempts a pod needed, and the seconds from its first queueing until it was bound."""
+    _metrics().pod_attempts.observe(attempts)
+    _metrics().sli_seconds.labels(str(min(attempts, 15)) if attempts < 16 else "16+").observe(waited)
 
 
 def queued(place: str, event: str) -> None:
-    _own().incoming.labels(place, event).inc()
+    """Count a pod that ``event`` moved into the queue named ``place``."""
+    _metrics().incoming.labels(place, event).inc()
 
 
 def watch_sizes(queue_sizes: Callable[[], dict[str, int]], cache_sizes: Callable[[], dict[str, int]]) -> None:
     """Register gauges that read the queue and cache sizes at scrape time."""
 
-    def tell(gauge: Gauge, name: str, sizes: Callable[[], dict[str, int]]) -> None:
+    def register(gauge: Gauge, name: str, sizes: Callable[[], dict[str, int]]) -> None:
         gauge.labels(name).set_function(lambda: sizes()[name])
 
     for name in ("active", "backoff", "unschedulable", "gated"):
-        tell(_own().pending, name, queue_sizes)
+        register(_metrics().pending, name, queue_sizes)
     for name in ("nodes", "pods", "assumed_pods"):
-        tell(_own().cache_size, name, cache_sizes)
+        register(_metrics().cache_size, name, cache_sizes)

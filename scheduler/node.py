@@ -61,7 +61,8 @@ class NodeInfo:
     def set_node(self, node: Object | None) -> None:
         self.node = node
         self.allocatable = Allocatable(node)
-        metadata, spec = (node["metadata"], node.get("spec") or {}) if node else ({}, {})
+        metadata = node["metadata"] if node else {}
+        spec = (node or {}).get("spec") or {}
         self.labels: dict[str, str] = metadata.get("labels") or {}
         self.unschedulable: bool = bool(spec.get("unschedulable"))
         self.taints: tuple[Taint, ...] = tuple(
@@ -109,6 +110,7 @@ class NodeInfo:
         self._account(pod, -1)
 
     def _account(self, pod: PodInfo, sign: int) -> None:
+        """Add the pod's requests to the node's totals (``sign`` 1), or subtract them (``sign`` -1)."""
         requests = pod.requests
         self.cpu += sign * requests.cpu
         self.memory += sign * requests.memory
@@ -121,12 +123,12 @@ class NodeInfo:
 
     def copy(self) -> "NodeInfo":
         """Return a copy for dry runs, to which pods may be added and from which they may be removed."""
-        twin = NodeInfo.__new__(NodeInfo)
+        clone = NodeInfo.__new__(NodeInfo)
         for field in NodeInfo.__slots__:
             value = getattr(self, field)
-            setattr(twin, field, dict(value) if isinstance(value, dict) and field != "node" else value)
-        twin.generation = _next_generation()
-        return twin
+            setattr(clone, field, dict(value) if isinstance(value, dict) and field != "node" else value)
+        clone.generation = _next_generation()
+        return clone
 
 
 def node_images(node: Object | None) -> dict[str, int]:

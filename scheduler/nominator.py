@@ -4,17 +4,19 @@ from minik8s.scheduler.pod import PodInfo
 
 
 class Nominator:
+    """The nominated pods, indexed by node and by uid."""
+
     def __init__(self) -> None:
         self._nodes: dict[str, dict[str, PodInfo]] = {}
-        self._places: dict[str, str] = {}
+        self._node_by_uid: dict[str, str] = {}
 
     def nominate(self, pod: PodInfo, node_name: str) -> None:
         self.withdraw(pod.uid)
         self._nodes.setdefault(node_name, {})[pod.uid] = pod
-        self._places[pod.uid] = node_name
+        self._node_by_uid[pod.uid] = node_name
 
     def withdraw(self, uid: str) -> None:
-        name = self._places.pop(uid, None)
+        name = self._node_by_uid.pop(uid, None)
         if name is not None:
             pods = self._nodes[name]
             del pods[uid]
@@ -23,7 +25,7 @@ class Nominator:
 
     def node_of(self, uid: str) -> str:
         """Return the pod's nominated node, or an empty string if it has none."""
-        return self._places.get(uid, "")
+        return self._node_by_uid.get(uid, "")
 
     def on(self, node_name: str) -> list[PodInfo]:
         return list(self._nodes.get(node_name, {}).values())

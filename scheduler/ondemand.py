@@ -32,12 +32,14 @@ class LazyInformers:
         """Handle a change to a watched object. ``old`` is None for a creation, ``new`` for a deletion."""
 
     def informer(self, event: ClusterEvent, resource: ResourceClient) -> Informer:
-        found = Informer(resource, transform=without_managed_fields)
-        self._informers[event] = found
-        return found
+        """Create an informer in this group, whose changes are reported to the queue as ``event``."""
+        informer = Informer(resource, transform=without_managed_fields)
+        self._informers[event] = informer
+        return informer
 
     @property
     def known(self) -> bool:
+        """Whether all informers of the group have synced."""
         return all(informer.has_synced for informer in self._informers.values())
 
     def holds(self, pod: PodInfo, queue: Callable[[PodInfo], None], news: EventHandler) -> bool:

@@ -20,14 +20,14 @@ class Options(Connecting, LeaderElection, Serving, Logging):
 
 
 def read(argv: Sequence[str] | None = None) -> Options:
-    found: list[Configuration] = []
+    configurations: list[Configuration] = []
 
-    def configured(document: dict[str, Any]) -> dict[str, Any]:
+    def load_configuration(document: dict[str, Any]) -> dict[str, Any]:
         from minik8s.scheduler.configuration import loader
 
-        found.append(loader.read(document))
+        configurations.append(loader.read(document))
         return loader.flags(document)
 
-    about = "Assigns pending pods to nodes."
-    options = parse(Options, argv, "scheduler", about, kinds={"KubeSchedulerConfiguration": configured})
-    return replace(options, configuration=found[0]) if found else options
+    description = "Assigns pending pods to nodes."
+    options = parse(Options, argv, "scheduler", description, kinds={"KubeSchedulerConfiguration": load_configuration})
+    return replace(options, configuration=configurations[0]) if configurations else options

@@ -46,21 +46,29 @@ class PlacedPods:
         if len(namespaces) != 1:
             return None
         (namespace,) = namespaces
-        exact = (r for r in selector.requirements if r.operator in (EQUALS, IN) and len(r.values) == 1)
-        return min((self._by_label.get((namespace, r.key, r.values[0]), {}) for r in exact), key=len, default=None)
+        exact = (
+            requirement
+            for requirement in selector.requirements
+            if requirement.operator in (EQUALS, IN) and len(requirement.values) == 1
+        )
+        return min(
+            (self._by_label.get((namespace, requirement.key, requirement.values[0]), {}) for requirement in exact),
+            key=len,
+            default=None,
+        )
 
     def _update(self, pod: PodInfo, *, adding: bool) -> None:
-        change = _insert if adding else _delete
+        apply = _insert if adding else _delete
         for key, value in pod.labels.items():
-            change(self._by_label, (pod.namespace, key, value), pod)
+            apply(self._by_label, (pod.namespace, key, value), pod)
         if pod.has_affinity:
             for term in pod.required_anti_affinity:
-                change(self.repelling, term, pod)
+                apply(self.repelling, term, pod)
             weighted: list[tuple[PodAffinityTerm, int | None]] = [(term, None) for term in pod.required_affinity]
             weighted += [(term, weight) for weight, term in pod.preferred_affinity]
             weighted += [(term, -weight) for weight, term in pod.preferred_anti_affinity]
             for attraction in weighted:
-                change(self.attracting, attraction, pod)
+                apply(self.attracting, attraction, pod)
 
 
 def _insert(index: dict[_K, dict[str, list[PodInfo]]], key: _K, pod: PodInfo) -> None:

@@ -1,6 +1,6 @@
 """PodInfo: a pod with the values that scheduling needs, computed once."""
 
-from typing import Any
+from typing import Any, NamedTuple
 
 import orjson
 
@@ -14,8 +14,15 @@ from minik8s.scheduler.resources import Requests, container_statuses
 _SHAPE_FIELDS = ("nodeName", "nodeSelector", "tolerations", "overhead")
 _CONTAINER_FIELDS = ("resources", "ports", "image", "restartPolicy")
 _UNREAD_STATUS = ("hostIP", "hostIPs", "podIP", "podIPs", "initContainerStatuses", "ephemeralContainerStatuses")
-_READ_OF_CONTAINER = ("name", "resources", "allocatedResources")
+_CONTAINER_STATUS_FIELDS = ("name", "resources", "allocatedResources")
 _KUBELET_CONDITIONS = ("PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady")
+
+
+class _Terms(NamedTuple):
+    required_affinity: list[PodAffinityTerm]
+    required_anti_affinity: list[PodAffinityTerm]
+    preferred_affinity: list[WeightedTerm]
+    preferred_anti_affinity: list[WeightedTerm]
 
 
 class PodInfo:
@@ -56,7 +63,7 @@ class PodInfo:
         self.requests = Requests(spec, container_statuses(pod) if self.node_name else None)
         self.ports: tuple[HostPort, ...] = host_ports(spec)
         self._shape: bytes | None = None
-        self._terms: tuple[list[Any], ...] | None = None
+        self._terms: _Terms | None = None
 
     def __repr__(self) -> str:
         return f"PodInfo({self.key})"
@@ -80,11 +87,11 @@ class PodInfo:
         """
         if self._shape is None:
             spec = self.spec
-            seen: list[Any] = [spec.get(field) for field in _SHAPE_FIELDS]
-            seen.append((spec.get("affinity") or {}).get("nodeAffinity"))
+            fields: list[Any] = [spec.get(field) for field in _SHAPE_FIELDS]
+            fields.append((spec.get("affinity") or {}).get("nodeAffinity"))
             for kind in ("containers", "initContainers"):
-                seen.append([[c.get(field) for field in _CONTAINER_FIELDS] for c in spec.get(kind) or ()])
-            self._shape = orjson.dumps(seen, option=orjson.OPT_SORT_KEYS)
+                fields.append([[c.get(field) for field in _CONTAINER_FIELDS] for c in spec.get(kind) or ()])
+            self._shape = orjson.dumps(fields, option=orjson.OPT_SORT_KEYS)
         return self._shape
 
     @property
@@ -93,10 +100,10 @@ class PodInfo:
         affinity = self.spec.get("affinity")
         return bool(affinity) and bool(affinity.get("podAffinity") or affinity.get("podAntiAffinity"))
 
-    def _parse_terms(self) -> tuple[list[Any], ...]:
+    def _parse_terms(self) -> _Terms:
         if self._terms is None:
             affinity = self.spec.get("affinity") or {}
-            self._terms = (
+            self._terms = _Terms(
                 affinity_terms(self, affinity.get("podAffinity")),
                 affinity_terms(self, affinity.get("podAntiAffinity")),
                 weighted_terms(self, affinity.get("podAffinity")),
@@ -106,19 +113,19 @@ class PodInfo:
 
     @property
     def required_affinity(self) -> list[PodAffinityTerm]:
-        return self._parse_terms()[0]
+        return self._parse_terms().required_affinity
 
     @property
     def required_anti_affinity(self) -> list[PodAffinityTerm]:
-        return self._parse_terms()[1]
+        return self._parse_terms().required_anti_affinity
 
     @property
     def preferred_affinity(self) -> list[WeightedTerm]:
-        return self._parse_terms()[2]
+        return self._parse_terms().preferred_affinity
 
     @property
     def preferred_anti_affinity(self) -> list[WeightedTerm]:
-        return self._parse_terms()[3]
+        return self._parse_terms().preferred_anti_affinity
 
     @property
     def attracts(self) -> bool:
@@ -147,22 +154,22 @@ class PodInfo:
 
     def on(self, node_name: str) -> "PodInfo":
         """Return a copy of this PodInfo with its node set to ``node_name``, as it will be once bound."""
-        twin = PodInfo.__new__(PodInfo)
+        clone = PodInfo.__new__(PodInfo)
         for field in PodInfo.__slots__:
-            setattr(twin, field, getattr(self, field))
-        twin.node_name = node_name
-        return twin
+            setattr(clone, field, getattr(self, field))
+        clone.node_name = node_name
+        return clone
 
 
 def host_ports(spec: Object) -> tuple[HostPort, ...]:
     """Return the host ports used by the pod's regular and sidecar containers."""
-    found = []
+    ports = []
     sidecars = [c for c in spec.get("initContainers") or () if c.get("restartPolicy") == "Always"]
     for container in [*(spec.get("containers") or ()), *sidecars]:
         for port in container.get("ports") or ():
             if number := port.get("hostPort"):
-                found.append((port.get("hostIP") or "0.0.0.0", port.get("protocol") or "TCP", number))
-    return tuple(found)
+                ports.append((port.get("hostIP") or "0.0.0.0", port.get("protocol") or "TCP", number))
+    return tuple(ports)
 
 
 def trimmed(obj: Object) -> Object:
@@ -181,7 +188,7 @@ def trimmed(obj: Object) -> Object:
         status.pop(field, None)
     if "containerStatuses" in status:
         status["containerStatuses"] = [
-            {k: c[k] for k in _READ_OF_CONTAINER if k in c} for c in status["containerStatuses"]
+            {k: c[k] for k in _CONTAINER_STATUS_FIELDS if k in c} for c in status["containerStatuses"]
         ]
     if "conditions" in status:
         status["conditions"] = [c for c in status["conditions"] if c["type"] not in _KUBELET_CONDITIONS]

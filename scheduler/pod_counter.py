@@ -13,7 +13,7 @@ from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.placed import PlacedPods, Topology
 from minik8s.scheduler.pod import PodInfo
 
-_MAX_TALLIES = 256
+_MAX_COUNTERS = 256
 
 
 class ChangingCluster(Protocol):
@@ -52,7 +52,8 @@ class PodCounter:
         self._namespaces = namespaces
         self._selector = selector
         self._terminating = terminating
-        self._epoch = self._generation = -1
+        self._epoch = -1
+        self._generation = -1
         self.counts: Counter[str] = Counter()  # holds no zeros
 
     def catch_up(self, cluster: ChangingCluster) -> None:
@@ -84,12 +85,12 @@ class PodCounter:
 
     def by_domain(self, topology: Topology) -> dict[str, int]:
         """Return the matching pod count for every domain of a topology."""
-        found = topology.zeros.copy()
+        totals = topology.zeros.copy()
         values = topology.values
         for name, count in self.counts.items():
             if name in values:
-                found[values[name]] += count
-        return found
+                totals[values[name]] += count
+        return totals
 
     def count(self, node: NodeInfo) -> int:
         """Count the matching pods on this node, without the cache."""
@@ -98,29 +99,29 @@ class PodCounter:
     def _matching(self, pods: Iterable[PodInfo]) -> int:
         namespaces = self._namespaces
         matches = self._selector.matches
-        found = 0
+        count = 0
         for pod in pods:
             if pod.namespace in namespaces and (self._terminating or not pod.deleting) and matches(pod.labels):
-                found += 1
-        return found
+                count += 1
+        return count
 
 
 class PodCounters:
     """An LRU cache of pod counters by namespaces and selector."""
 
     def __init__(self) -> None:
-        self._known: OrderedDict[tuple[frozenset[str], bool, str, bool], PodCounter] = OrderedDict()
+        self._counters: OrderedDict[tuple[frozenset[str], bool, str, bool], PodCounter] = OrderedDict()
 
-    def of(self, namespaces: frozenset[str], selector: Selector, *, terminating: bool) -> PodCounter:
+    def counter_for(self, namespaces: frozenset[str], selector: Selector, *, terminating: bool) -> PodCounter:
         """Return the counter for these namespaces and selector. ``terminating`` says whether terminating pods count."""
-        # The text alone does not tell the selector of everything from that of nothing.
+        # The selectors that match everything and nothing have the same text, so ``empty`` is part of the key.
         key = (namespaces, selector.empty, str(selector), terminating)
-        tally = self._known.get(key)
-        if tally is None:
-            tally = PodCounter(namespaces, selector, terminating=terminating)
-            self._known[key] = tally
-            if len(self._known) > _MAX_TALLIES:
-                self._known.popitem(last=False)
+        counter = self._counters.get(key)
+        if counter is None:
+            counter = PodCounter(namespaces, selector, terminating=terminating)
+            self._counters[key] = counter
+            if len(self._counters) > _MAX_COUNTERS:
+                self._counters.popitem(last=False)
         else:
-            self._known.move_to_end(key)
-        return tally
+            self._counters.move_to_end(key)
+        return counter

@@ -6,9 +6,8 @@ evicts as few as possible.
 
 import random
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import from_label_selector
@@ -46,13 +45,13 @@ def preempt(
 ) -> Candidate:
     """Return the best node and victims to preempt for the pod. Raises :class:`NotPreempting` if there are none."""
     _check_eligible(pod, failure, algorithm)
-    hopeful = [
+    resolvable = [
         node
         for name, rejection in failure.rejections.items()
         if rejection.resolvable and (node := algorithm.cluster.get(name)) is not None
     ]
     counts: Counter[str] = Counter()
-    candidates = _dry_run(pod, hopeful, algorithm, budgets, counts, rng)
+    candidates = _dry_run(pod, resolvable, algorithm, budgets, counts, rng)
     if not candidates:
         counts[_NOT_HELPFUL] = failure.total - sum(counts.values())
         raise NotPreempting(availability(failure.total, counts), clear=True)
@@ -60,6 +59,7 @@ def preempt(
 
 
 def _check_eligible(pod: PodInfo, failure: FitError, algorithm: Algorithm) -> None:
+    """Raise :class:`NotPreempting` if the pod's policy forbids preemption, or its victims are still terminating."""
     if pod.spec.get("preemptionPolicy") == "Never":
         raise NotPreempting("not eligible due to preemptionPolicy=Never.", clear=False)
     name = algorithm.nominator.node_of(pod.uid) or pod.nominated_node
@@ -94,17 +94,17 @@ def _dry_run(
     """
     enough = max(len(nodes) * _CANDIDATE_PERCENT // 100, _MIN_CANDIDATES)
     start = rng.randrange(len(nodes)) if nodes else 0
-    found: list[Candidate] = []
-    harmless = 0
+    candidates: list[Candidate] = []
+    non_violating = 0
     for node in [*nodes[start:], *nodes[:start]]:
         candidate = select_victims(pod, node, algorithm, budgets, counts)
         if candidate is None:
             continue
-        found.append(candidate)
-        harmless += not candidate.violations
-        if harmless and len(found) >= enough:
+        candidates.append(candidate)
+        non_violating += not candidate.violations
+        if non_violating and len(candidates) >= enough:
             break
-    return found
+    return candidates
 
 
 def _importance(pod: PodInfo) -> tuple[int, float]:
@@ -120,25 +120,25 @@ def select_victims(
     Return them as a Candidate. If evicting them all would not help, increment the reasons in ``counts`` and return
     None.
     """
-    changed = node.copy()
-    lower = sorted((p for p in node.pods.values() if p.priority < pod.priority), key=_importance)
-    if not lower:
+    trial = node.copy()
+    lower_priority = sorted((p for p in node.pods.values() if p.priority < pod.priority), key=_importance)
+    if not lower_priority:
         counts[_NO_VICTIMS] += 1
         return None
-    for victim in lower:
-        changed.remove(victim.uid)
-    rejection = algorithm.reject_changed(pod, changed)
+    for victim in lower_priority:
+        trial.remove(victim.uid)
+    rejection = algorithm.reject_changed(pod, trial)
     if rejection is not None:
         counts.update(rejection.reasons)
         return None
     # The pod fits with all lower-priority pods removed: reprieve as many as possible, the protected ones first.
-    protected = protected_by_budgets(lower, budgets)
+    protected = protected_by_budgets(lower_priority, budgets)
     victims: list[PodInfo] = []
     violations = 0
-    for victim in sorted(lower, key=lambda p: p.uid not in protected):
-        changed.add(victim)
-        if algorithm.reject_changed(pod, changed) is not None:
-            changed.remove(victim.uid)
+    for victim in sorted(lower_priority, key=lambda p: p.uid not in protected):
+        trial.add(victim)
+        if algorithm.reject_changed(pod, trial) is not None:
+            trial.remove(victim.uid)
             victims.append(victim)
             violations += victim.uid in protected
     return Candidate(node.name, sorted(victims, key=_importance), violations)
@@ -146,25 +146,21 @@ def select_victims(
 
 def protected_by_budgets(pods: Iterable[PodInfo], budgets: Sequence[Object]) -> set[str]:
     """Return the uids of the pods whose eviction, in this order, would violate a PodDisruptionBudget."""
-    open_budgets: list[tuple[Object, Any, list[int]]] = [
-        (
-            budget,
-            from_label_selector((budget.get("spec") or {}).get("selector")),
-            [(budget.get("status") or {}).get("disruptionsAllowed") or 0],
-        )
-        for budget in budgets
-    ]
+    pods = list(pods)
     protected: set[str] = set()
-    for pod in pods:
-        for budget, selector, left in open_budgets:
-            if budget["metadata"]["namespace"] != pod.namespace or selector.empty or not selector.matches(pod.labels):
-                continue
-            already: Mapping[str, Any] = (budget.get("status") or {}).get("disruptedPods") or {}
-            if pod.name in already:
-                continue
-            left[0] -= 1
-            if left[0] < 0:
-                protected.add(pod.uid)
+    for budget in budgets:
+        selector = from_label_selector((budget.get("spec") or {}).get("selector"))
+        if selector.empty:
+            continue
+        status = budget.get("status") or {}
+        allowed = status.get("disruptionsAllowed") or 0
+        already_disrupted = status.get("disruptedPods") or {}
+        for pod in pods:
+            is_selected = pod.namespace == budget["metadata"]["namespace"] and selector.matches(pod.labels)
+            if is_selected and pod.name not in already_disrupted:
+                allowed -= 1
+                if allowed < 0:
+                    protected.add(pod.uid)
     return protected
 
 

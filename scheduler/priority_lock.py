@@ -11,22 +11,23 @@ class PriorityLock:
     """A lock granted to the waiter with the highest priority, and among equals to the longest waiting."""
 
     def __init__(self) -> None:
-        self._taken = False
+        self._locked = False
         self._waiting: list[tuple[int, int, asyncio.Future[None]]] = []
-        self._numbers = itertools.count()
+        self._sequence = itertools.count()
 
     @asynccontextmanager
     async def turn(self, priority: int) -> AsyncIterator[None]:
-        if self._taken:
-            mine: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-            heapq.heappush(self._waiting, (-priority, next(self._numbers), mine))
+        """Hold the lock for the duration of an ``async with`` block."""
+        if self._locked:
+            granted: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+            heapq.heappush(self._waiting, (-priority, next(self._sequence), granted))
             try:
-                await mine
+                await granted
             except asyncio.CancelledError:
-                if not mine.cancelled():  # the lock had already been granted to us
+                if not granted.cancelled():  # the lock had already been granted to us
                     self._wake_next()
                 raise
-        self._taken = True
+        self._locked = True
         try:
             yield
         finally:
@@ -34,8 +35,8 @@ class PriorityLock:
 
     def _wake_next(self) -> None:
         while self._waiting:
-            *_, one = heapq.heappop(self._waiting)
-            if not one.done():
-                one.set_result(None)
+            *_, waiter = heapq.heappop(self._waiting)
+            if not waiter.done():
+                waiter.set_result(None)
                 return
-        self._taken = False
+        self._locked = False

@@ -22,17 +22,19 @@ class Requests:
     __slots__ = ("cpu", "ephemeral", "extended", "memory", "nonzero_cpu", "nonzero_memory")
 
     def __init__(self, spec: Object, statuses: Mapping[str, Object] | None = None) -> None:
-        asked = _pod_requests(spec, {}, statuses)
-        assumed = _pod_requests(spec, {"cpu": DEFAULT_MILLI_CPU, "memory": DEFAULT_MEMORY}, statuses)
-        self.cpu = asked.pop("cpu", 0)
-        self.memory = asked.pop("memory", 0)
-        self.ephemeral = asked.pop("ephemeral-storage", 0)
-        self.extended: dict[str, int] = {name: value for name, value in asked.items() if value}
-        self.nonzero_cpu = assumed["cpu"]
-        self.nonzero_memory = assumed["memory"]
+        requests = _pod_requests(spec, {}, statuses)
+        with_defaults = _pod_requests(spec, {"cpu": DEFAULT_MILLI_CPU, "memory": DEFAULT_MEMORY}, statuses)
+        self.cpu = requests.pop("cpu", 0)
+        self.memory = requests.pop("memory", 0)
+        self.ephemeral = requests.pop("ephemeral-storage", 0)
+        self.extended: dict[str, int] = {name: value for name, value in requests.items() if value}
+        self.nonzero_cpu = with_defaults["cpu"]
+        self.nonzero_memory = with_defaults["memory"]
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, Requests) and all(getattr(self, f) == getattr(other, f) for f in self.__slots__)
+        return isinstance(other, Requests) and all(
+            getattr(self, field) == getattr(other, field) for field in self.__slots__
+        )
 
     __hash__ = None  # type: ignore[assignment]
 
@@ -45,14 +47,14 @@ class Requests:
 def _container_requests(
     container: Object, defaults: Mapping[str, int], statuses: Mapping[str, Object] | None
 ) -> dict[str, int]:
-    asked = whole_amounts((container.get("resources") or {}).get("requests"))
+    requests = whole_amounts((container.get("resources") or {}).get("requests"))
     if statuses and (status := statuses.get(container["name"])) is not None:
         # A resize in flight: until the kubelet has done it, the larger of wanted, allocated and actual counts.
-        raise_to(asked, whole_amounts(status.get("allocatedResources")))
-        raise_to(asked, whole_amounts((status.get("resources") or {}).get("requests")))
+        raise_to(requests, whole_amounts(status.get("allocatedResources")))
+        raise_to(requests, whole_amounts((status.get("resources") or {}).get("requests")))
     for name, value in defaults.items():
-        asked.setdefault(name, value)
-    return asked
+        requests.setdefault(name, value)
+    return requests
 
 
 def _pod_requests(spec: Object, defaults: Mapping[str, int], statuses: Mapping[str, Object] | None) -> dict[str, int]:
@@ -76,14 +78,16 @@ class Allocatable:
 
     def __init__(self, node: Object | None) -> None:
         status = (node or {}).get("status") or {}
-        given = whole_amounts(status.get("allocatable") or status.get("capacity"))
-        self.cpu = given.pop("cpu", 0)
-        self.memory = given.pop("memory", 0)
-        self.ephemeral = given.pop("ephemeral-storage", 0)
-        self.pods = given.pop("pods", 0)
-        self.extended = given
+        amounts = whole_amounts(status.get("allocatable") or status.get("capacity"))
+        self.cpu = amounts.pop("cpu", 0)
+        self.memory = amounts.pop("memory", 0)
+        self.ephemeral = amounts.pop("ephemeral-storage", 0)
+        self.pods = amounts.pop("pods", 0)
+        self.extended = amounts
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, Allocatable) and all(getattr(self, f) == getattr(other, f) for f in self.__slots__)
+        return isinstance(other, Allocatable) and all(
+            getattr(self, field) == getattr(other, field) for field in self.__slots__
+        )
 
     __hash__ = None  # type: ignore[assignment]

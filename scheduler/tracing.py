@@ -67,6 +67,7 @@ def _scores(
         score = plugin.score(pod, cluster, () if plugin.local else feasible)
         if score is not None:
             raw = [score(node) for node in feasible]
-            for node, value in zip(feasible, raw if plugin.normalize is None else plugin.normalize(raw), strict=True):
+            normalized = raw if plugin.normalize is None else plugin.normalize(raw)
+            for node, value in zip(feasible, normalized, strict=True):
                 scores[node.name][plugin.name] = plugin.weight * value
     return scores

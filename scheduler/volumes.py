@@ -21,22 +21,24 @@ class VolumesNotBound(NotBound):
 
 
 class Storage(LazyInformers):
+    """Caches of the storage resources, started when the first pod with a PersistentVolumeClaim appears."""
+
     def __init__(self, client: Client) -> None:
         super().__init__()
         self.claims_api = client.resource("v1", "persistentvolumeclaims")
         self.volumes_api = client.resource("v1", "persistentvolumes")
 
-        def of_storage(event: ClusterEvent, plural: str) -> Informer:
+        def storage_informer(event: ClusterEvent, plural: str) -> Informer:
             return self.informer(event, client.resource("storage.k8s.io/v1", plural))
 
         self.claims = self.informer(ClusterEvent.CLAIM, self.claims_api)
         self.volumes = self.informer(ClusterEvent.VOLUME, self.volumes_api)
-        self.classes = of_storage(ClusterEvent.STORAGE_CLASS, "storageclasses")
-        self.csi_nodes = of_storage(ClusterEvent.CSI_NODE, "csinodes")
-        self.drivers = of_storage(ClusterEvent.CSI_DRIVER, "csidrivers")
-        self.capacities = of_storage(ClusterEvent.CSI_CAPACITY, "csistoragecapacities")
+        self.classes = storage_informer(ClusterEvent.STORAGE_CLASS, "storageclasses")
+        self.csi_nodes = storage_informer(ClusterEvent.CSI_NODE, "csinodes")
+        self.drivers = storage_informer(ClusterEvent.CSI_DRIVER, "csidrivers")
+        self.capacities = storage_informer(ClusterEvent.CSI_CAPACITY, "csistoragecapacities")
         self._waiting: dict[str, dict[asyncio.Event, None]] = {}
-        #: Claims that are being bound, by key: the node that they are bound for, and the volume unless one is to be made.
+        #: Claims that are being bound, by key: the chosen node, and the volume ("" if it is to be provisioned).
         self.promised: dict[str, tuple[str, str]] = {}
 
     def needed(self, pod: PodInfo) -> bool:
@@ -48,7 +50,7 @@ class Storage(LazyInformers):
             for waiting in self._waiting.get(meta.key(changed), ()):
                 waiting.set()
 
-    # --- binding ------------------------------------------------------------------------------------------------
+    # --- binding
 
     async def until_bound(self, keys: list[str], done: Callable[[], bool]) -> None:
         """Wait until ``done`` returns True, checking it whenever one of the claims changes."""
@@ -107,16 +109,16 @@ class Reservation:
     async def _write(self) -> dict[str, int]:
         """Bind the volumes and annotate the claims to provision. Return the written claims' resourceVersions by key."""
         for claim, volume in self.links:
-            linked = volumes.bound(volume, claim)
-            if linked is not volume:
-                await self.storage.volumes_api.update(linked)
+            bound_volume = volumes.bound(volume, claim)
+            if bound_volume is not volume:
+                await self.storage.volumes_api.update(bound_volume)
         written = {}
         for claim in self.provisions:
             annotations = meta.annotations(claim)
             if annotations.get(volumes.SELECTED_NODE) != self.node:
                 metadata = {**claim["metadata"], "annotations": {**annotations, volumes.SELECTED_NODE: self.node}}
-                new = await self.storage.claims_api.update({**claim, "metadata": metadata})
-                written[meta.key(claim)] = _revision(new)
+                updated = await self.storage.claims_api.update({**claim, "metadata": metadata})
+                written[meta.key(claim)] = _revision(updated)
         return written
 
     def _is_bound(self, key: str, revision: int) -> bool:
@@ -125,8 +127,8 @@ class Reservation:
             raise VolumesNotBound(f'binding volumes: persistentvolumeclaim "{key}" not found')
         if _revision(claim) < revision:
             return False  # the cache does not show our write yet
-        asked = any(meta.key(claim) == key for claim in self.provisions)
-        if asked and meta.annotations(claim).get(volumes.SELECTED_NODE) != self.node:
+        is_provisioned = any(meta.key(claim) == key for claim in self.provisions)
+        if is_provisioned and meta.annotations(claim).get(volumes.SELECTED_NODE) != self.node:
             raise VolumesNotBound(f'binding volumes: provisioning failed for PVC "{meta.name(claim)}"')
         return volumes.is_bound(claim)
 

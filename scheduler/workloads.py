@@ -16,6 +16,7 @@ class WorkloadSelectors:
         labelindex.index_selectors(services, lambda service: (service.get("spec") or {}).get("selector") or {})
 
     def selector(self, pod: PodInfo) -> Selector | None:
+        """Return the combined selector of the pod's Services and controller, or None if it has neither."""
         labels: dict[str, str] = {}
         for service in labelindex.may_select(self._services, pod.pod):
             wanted = (service.get("spec") or {}).get("selector")
@@ -38,6 +39,6 @@ class WorkloadSelectors:
             selector = owner["spec"].get("selector") if owner is not None else None
             if not selector:
                 return None
-            # A ReplicationController's is a plain map.
+            # A ReplicationController's selector is a plain map of labels.
             return selector if reference["kind"] == "ReplicationController" else from_label_selector(selector)
         return None

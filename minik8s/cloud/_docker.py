@@ -1,4 +1,4 @@
-"""The cloud provider for a cluster whose nodes are containers on one Docker network, in the manner of cloud-provider-kind.
+"""The cloud provider for a cluster whose nodes are containers on one Docker network, like cloud-provider-kind.
 
 A load balancer is a container that publishes the Service's ports on the host's 127.0.0.1 and relays them to its node
 ports. The provider must run in a container itself: load balancers get its image and its network.
@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 
 import docker
 
-from minik8s.apimachinery.addresses import address as parsed
+from minik8s.apimachinery.addresses import address as parse_address
 from minik8s.apimachinery.addresspool import AddressPool, Unavailable
 from minik8s.apimachinery.meta import Object
 from minik8s.cloud.provider import CloudError, Instance
@@ -28,7 +28,7 @@ _NETWORK = "minik8s.io/load-balancer-network"
 _SERVICE = "minik8s.io/load-balancer-service"
 _ADDRESS = "minik8s.io/load-balancer-address"
 _TIMEOUT_SECONDS = 60
-#: An engine that is shutting down does not answer, and waits for us.
+#: A shorter timeout at exit: an engine that is shutting down does not respond until this process has ended.
 _EXIT_PING_SECONDS = 10
 
 _Result = TypeVar("_Result")
@@ -50,7 +50,7 @@ class DockerCloud:
         self._pool = AddressPool(ipaddress.ip_network(pool))
         self._node_network = ipaddress.ip_network(node_network)
         for entry in self._containers():
-            self._pool.claim(entry["Labels"][_SERVICE], "", parsed(entry["Labels"][_ADDRESS], 4))
+            self._pool.claim(entry["Labels"][_SERVICE], "", parse_address(entry["Labels"][_ADDRESS], 4))
 
     @classmethod
     async def connect(cls, pool: str, node_network: str) -> "DockerCloud":
@@ -84,7 +84,7 @@ class DockerCloud:
             await self.delete_balancer(key)
             raise CloudError(str(error)) from None
         targets = sorted(ip for node in nodes if (ip := self._address_of(node)))
-        await _in_thread(lambda: self._run(key, self._config(key, address, ports, targets)))
+        await _in_thread(lambda: self._ensure_container(key, self._container_config(key, address, ports, targets)))
         return [{"ip": _HOST, "ipMode": "Proxy"}]
 
     async def delete_balancer(self, key: str) -> None:
@@ -96,11 +96,15 @@ class DockerCloud:
 
     def _address_of(self, node: Object) -> str:
         """Return the Node's InternalIP if it lies in the node network; a Node could report any address."""
-        claimed = (node.get("status") or {}).get("addresses") or ()
-        found = (parsed(entry.get("address"), 4) for entry in claimed if entry.get("type") == "InternalIP")
-        return next((str(ip) for ip in found if ip is not None and ip in self._node_network), "")
+        reported = (node.get("status") or {}).get("addresses") or ()
+        internal_ips = (
+            parse_address(entry.get("address"), 4) for entry in reported if entry.get("type") == "InternalIP"
+        )
+        return next((str(ip) for ip in internal_ips if ip is not None and ip in self._node_network), "")
 
-    def _config(self, key: str, address: str, ports: dict[tuple[str, int], int], nodes: list[str]) -> dict[str, Any]:
+    def _container_config(
+        self, key: str, address: str, ports: dict[tuple[str, int], int], nodes: list[str]
+    ) -> dict[str, Any]:
         """Build the container's configuration. Without nodes it holds the ports and relays nothing."""
         mappings = [
             f"{protocol}:0.0.0.0:{port}:" + "|".join(f"{node}:{node_port}" for node in nodes)
@@ -123,26 +127,26 @@ class DockerCloud:
             "NetworkingConfig": {"EndpointsConfig": {self._network: {"IPAMConfig": {"IPv4Address": address}}}},
         }
 
-    def _run(self, key: str, config: dict[str, Any]) -> None:
+    def _ensure_container(self, key: str, config: dict[str, Any]) -> None:
         """Keep the Service's container if it runs with this configuration, and replace it otherwise."""
         existing = self._containers(key)
         if any(entry["State"] == "running" and self._has_config(entry["Id"], config) for entry in existing):
             return
         self._remove(existing)
         name = f"{self._network}_lb_{key.replace('/', '_')}"
-        id = self._api.create_container_from_config(config, name)["Id"]
+        container_id = self._api.create_container_from_config(config, name)["Id"]
         try:
-            self._api.start(id)
+            self._api.start(container_id)
         except docker.errors.APIError as error:
-            self._api.remove_container(id, force=True)
+            self._api.remove_container(container_id, force=True)
             ports = ", ".join(config["ExposedPorts"])
             raise CloudError(
                 f"cannot publish {ports} on {_HOST}; if a port is in use, free it or change the Service's: "
                 f"{error.explanation}"
             ) from error
 
-    def _has_config(self, id: str, config: dict[str, Any]) -> bool:
-        details = self._api.inspect_container(id)
+    def _has_config(self, container_id: str, config: dict[str, Any]) -> bool:
+        details = self._api.inspect_container(container_id)
         actual = (details["Image"], details["Config"]["Cmd"], details["HostConfig"]["PortBindings"])
         return actual == (config["Image"], config["Cmd"], config["HostConfig"]["PortBindings"])
 
@@ -164,15 +168,15 @@ def _node_ports(service: Object) -> dict[tuple[str, int], int]:
     ranges = [ipaddress.ip_network(text.strip(), strict=False) for text in spec.get("loadBalancerSourceRanges") or ()]
     if ranges and not any(ipaddress.ip_address(_HOST) in network for network in ranges):
         raise CloudError(f"all clients come from {_HOST}, which is not in spec.loadBalancerSourceRanges")
-    found = {}
+    node_ports = {}
     for port in spec.get("ports") or ():
         protocol = (port.get("protocol") or "TCP").lower()
         if protocol not in ("tcp", "udp"):
             raise CloudError(f"port {port['port']} is {protocol.upper()}: only TCP and UDP can be published")
         if not port.get("nodePort"):
             raise CloudError(f"port {port['port']} has no nodePort: set spec.allocateLoadBalancerNodePorts to true")
-        found[protocol, port["port"]] = port["nodePort"]
-    return found
+        node_ports[protocol, port["port"]] = port["nodePort"]
+    return node_ports
 
 
 async def _in_thread(call: Callable[[], _Result]) -> _Result:

@@ -1,4 +1,4 @@
-"""Tells from a Service's ``managedFields`` whether we or another load balancer controller, such as MetalLB, serve it."""
+"""Reads from a Service's ``managedFields`` whether this or another controller, such as MetalLB, serves it."""
 
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient.informer import without_managed_fields
@@ -25,6 +25,7 @@ def is_others_finalizer(service: Object, finalizer: str) -> bool:
 
 
 def _managers(service: Object, *path: str) -> list[str]:
+    """Return the names of the field managers that own the field at ``path``."""
     managers = []
     for entry in service["metadata"].get("managedFields") or ():
         fields = entry.get("fieldsV1") or {}

@@ -32,8 +32,8 @@ async def run(options: Options, world: World = MACHINE) -> int:
 @contextlib.asynccontextmanager
 async def _provider(options: Options) -> AsyncIterator[Provider]:
     if options.cloud_provider == "local":
-        ours = options.node_ip or options.bind_address
-        yield LocalCloud(options.load_balancer_pool, options.node_network, ours, options.instances)
+        own_addresses = options.node_ip or options.bind_address
+        yield LocalCloud(options.load_balancer_pool, options.node_network, own_addresses, options.instances)
         return
     from minik8s.cloud._docker import DockerCloud  # needs the docker package
 

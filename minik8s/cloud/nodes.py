@@ -14,11 +14,11 @@ from minik8s.kubeclient import Client, Controller, EventRecorder, InformerFactor
 #: Kubelets with ``--cloud-provider=external`` register with this taint, which keeps pods off until the Node is
 #: initialized.
 UNINITIALIZED = "node.cloudprovider.kubernetes.io/uninitialized"
-#: How often the provider is asked whether a not-ready node still exists.
-_PERIOD = 5.0
 
 
 class CloudNodeController:
+    """Initializes new Nodes, and deletes not-ready Nodes whose instance no longer exists."""
+
     def __init__(self, client: Client, informers: InformerFactory, provider: Provider) -> None:
         self._provider = provider
         self._api = client.resource("v1", "nodes")
@@ -37,16 +37,16 @@ class CloudNodeController:
         if node is None or meta.is_deleting(node):
             return
         instance = self._provider.instance(key)
-        known = (node.get("spec") or {}).get("providerID") or ""
+        provider_id = (node.get("spec") or {}).get("providerID") or ""
         if instance is not None:
             patch = initialized(node, instance.provider_id, instance.labels)
             if patch is not None:
                 await self._api.patch(key, patch)
             return
-        if not known.startswith(f"{self._provider.name}://") or meta.condition_is_true(node, "Ready"):
+        if not provider_id.startswith(f"{self._provider.name}://") or meta.condition_is_true(node, "Ready"):
             return
-        text = f"Deleting node {key} because it does not exist in the cloud provider"
-        self.events.event(node, "Normal", "DeletingNode", text)
+        message = f"Deleting node {key} because it does not exist in the cloud provider"
+        self.events.event(node, "Normal", "DeletingNode", message)
         await self._api.delete(key, uid=meta.uid(node))
 
 
@@ -55,10 +55,13 @@ def initialized(node: Object, provider_id: str, labels: dict[str, str]) -> Objec
     it is initialized.
     """
     spec = node.get("spec") or {}
-    has = node["metadata"].get("labels") or {}
+    existing_labels = node["metadata"].get("labels") or {}
     taints = spec.get("taints") or []
-    left = [taint for taint in taints if taint["key"] != UNINITIALIZED]
-    if spec.get("providerID") and left == taints:
+    remaining = [taint for taint in taints if taint["key"] != UNINITIALIZED]
+    if spec.get("providerID") and remaining == taints:
         return None
-    guard = {"resourceVersion": node["metadata"]["resourceVersion"], "labels": {**labels, **has}}
-    return {"metadata": guard, "spec": {"providerID": spec.get("providerID") or provider_id, "taints": left or None}}
+    metadata = {"resourceVersion": node["metadata"]["resourceVersion"], "labels": {**labels, **existing_labels}}
+    return {
+        "metadata": metadata,
+        "spec": {"providerID": spec.get("providerID") or provider_id, "taints": remaining or None},
+    }

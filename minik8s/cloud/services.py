@@ -23,7 +23,7 @@ FINALIZER = "service.kubernetes.io/load-balancer-cleanup"
 _EXCLUDED = "node.kubernetes.io/exclude-from-external-load-balancers"
 _SERVICE_LABEL = "kubernetes.io/service-name"
 _RETRY_SECONDS = 10.0
-#: A controller that has no address to give only removes ours. After this many times the Service is left to it.
+#: Another controller whose pool is exhausted only clears the Service's address. After this many times, we yield.
 _MAX_REMOVALS = 3
 #: Spec fields whose changes are recorded as events, with upstream's reasons.
 _CHANGE_REASONS = {
@@ -36,7 +36,7 @@ _CHANGE_REASONS = {
 
 
 class ServiceController:
-    """Unless ``enabled``, it only deletes the load balancers that it made earlier."""
+    """Keeps a load balancer for each LoadBalancer Service. If not ``enabled``, it only deletes earlier ones."""
 
     def __init__(self, client: Client, informers: InformerFactory, provider: Provider, *, enabled: bool = True) -> None:
         self._enabled = enabled
@@ -49,16 +49,20 @@ class ServiceController:
         self._slices = informers.informer("discovery.k8s.io/v1", "endpointslices")
         self._slices.add_index("service", _service_of)
         self.controller = Controller("service", self.reconcile)
-        self._served: dict[str, frozenset[str]] = {}
+        self._backends: dict[str, frozenset[str]] = {}
         self._services.on(self._added, self._updated, self._deleted)
         self._nodes.on(self._nodes_changed, self._node_updated, self._nodes_changed)
         self._slices.on_any(self._slice_changed)
 
     async def run(self) -> None:
         """Reconcile Services until cancelled, starting with those that have an address so that they keep it."""
-        await asyncio.gather(*(i.wait_synced() for i in (self._services, self._nodes, self._slices)))
-        having = [s for s in self._services.list() if wants_balancer(s) and _ingress_entries(s)]
-        for service in sorted(having, key=_requests_other_address):  # the requested address may be another Service's
+        await asyncio.gather(*(informer.wait_synced() for informer in (self._services, self._nodes, self._slices)))
+        with_address = [
+            service for service in self._services.list() if wants_balancer(service) and _ingress_entries(service)
+        ]
+        for service in sorted(
+            with_address, key=_requests_other_address
+        ):  # the requested address may be another Service's
             with contextlib.suppress(ApiError, TransportError):  # it is in the queue as well
                 await self.reconcile(key_of(service))
         await asyncio.gather(self.controller.run(), self.events.run())
@@ -72,10 +76,12 @@ class ServiceController:
     def _updated(self, old: Object, new: Object) -> None:
         if wants_balancer(old) or wants_balancer(new):
             for field, reason in _CHANGE_REASONS.items():
-                before = old["spec"].get(field)
-                after = new["spec"].get(field)
-                if before != after:
-                    self.events.event(new, "Normal", reason, f"{_shown(before)} -> {_shown(after)}")
+                old_value = old["spec"].get(field)
+                new_value = new["spec"].get(field)
+                if old_value != new_value:
+                    self.events.event(
+                        new, "Normal", reason, f"{_format_value(old_value)} -> {_format_value(new_value)}"
+                    )
         if wants_balancer(new) and _ingress_entries(old) and not _ingress_entries(new):
             self._removals[key_of(new)] += 1
         self._added(new)
@@ -85,29 +91,29 @@ class ServiceController:
         self.controller.queue.add(key_of(service))
 
     def _node_updated(self, old: Object, new: Object) -> None:
-        if _serves(old) != _serves(new) or _addresses(old) != _addresses(new):
+        if _is_eligible(old) != _is_eligible(new) or _addresses(old) != _addresses(new):
             self._nodes_changed(new)
 
     def _slice_changed(self, endpoint_slice: Object) -> None:
         for key in _service_of(endpoint_slice):
-            if key in self._served:
+            if key in self._backends:
                 self.controller.queue.add(key)
 
     def _nodes_changed(self, _: Object) -> None:
-        for key in self._served:
+        for key in self._backends:
             self.controller.queue.add(key)
 
-    # --- one Service --------------------------------------------------------------------------------------------
+    # --- one Service
 
     async def reconcile(self, key: str) -> None:
         service = self._services.get(key)
         if service is None:
-            self._served.pop(key, None)
+            self._backends.pop(key, None)
             await self._provider.delete_balancer(key)
         elif not (self._enabled and wants_balancer(service)) or meta.is_deleting(service):
             await self._release(key, service)
         elif reason := self._reason_to_yield(key, service):
-            if key in self._served:
+            if key in self._backends:
                 self.events.event(
                     service, "Normal", "SteppedBack", f"{reason}, so the built-in load balancer leaves it"
                 )
@@ -116,15 +122,17 @@ class ServiceController:
             try:
                 await self._ensure(key, service)
             except CloudError as error:
-                text = f"Error syncing load balancer: failed to ensure load balancer: {error}"
-                self.events.event(service, "Warning", "SyncLoadBalancerFailed", text)
+                message = f"Error syncing load balancer: failed to ensure load balancer: {error}"
+                self.events.event(service, "Warning", "SyncLoadBalancerFailed", message)
                 self.controller.queue.add_after(key, _RETRY_SECONDS)
 
     def _reason_to_yield(self, key: str, service: Object) -> str:
         """Return why the Service is another controller's, or "" if it is ours to serve."""
         if publisher := _ownership.other_publisher(service):
             return f"{publisher} has given the Service an address"
-        return "another controller keeps removing the Service's address" if self._removals[key] >= _MAX_REMOVALS else ""
+        if self._removals[key] >= _MAX_REMOVALS:
+            return "another controller keeps removing the Service's address"
+        return ""
 
     async def _release(self, key: str, service: Object) -> None:
         """Delete our load balancer of a Service that we no longer serve, if it has one."""
@@ -132,37 +140,39 @@ class ServiceController:
         is_others = has_other_controller and _ownership.is_others_finalizer(service, FINALIZER)
         if meta.has_finalizer(service, FINALIZER) and not is_others:
             await self._delete(key, service)
-        elif self._served.pop(key, None) is not None:
+        elif self._backends.pop(key, None) is not None:
             await self._provider.delete_balancer(key)
 
     async def _ensure(self, key: str, service: Object) -> None:
+        """Add the finalizer, create or update the load balancer, and write its address to the Service's status."""
         nodes = self.nodes_for(service)
         names = frozenset(meta.name(node) for node in nodes)
-        before = self._served.get(key)
-        new = not _ingress_entries(service)
-        if new:
+        old_names = self._backends.get(key)
+        is_new = not _ingress_entries(service)
+        if is_new:
             self.events.event(service, "Normal", "EnsuringLoadBalancer", "Ensuring load balancer")
-        if not any(map(_serves, self._nodes.list())) and before != names:
-            text = "There are no available nodes for LoadBalancer"
-            self.events.event(service, "Warning", "UnAvailableLoadBalancer", text)
+        if not any(map(_is_eligible, self._nodes.list())) and old_names != names:
+            message = "There are no available nodes for LoadBalancer"
+            self.events.event(service, "Warning", "UnAvailableLoadBalancer", message)
         if not meta.has_finalizer(service, FINALIZER):
             service = await self._set_finalizers(service, [*meta.finalizers(service), FINALIZER])
-        self._served[key] = names
+        self._backends[key] = names
         try:
-            points = await self._provider.ensure_balancer(service, nodes)
+            ingress = await self._provider.ensure_balancer(service, nodes)
         except CloudError:
-            self._served[key] = frozenset()
+            self._backends[key] = frozenset()
             raise
-        if [point.get("ip") for point in points] != [point.get("ip") for point in _ingress_entries(service)]:
-            await self._set_ingress(service, points)
-        if new:
+        if [entry.get("ip") for entry in ingress] != [entry.get("ip") for entry in _ingress_entries(service)]:
+            await self._set_ingress(service, ingress)
+        if is_new:
             self.events.event(service, "Normal", "EnsuredLoadBalancer", "Ensured load balancer")
-        elif before is not None and before != names:
+        elif old_names is not None and old_names != names:
             self.events.event(service, "Normal", "UpdatedLoadBalancer", "Updated load balancer with new hosts")
 
     async def _delete(self, key: str, service: Object) -> None:
+        """Delete the load balancer, clear the Service's address, and remove the finalizer."""
         self.events.event(service, "Normal", "DeletingLoadBalancer", "Deleting load balancer")
-        self._served.pop(key, None)
+        self._backends.pop(key, None)
         await self._provider.delete_balancer(key)
         if _ingress_entries(service) and not meta.is_deleting(service) and not _ownership.other_publisher(service):
             service = await self._set_ingress(service, [])
@@ -177,22 +187,25 @@ class ServiceController:
         """Return the Service's backend nodes: all eligible ones or, with ``externalTrafficPolicy: Local``, those with
         endpoints.
         """
-        nodes = [node for node in self._nodes.list() if _serves(node)]
+        nodes = [node for node in self._nodes.list() if _is_eligible(node)]
         if service["spec"].get("externalTrafficPolicy") != "Local":
             return nodes
-        endpoints = [e for one in self._slices.by_index("service", key_of(service)) for e in one.get("endpoints") or ()]
-        ready = {e.get("nodeName") for e in endpoints if (e.get("conditions") or {}).get("ready") is not False}
+        ready = set()
+        for endpoint_slice in self._slices.by_index("service", key_of(service)):
+            for endpoint in endpoint_slice.get("endpoints") or ():
+                if (endpoint.get("conditions") or {}).get("ready") is not False:
+                    ready.add(endpoint.get("nodeName"))
         return [node for node in nodes if meta.name(node) in ready]
 
     async def _set_finalizers(self, service: Object, finalizers: list[str]) -> Object:
-        guard = {"resourceVersion": service["metadata"]["resourceVersion"], "finalizers": finalizers or None}
-        return await self._patch(service, {"metadata": guard})
+        metadata = {"resourceVersion": service["metadata"]["resourceVersion"], "finalizers": finalizers or None}
+        return await self._patch(service, {"metadata": metadata})
 
-    async def _set_ingress(self, service: Object, points: list[Object]) -> Object:
+    async def _set_ingress(self, service: Object, ingress: list[Object]) -> Object:
         """Write the Service's addresses, unless it has changed: another controller may just have written its own."""
-        guard = {"resourceVersion": service["metadata"]["resourceVersion"]}
-        status = {"loadBalancer": {"ingress": points or None}}
-        return await self._patch(service, {"metadata": guard, "status": status}, "status")
+        metadata = {"resourceVersion": service["metadata"]["resourceVersion"]}
+        status = {"loadBalancer": {"ingress": ingress or None}}
+        return await self._patch(service, {"metadata": metadata, "status": status}, "status")
 
     async def _patch(self, service: Object, patch: Object, subresource: str = "") -> Object:
         return await self._api.patch(
@@ -215,16 +228,14 @@ def _ingress_entries(service: Object) -> list[Object]:
 
 def _requests_other_address(service: Object) -> bool:
     """Return whether ``spec.loadBalancerIP`` requests an address other than the Service's current one."""
-    wish = service["spec"].get("loadBalancerIP")
-    return bool(wish) and all(point.get("ip") != wish for point in _ingress_entries(service))
+    requested = service["spec"].get("loadBalancerIP")
+    return bool(requested) and all(entry.get("ip") != requested for entry in _ingress_entries(service))
 
 
-def _serves(node: Object) -> bool:
-    return meta.get_condition(node, "Ready") is not None and (
-        meta.condition_is_true(node, "Ready")
-        and _EXCLUDED not in (node["metadata"].get("labels") or {})
-        and not meta.is_deleting(node)
-    )
+def _is_eligible(node: Object) -> bool:
+    """Return whether the Node may be a load balancer backend."""
+    is_excluded = _EXCLUDED in (node["metadata"].get("labels") or {})
+    return meta.condition_is_true(node, "Ready") and not is_excluded and not meta.is_deleting(node)
 
 
 def _addresses(node: Object) -> Any:
@@ -236,6 +247,6 @@ def _service_of(endpoint_slice: Object) -> list[str]:
     return [f"{endpoint_slice['metadata']['namespace']}/{name}"] if name else []
 
 
-def _shown(value: Any) -> str:
+def _format_value(value: Any) -> str:
     """Format a field value for an event message as Go would."""
     return f"[{' '.join(value)}]" if isinstance(value, list) else str(value or "")

@@ -1,4 +1,4 @@
-"""Arguments of plugins, as a profile's ``pluginConfig`` has them."""
+"""Models of the plugin arguments in a profile's ``pluginConfig``."""
 
 from typing import Annotated, Literal, Self
 
@@ -38,9 +38,9 @@ class Ratio(Model):
     shape: Annotated[list[Point], Field(min_length=1)]
 
     @model_validator(mode="after")
-    def _rising(self) -> Self:
-        places = [point.utilization for point in self.shape]
-        if places != sorted(set(places)):
+    def _validate_order(self) -> Self:
+        utilizations = [point.utilization for point in self.shape]
+        if utilizations != sorted(set(utilizations)):
             raise ValueError("utilization values must be sorted in increasing order")
         return self
 
@@ -121,7 +121,7 @@ class BalancedArguments(_Arguments):
 
     @model_validator(mode="after")
     def _validate_resources(self) -> Self:
-        if sorted(self.resources, key=lambda one: one.name) != _CPU_AND_MEMORY:
+        if sorted(self.resources, key=lambda resource: resource.name) != _CPU_AND_MEMORY:
             raise ValueError("only cpu and memory are balanced, with weight 1")
         return self
 

@@ -20,19 +20,19 @@ def configured(
 ) -> Setup:
     """Build the scheduler setup for a configuration. ``name`` is the scheduler name used in preemption messages."""
     extenders = Extenders(configuration.extenders)
-    made = profiles(configuration, selectors, storage, devices)
+    plugins_by_profile = profiles(configuration, selectors, storage, devices)
     if configuration.extenders:
-        for plugins in made.values():
+        for plugins in plugins_by_profile.values():
             plugins.append(extenders.plugin)
-    everywhere = configuration.percentageOfNodesToScore
+    percentages = {}
+    for profile in configuration.profiles:
+        override = profile.percentageOfNodesToScore
+        percentages[profile.schedulerName] = configuration.percentageOfNodesToScore if override is None else override
     return Setup(
-        profiles=made,
-        hinting=merge_for_queue(made),
+        profiles=plugins_by_profile,
+        hinting=merge_for_queue(plugins_by_profile),
         writer=ExtendedWriter(client, name, extenders),
-        percentages={
-            profile.schedulerName: everywhere if (own := profile.percentageOfNodesToScore) is None else own
-            for profile in configuration.profiles
-        },
+        percentages=percentages,
         backoff=(float(configuration.podInitialBackoffSeconds), float(configuration.podMaxBackoffSeconds)),
         consult=extenders.consult,
     )

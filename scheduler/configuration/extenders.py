@@ -32,7 +32,7 @@ from minik8s.scheduler.pod import PodInfo
 log = logging.getLogger(__name__)
 
 _NAME = "Extenders"
-_HIGHEST = 10  # of an extender's scores
+_MAX_EXTENDER_SCORE = 10
 
 
 class ExtenderError(TransportError):
@@ -70,21 +70,21 @@ class ExtenderPlugin(Plugin):
     )
 
     def __init__(self) -> None:
-        self.opinions: dict[str, ExtenderResult] = {}
+        self.results: dict[str, ExtenderResult] = {}
 
     def narrow(self, pod: PodInfo) -> set[str] | Rejection | None:
-        opinion = self.opinions.get(pod.uid)
-        if opinion is None:
+        result = self.results.get(pod.uid)
+        if result is None:
             return None
-        if opinion.error is not None:
-            raise opinion.error
-        return opinion.allowed or None
+        if result.error is not None:
+            raise result.error
+        return result.allowed or None
 
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
-        opinion = self.opinions.get(pod.uid)
-        if opinion is None or not opinion.refused:
+        result = self.results.get(pod.uid)
+        if result is None or not result.refused:
             return None
-        refused = opinion.refused
+        refused = result.refused
 
         def check(node: NodeInfo) -> Rejection | None:
             reason = refused.get(node.name)
@@ -93,10 +93,10 @@ class ExtenderPlugin(Plugin):
         return check
 
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
-        opinion = self.opinions.get(pod.uid)
-        if opinion is None or not opinion.scores:
+        result = self.results.get(pod.uid)
+        if result is None or not result.scores:
             return None
-        scores = opinion.scores
+        scores = result.scores
         return lambda node: scores.get(node.name, 0)
 
     @staticmethod
@@ -118,21 +118,22 @@ class _FilterResult(_Response):
     failednodes: dict[str, str] | None = None
     failedandunresolvablenodes: dict[str, str] | None = None
 
-    def kept(self, asked: Container[str]) -> set[str]:
+    def passed(self, candidates: Container[str]) -> set[str]:
+        """Return the names of the nodes that passed the filter. Raises ExtenderError for one that was not sent."""
         if self.nodenames is not None:
-            kept = set(self.nodenames)
+            passed = set(self.nodenames)
         else:
-            kept = {one.metadata.name for one in _read(_Nodes, self.nodes or {}).items or ()}
-        for name in kept:
-            if name not in asked:
+            passed = {node.metadata.name for node in _parse_response(_Nodes, self.nodes or {}).items or ()}
+        for name in passed:
+            if name not in candidates:
                 raise ExtenderError(
                     f"an extender claims a filtered node {name!r} which is not found in the input node list"
                 )
-        return kept
+        return passed
 
     def reason(self, name: str) -> str:
-        told = (self.failednodes or {}) | (self.failedandunresolvablenodes or {})
-        return told.get(name) or "node(s) were refused by an extender"
+        reasons = (self.failednodes or {}) | (self.failedandunresolvablenodes or {})
+        return reasons.get(name) or "node(s) were refused by an extender"
 
 
 class _Metadata(BaseModel):
@@ -155,39 +156,44 @@ class _Score(_Response):
 _T = TypeVar("_T", bound=_Response)
 
 
-def _read(model: type[_T], answer: Any) -> _T:
+def _parse_response(model: type[_T], response: Any) -> _T:
     """Validate an extender response. Raises ExtenderError if it is malformed or reports an error."""
-    keyed = {str(key).lower(): value for key, value in answer.items()} if isinstance(answer, dict) else answer
+    lowercased = (
+        {str(key).lower(): value for key, value in response.items()} if isinstance(response, dict) else response
+    )
     try:
-        found = model.model_validate(keyed)
+        parsed = model.model_validate(lowercased)
     except ValidationError as error:
         first = error.errors()[0]
-        place = ".".join(map(str, first["loc"]))
-        raise ExtenderError(f"malformed extender response: {place}: {first['msg']}") from None
-    if found.error:
-        raise ExtenderError(found.error)
-    return found
+        field_path = ".".join(map(str, first["loc"]))
+        raise ExtenderError(f"malformed extender response: {field_path}: {first['msg']}") from None
+    if parsed.error:
+        raise ExtenderError(parsed.error)
+    return parsed
 
 
 # --- calls
 
 
 class HTTPExtender:
-    def __init__(self, about: schema.Extender) -> None:
-        self.about = about
-        tls = about.tlsConfig
-        self._managed = {resource.name for resource in about.managedResources}
-        config = Config(
-            about.urlPrefix.rstrip("/"),
-            ca=_content(tls.caFile),
-            cert=_content(tls.certFile),
-            key=_content(tls.keyFile or tls.certFile),
-            tls_server_name=tls.serverName,
-            insecure_skip_tls_verify=tls.insecure or (about.enableHTTPS and not tls.caFile),
-        )
-        self.client = Client(config, user_agent="kube-scheduler", timeout=about.httpTimeout)
+    """The client of one extender."""
 
-    def cares_for(self, pod: PodInfo) -> bool:
+    def __init__(self, settings: schema.Extender) -> None:
+        self.settings = settings
+        tls = settings.tlsConfig
+        self._managed = {resource.name for resource in settings.managedResources}
+        config = Config(
+            settings.urlPrefix.rstrip("/"),
+            ca=_read_file(tls.caFile),
+            cert=_read_file(tls.certFile),
+            key=_read_file(tls.keyFile or tls.certFile),
+            tls_server_name=tls.serverName,
+            insecure_skip_tls_verify=tls.insecure or (settings.enableHTTPS and not tls.caFile),
+        )
+        self.client = Client(config, user_agent="kube-scheduler", timeout=settings.httpTimeout)
+
+    def manages(self, pod: PodInfo) -> bool:
+        """Return whether the pod uses one of the extender's ``managedResources``. Without any, all pods count."""
         if not self._managed:
             return True
         for container in (*pod.spec["containers"], *(pod.spec.get("initContainers") or ())):
@@ -196,49 +202,51 @@ class HTTPExtender:
                 return True
         return False
 
-    async def ask(self, pod: PodInfo, nodes: dict[str, Object], opinion: ExtenderResult) -> None:
-        """Call the filter and prioritize verbs for ``nodes``, and merge the results into ``opinion``. Raises
+    async def filter_and_score(self, pod: PodInfo, nodes: dict[str, Object], result: ExtenderResult) -> None:
+        """Call the filter and prioritize verbs for ``nodes``, and merge the results into ``result``. Raises
         ExtenderError.
         """
-        about = self.about
-        if about.filterVerb:
-            answer = _read(_FilterResult, await self._send(about.filterVerb, self._arguments(pod, nodes)))
-            kept = answer.kept(nodes)
-            opinion.allowed &= kept
-            opinion.refused |= {name: answer.reason(name) for name in nodes.keys() - kept}
-        if about.prioritizeVerb and opinion.allowed:
-            question = self._arguments(pod, {name: nodes[name] for name in sorted(opinion.allowed)})
+        settings = self.settings
+        if settings.filterVerb:
+            response = _parse_response(
+                _FilterResult, await self._send(settings.filterVerb, self._arguments(pod, nodes))
+            )
+            passed = response.passed(nodes)
+            result.allowed &= passed
+            result.refused |= {name: response.reason(name) for name in nodes.keys() - passed}
+        if settings.prioritizeVerb and result.allowed:
+            request = self._arguments(pod, {name: nodes[name] for name in sorted(result.allowed)})
             try:
-                self._add_scores(await self._send(about.prioritizeVerb, question), opinion)
+                self._add_scores(await self._send(settings.prioritizeVerb, request), result)
             except ExtenderError as error:  # a failure to score is not fatal
                 log.warning("%s: %s", pod.key, error)
 
     def _arguments(self, pod: PodInfo, nodes: dict[str, Object]) -> Object:
-        if self.about.nodeCacheCapable:
+        if self.settings.nodeCacheCapable:
             return {"Pod": pod.pod, "Nodes": None, "NodeNames": list(nodes)}
         return {"Pod": pod.pod, "Nodes": {"metadata": {}, "items": list(nodes.values())}, "NodeNames": None}
 
-    def _add_scores(self, answer: Any, opinion: ExtenderResult) -> None:
-        factor = self.about.weight * (MAX_SCORE // _HIGHEST)
-        for one in [_read(_Score, found) for found in (answer if isinstance(answer, list) else ())]:
-            opinion.scores[one.host] = opinion.scores.get(one.host, 0) + factor * one.score
+    def _add_scores(self, response: Any, result: ExtenderResult) -> None:
+        factor = self.settings.weight * (MAX_SCORE // _MAX_EXTENDER_SCORE)
+        for entry in [_parse_response(_Score, item) for item in (response if isinstance(response, list) else ())]:
+            result.scores[entry.host] = result.scores.get(entry.host, 0) + factor * entry.score
 
     async def bind(self, pod: PodInfo, node_name: str) -> None:
         binding = {"PodName": pod.name, "PodNamespace": pod.namespace, "PodUID": pod.uid, "Node": node_name}
-        _read(_Response, await self._send(self.about.bindVerb, binding))
+        _parse_response(_Response, await self._send(self.settings.bindVerb, binding))
 
     async def _send(self, verb: str, body: Object) -> Any:
-        where = f"extender {self.about.urlPrefix.rstrip('/')}/{verb}"
+        error_prefix = f"extender {self.settings.urlPrefix.rstrip('/')}/{verb}"
         try:
-            async with asyncio.timeout(self.about.httpTimeout):
+            async with asyncio.timeout(self.settings.httpTimeout):
                 return await self.client.json("POST", f"/{verb}", body=body)
         except TimeoutError:
-            raise ExtenderError(f"{where}: no answer within {self.about.httpTimeout:g} s") from None
+            raise ExtenderError(f"{error_prefix}: no answer within {self.settings.httpTimeout:g} s") from None
         except (ApiError, TransportError, ValueError) as error:
-            raise ExtenderError(f"{where}: {error or type(error).__name__}") from None
+            raise ExtenderError(f"{error_prefix}: {error or type(error).__name__}") from None
 
 
-def _content(file: Path | None) -> bytes:
+def _read_file(file: Path | None) -> bytes:
     return file.read_bytes() if file is not None else b""
 
 
@@ -250,17 +258,20 @@ def _feasible(pod: PodInfo, algorithm: Algorithm) -> dict[str, Object]:
 
 
 async def _call_extenders(
-    pod: PodInfo, nodes: dict[str, Object], extenders: Sequence[HTTPExtender], opinion: ExtenderResult
+    pod: PodInfo, nodes: dict[str, Object], extenders: Sequence[HTTPExtender], result: ExtenderResult
 ) -> None:
-    opinion.allowed = set(nodes)
+    """Call the extenders in order, each with the nodes that passed the previous ones, and fill ``result``."""
+    result.allowed = set(nodes)
     for extender in extenders:
-        if not opinion.allowed:
+        if not result.allowed:
             break
         try:
-            await extender.ask(pod, {name: node for name, node in nodes.items() if name in opinion.allowed}, opinion)
+            await extender.filter_and_score(
+                pod, {name: node for name, node in nodes.items() if name in result.allowed}, result
+            )
         except ExtenderError as error:
-            if not extender.about.ignorable:
-                opinion.error = error
+            if not extender.settings.ignorable:
+                result.error = error
                 break
             log.warning("%s: skipping ignorable extender: %s", pod.key, error)
 
@@ -270,33 +281,37 @@ class Extenders:
 
     def __init__(self, configured: Sequence[schema.Extender]) -> None:
         self.plugin = ExtenderPlugin()
-        self._extenders = [HTTPExtender(one) for one in configured]
+        self._extenders = [HTTPExtender(settings) for settings in configured]
 
     def consult(self, pod: PodInfo, algorithm: Algorithm) -> AbstractAsyncContextManager[None] | None:
         """Return an async context manager that calls the extenders for the pod on entry, and makes their results
         available to ``plugin`` until exit. Return None if no filtering or scoring extender manages the pod.
         """
-        caring = [
-            one for one in self._extenders if (one.about.filterVerb or one.about.prioritizeVerb) and one.cares_for(pod)
+        interested = [
+            extender
+            for extender in self._extenders
+            if (extender.settings.filterVerb or extender.settings.prioritizeVerb) and extender.manages(pod)
         ]
-        return self._extender_result(pod, algorithm, caring) if caring else None
+        return self._extender_result(pod, algorithm, interested) if interested else None
 
     @asynccontextmanager
     async def _extender_result(
         self, pod: PodInfo, algorithm: Algorithm, extenders: list[HTTPExtender]
     ) -> AsyncIterator[None]:
-        opinion = ExtenderResult()
-        self.plugin.opinions[pod.uid] = opinion
+        result = ExtenderResult()
+        self.plugin.results[pod.uid] = result
         try:
             # Retry if all nodes were rejected but others have become feasible meanwhile.
-            while opinion.error is None and not opinion.allowed and (nodes := _feasible(pod, algorithm)):
-                await _call_extenders(pod, nodes, extenders, opinion)
+            while result.error is None and not result.allowed and (nodes := _feasible(pod, algorithm)):
+                await _call_extenders(pod, nodes, extenders, result)
             yield
         finally:
-            del self.plugin.opinions[pod.uid]
+            del self.plugin.results[pod.uid]
 
     def binder(self, pod: PodInfo) -> HTTPExtender | None:
-        return next((one for one in self._extenders if one.about.bindVerb and one.cares_for(pod)), None)
+        return next(
+            (extender for extender in self._extenders if extender.settings.bindVerb and extender.manages(pod)), None
+        )
 
 
 class ExtendedWriter(PodWriter):
@@ -308,4 +323,7 @@ class ExtendedWriter(PodWriter):
 
     async def bind(self, pod: PodInfo, node_name: str) -> None:
         binder = self._extenders.binder(pod)
-        await (binder.bind(pod, node_name) if binder is not None else super().bind(pod, node_name))
+        if binder is None:
+            await super().bind(pod, node_name)
+        else:
+            await binder.bind(pod, node_name)

@@ -12,13 +12,15 @@ from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.plugins.resources_fit import NodeResourcesFit
 from minik8s.scheduler.pod import PodInfo
 
-_HIGHEST = 10  # of the scores in a shape
+_MAX_SHAPE_SCORE = 10
 
 #: Scores one resource of a node: (requested, allocatable) -> 0 to 100.
 _Scorer = Callable[[int, int], int]
 
 
 class ConfiguredFit(NodeResourcesFit):
+    """NodeResourcesFit with a profile's scoring strategy and ignored resources."""
+
     def __init__(self, arguments: FitArguments, ignored: Sequence[str] = ()) -> None:
         """Configure the plugin. ``ignored`` lists resources to ignore in addition to those in the arguments."""
         self._strategy = arguments.scoringStrategy
@@ -34,21 +36,23 @@ class ConfiguredFit(NodeResourcesFit):
 
     def _without_ignored_resources(self, pod: PodInfo) -> PodInfo:
         """Return the pod without its requests for ignored resources."""
-        asked = pod.requests.extended
-        ours = {name: amount for name, amount in asked.items() if not self._ignores(name)}
-        if len(ours) == len(asked):
+        extended = pod.requests.extended
+        counted = {name: amount for name, amount in extended.items() if not self._ignores(name)}
+        if len(counted) == len(extended):
             return pod
-        seen = copy.copy(pod)
-        seen.requests = copy.copy(pod.requests)
-        seen.requests.extended = ours
-        return seen
+        filtered = copy.copy(pod)
+        filtered.requests = copy.copy(pod.requests)
+        filtered.requests.extended = counted
+        return filtered
 
     def _ignores(self, name: str) -> bool:
         return name in self._ignored or name.partition("/")[0] in self._ignored_groups
 
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
-        parts = [
-            (one.name, one.weight, asked) for one in self._strategy.resources if (asked := _requested(pod, one.name))
+        weighted = [
+            (resource.name, resource.weight, request)
+            for resource in self._strategy.resources
+            if (request := _requested(pod, resource.name))
         ]
         scorer = self._scorer
         by_ratio = self._strategy.type == "RequestedToCapacityRatio"
@@ -56,13 +60,13 @@ class ConfiguredFit(NodeResourcesFit):
         def score(node: NodeInfo) -> float:
             total = 0
             weights = 0
-            for name, weight, asked in parts:
-                taken, given = _use(node, name)
-                if not given:
+            for name, weight, request in weighted:
+                requested, allocatable = _node_usage(node, name)
+                if not allocatable:
                     continue
-                good = scorer(taken + asked, given)
-                if good or not by_ratio:
-                    total += weight * good
+                resource_score = scorer(requested + request, allocatable)
+                if resource_score or not by_ratio:
+                    total += weight * resource_score
                     weights += weight
             if not weights:
                 return 0
@@ -81,38 +85,40 @@ def _requested(pod: PodInfo, resource: str) -> int:
     return requests.ephemeral if resource == "ephemeral-storage" else requests.extended.get(resource, 0)
 
 
-def _use(node: NodeInfo, resource: str) -> tuple[int, int]:
+def _node_usage(node: NodeInfo, resource: str) -> tuple[int, int]:
     """Return the node's (requested, allocatable) amounts of a resource."""
-    can = node.allocatable
+    allocatable = node.allocatable
     if resource == "cpu":
-        return node.nonzero_cpu, can.cpu
+        return node.nonzero_cpu, allocatable.cpu
     if resource == "memory":
-        return node.nonzero_memory, can.memory
+        return node.nonzero_memory, allocatable.memory
     if resource == "ephemeral-storage":
-        return node.ephemeral, can.ephemeral
-    return node.extended.get(resource, 0), can.extended.get(resource, 0)
+        return node.ephemeral, allocatable.ephemeral
+    return node.extended.get(resource, 0), allocatable.extended.get(resource, 0)
 
 
 def _scorer(strategy: ScoringStrategy) -> _Scorer:
     if strategy.requestedToCapacityRatio is not None:
         return _by_shape(strategy.requestedToCapacityRatio)
     if strategy.type == "MostAllocated":
-        return lambda taken, given: min(taken, given) * MAX_SCORE // given
-    return lambda taken, given: max(given - taken, 0) * MAX_SCORE // given
+        return lambda requested, allocatable: min(requested, allocatable) * MAX_SCORE // allocatable
+    return lambda requested, allocatable: max(allocatable - requested, 0) * MAX_SCORE // allocatable
 
 
 def _by_shape(ratio: Ratio) -> _Scorer:
-    line = [(point.utilization, point.score * MAX_SCORE // _HIGHEST) for point in ratio.shape]
+    """Return a scorer that interpolates linearly between the shape's points, and is flat outside them."""
+    points = [(point.utilization, point.score * MAX_SCORE // _MAX_SHAPE_SCORE) for point in ratio.shape]
 
-    def score(taken: int, given: int) -> int:
-        used = min(taken * 100 // given, 100)
-        before = line[0]
-        for point in line:
-            if used <= point[0]:
-                rise = point[1] - before[1]
-                width = point[0] - before[0]
-                return before[1] + int(rise * (used - before[0]) / width) if width else point[1]
-            before = point
-        return line[-1][1]
+    def score(requested: int, allocatable: int) -> int:
+        utilization = min(requested * 100 // allocatable, 100)
+        left, left_score = points[0]
+        for right, right_score in points:
+            if utilization <= right:
+                if right == left:
+                    return right_score
+                return left_score + int((right_score - left_score) * (utilization - left) / (right - left))
+            left = right
+            left_score = right_score
+        return left_score
 
     return score

@@ -26,7 +26,7 @@ def read(document: dict[str, Any]) -> Configuration:
     try:
         configuration = Configuration.model_validate(document)
     except ValidationError as error:
-        raise ValueError("; ".join(_format_error(one) for one in error.errors())) from None
+        raise ValueError("; ".join(_format_error(problem) for problem in error.errors())) from None
     for profile in configuration.profiles:
         enabled_plugins(profile)
     return configuration
@@ -35,15 +35,15 @@ def read(document: dict[str, Any]) -> Configuration:
 def flags(document: dict[str, Any]) -> dict[str, Any]:
     """Return the command-line flag values that a validated configuration document sets."""
     return {
-        flag: document[part][field]
-        for part, fields in _FLAGS.items()
+        flag: document[section][field]
+        for section, fields in _FLAGS.items()
         for field, flag in fields.items()
-        if field in (document.get(part) or {})
+        if field in (document.get(section) or {})
     }
 
 
 def _format_error(error: Any) -> str:
-    place = ".".join(map(str, error["loc"]))
+    field_path = ".".join(map(str, error["loc"]))
     if error["type"] == "extra_forbidden":
-        return f"{place} is not supported"
-    return f"{place}: {error['msg'].removeprefix('Value error, ')}" if place else error["msg"]
+        return f"{field_path} is not supported"
+    return f"{field_path}: {error['msg'].removeprefix('Value error, ')}" if field_path else error["msg"]

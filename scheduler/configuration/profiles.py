@@ -24,12 +24,12 @@ from minik8s.scheduler.pod import PodInfo
 from minik8s.scheduler.volumes import Storage
 
 #: Plugins that are built into the scheduler: a profile may name them but not disable them.
-_ALWAYS = frozenset(("SchedulingGates", "PrioritySort", "DefaultPreemption", "DefaultBinder"))
+_BUILT_IN = frozenset(("SchedulingGates", "PrioritySort", "DefaultPreemption", "DefaultBinder"))
 _PLUGINS: dict[str, type[Plugin]] = {plugin.name: type(plugin) for plugin in default_plugins()} | {
     plugin.name: plugin for plugin in (*VOLUME_PLUGINS, DynamicResources)
 }
 #: The configurable extension points, each with its Pre phase. Upstream's others cannot be changed here.
-_POINTS = {"filter": "preFilter", "score": "preScore"}
+_EXTENSION_POINTS = {"filter": "preFilter", "score": "preScore"}
 
 
 def profiles(
@@ -41,8 +41,10 @@ def profiles(
     managed = [resource for extender in configuration.extenders for resource in extender.managedResources]
     ignored = [resource.name for resource in managed if resource.ignoredByScheduler]
     return {
-        p.schedulerName: _plugins(p, ignored, selectors, default_plugins(selectors, storage=storage, devices=devices))
-        for p in configuration.profiles
+        profile.schedulerName: _plugins(
+            profile, ignored, selectors, default_plugins(selectors, storage=storage, devices=devices)
+        )
+        for profile in configuration.profiles
     }
 
 
@@ -51,28 +53,31 @@ def _plugins(
 ) -> list[Plugin]:
     """Build one profile's plugins. ``ignored`` are the resources that extenders manage."""
     enabled = enabled_plugins(profile)
-    found = []
+    plugins = []
     for plugin in defaults:
-        does = [point for point in _POINTS if _extends(plugin.name, point)]
-        left = [point for point in does if plugin.name in enabled[point]]
-        if not left:
+        supported = [point for point in _EXTENSION_POINTS if _extends(plugin.name, point)]
+        active = [point for point in supported if plugin.name in enabled[point]]
+        if not active:
             continue
         if isinstance(plugin, NodeResourcesFit) and (profile.arguments(plugin.name) or ignored):
             configured: Plugin = ConfiguredFit(profile.arguments(plugin.name) or FitArguments(), ignored)
         else:
             configured = _configured(plugin, profile.arguments(plugin.name), selectors)
         configured.weight = enabled["score"].get(plugin.name) or plugin.weight
-        found.append(configured if left == does else _Part(configured, filters="filter" in left))
-    return found
+        plugins.append(
+            configured if active == supported else _SinglePointPlugin(configured, filters="filter" in active)
+        )
+    return plugins
 
 
-def _configured(plugin: Plugin, given: Any, selectors: DefaultSelectors) -> Plugin:
-    if isinstance(given, SpreadArguments) and given.defaultingType == "List":
-        return PodTopologySpread(selectors, [one.model_dump() for one in given.defaultConstraints])
-    if isinstance(given, InterPodAffinityArguments):
-        return InterPodAffinity(given.hardPodAffinityWeight, alone=given.ignorePreferredTermsOfExistingPods)
-    if isinstance(given, NodeAffinityArguments) and given.addedAffinity is not None:
-        return NodeAffinity(given.addedAffinity.model_dump(exclude_none=True))
+def _configured(plugin: Plugin, arguments: Any, selectors: DefaultSelectors) -> Plugin:
+    """Return the plugin rebuilt with its arguments, or unchanged if they ask for nothing special."""
+    if isinstance(arguments, SpreadArguments) and arguments.defaultingType == "List":
+        return PodTopologySpread(selectors, [constraint.model_dump() for constraint in arguments.defaultConstraints])
+    if isinstance(arguments, InterPodAffinityArguments):
+        return InterPodAffinity(arguments.hardPodAffinityWeight, alone=arguments.ignorePreferredTermsOfExistingPods)
+    if isinstance(arguments, NodeAffinityArguments) and arguments.addedAffinity is not None:
+        return NodeAffinity(arguments.addedAffinity.model_dump(exclude_none=True))
     return plugin
 
 
@@ -81,68 +86,71 @@ def enabled_plugins(profile: Profile) -> dict[str, dict[str, int]]:
     unsupported profile.
     """
     _check_names(profile)
-    return {point: _enabled(profile, point, before) for point, before in _POINTS.items()}
+    return {point: _enabled_at(profile, point, pre_phase) for point, pre_phase in _EXTENSION_POINTS.items()}
 
 
 def _check_names(profile: Profile) -> None:
     for point in Plugins.model_fields:
-        chosen = getattr(profile.plugins, point)
-        for plugin in chosen.enabled + chosen.disabled:
-            if plugin.name not in _PLUGINS and plugin.name not in _ALWAYS and plugin.name != "*":
+        plugin_set = getattr(profile.plugins, point)
+        for plugin in plugin_set.enabled + plugin_set.disabled:
+            if plugin.name not in _PLUGINS and plugin.name not in _BUILT_IN and plugin.name != "*":
                 raise ValueError(f"profile {profile.schedulerName}: {point}: there is no plugin {plugin.name}")
-        if fixed := _ALWAYS & {plugin.name for plugin in chosen.disabled}:
+        if fixed := _BUILT_IN & {plugin.name for plugin in plugin_set.disabled}:
             raise ValueError(f"profile {profile.schedulerName}: {point}: {min(fixed)} cannot be disabled")
 
 
-def _enabled(profile: Profile, point: str, before: str) -> dict[str, int]:
-    def able(names: Mapping[str, int]) -> dict[str, int]:
+def _enabled_at(profile: Profile, point: str, pre_phase: str) -> dict[str, int]:
+    """Return the weights of the plugins enabled at one extension point. Raises ValueError for an invalid choice."""
+
+    def applicable(names: Mapping[str, int]) -> dict[str, int]:
         return {name: weight for name, weight in names.items() if _extends(name, point)}
 
     plugins = profile.plugins
-    everywhere = plugins.multiPoint.applied_to(dict.fromkeys(_PLUGINS, 0))
-    here: dict[str, int] = getattr(plugins, point).applied_to(able(everywhere))
-    where = f"profile {profile.schedulerName}: {point}"
-    if wrong := sorted(here.keys() - able(here).keys()):
-        raise ValueError(f"{where}: {wrong[0]} does not extend this point")
-    if parted := sorted(here.keys() - getattr(plugins, before).applied_to(here).keys()):
-        raise ValueError(f"{where}: {parted[0]} is disabled at {before} alone: disable it here, too")
-    return here
+    multi_point = plugins.multiPoint.applied_to(dict.fromkeys(_PLUGINS, 0))
+    enabled: dict[str, int] = getattr(plugins, point).applied_to(applicable(multi_point))
+    error_prefix = f"profile {profile.schedulerName}: {point}"
+    if unsupported := sorted(enabled.keys() - applicable(enabled).keys()):
+        raise ValueError(f"{error_prefix}: {unsupported[0]} does not extend this point")
+    if half_disabled := sorted(enabled.keys() - getattr(plugins, pre_phase).applied_to(enabled).keys()):
+        raise ValueError(f"{error_prefix}: {half_disabled[0]} is disabled at {pre_phase} alone: disable it here, too")
+    return enabled
 
 
 def _extends(name: str, point: str) -> bool:
+    """Return whether the named plugin implements the extension point."""
     plugin = _PLUGINS.get(name)
-    return plugin is not None and any(
-        getattr(plugin, method) is not getattr(Plugin, method)
-        for method in (("filter", "narrow") if point == "filter" else ("score",))
-    )
+    if plugin is None:
+        return False
+    methods = ("filter", "narrow") if point == "filter" else ("score",)
+    return any(getattr(plugin, method) is not getattr(Plugin, method) for method in methods)
 
 
-class _Part(Plugin):
+class _SinglePointPlugin(Plugin):
     """Wraps a plugin so that it only filters, or only scores."""
 
-    def __init__(self, whole: Plugin, *, filters: bool) -> None:
-        self._whole = whole
+    def __init__(self, plugin: Plugin, *, filters: bool) -> None:
+        self._plugin = plugin
         self._filters = filters
-        self.name = whole.name
-        self.local = whole.local
-        self.weight = whole.weight
-        self.events = whole.events
-        self.normalize = whole.normalize
+        self.name = plugin.name
+        self.local = plugin.local
+        self.weight = plugin.weight
+        self.events = plugin.events
+        self.normalize = plugin.normalize
 
     def narrow(self, pod: PodInfo) -> set[str] | Rejection | None:
-        return self._whole.narrow(pod) if self._filters else None
+        return self._plugin.narrow(pod) if self._filters else None
 
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
-        return self._whole.filter(pod, cluster) if self._filters else None
+        return self._plugin.filter(pod, cluster) if self._filters else None
 
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
-        return self._whole.score(pod, cluster, feasible) if not self._filters else None
+        return self._plugin.score(pod, cluster, feasible) if not self._filters else None
 
     def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
-        return self._whole.hint(event, pod, old, new)
+        return self._plugin.hint(event, pod, old, new)
 
 
-class _OfProfiles(Plugin):
+class _HintRouter(Plugin):
     """Forwards the queue's hint calls for one plugin name to the instance in the pod's profile."""
 
     def __init__(self, name: str, plugins: Mapping[str, Plugin]) -> None:
@@ -160,8 +168,8 @@ def merge_for_queue(profiles: Mapping[str, Sequence[Plugin]]) -> list[Plugin]:
     """Return one plugin per plugin name in any profile, for the scheduling queue that all profiles share. Each forwards
     a queueing hint call to the plugin of that name in the pod's own profile.
     """
-    named: dict[str, dict[str, Plugin]] = {}
+    by_name: dict[str, dict[str, Plugin]] = {}
     for scheduler, plugins in profiles.items():
         for plugin in plugins:
-            named.setdefault(plugin.name, {})[scheduler] = plugin
-    return [_OfProfiles(name, plugins) for name, plugins in named.items()]
+            by_name.setdefault(plugin.name, {})[scheduler] = plugin
+    return [_HintRouter(name, plugins) for name, plugins in by_name.items()]

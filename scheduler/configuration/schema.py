@@ -13,7 +13,7 @@ from minik8s.scheduler.configuration.arguments import ARGUMENTS, Model, Percenta
 Seconds = Annotated[float, BeforeValidator(lambda text: duration(str(text))), Field(gt=0)]
 
 
-# --- plugins ------------------------------------------------------------------------------------------------------------
+# --- plugins
 
 
 class Plugin(Model):
@@ -29,9 +29,11 @@ class PluginSet(Model):
 
     def applied_to(self, plugins: dict[str, int]) -> dict[str, int]:
         """Return the plugin weights by name after applying this set's ``disabled`` and ``enabled`` lists."""
-        without = {plugin.name for plugin in self.disabled}
-        kept = {} if "*" in without else {name: weight for name, weight in plugins.items() if name not in without}
-        return kept | {plugin.name: plugin.weight for plugin in self.enabled}
+        disabled = {plugin.name for plugin in self.disabled}
+        remaining = (
+            {} if "*" in disabled else {name: weight for name, weight in plugins.items() if name not in disabled}
+        )
+        return remaining | {plugin.name: plugin.weight for plugin in self.enabled}
 
 
 class Plugins(Model):
@@ -56,10 +58,10 @@ class Profile(Model):
 
     @model_validator(mode="after")
     def _known_arguments(self) -> Self:
-        for one in self.pluginConfig:
-            if one.name not in ARGUMENTS:
-                raise ValueError(f"pluginConfig: {one.name} takes no arguments here")
-            self._arguments[one.name] = ARGUMENTS[one.name].model_validate(one.args)
+        for config in self.pluginConfig:
+            if config.name not in ARGUMENTS:
+                raise ValueError(f"pluginConfig: {config.name} takes no arguments here")
+            self._arguments[config.name] = ARGUMENTS[config.name].model_validate(config.args)
         return self
 
     def arguments(self, plugin: str) -> Any:
@@ -67,7 +69,7 @@ class Profile(Model):
         return self._arguments.get(plugin)
 
 
-# --- extenders ----------------------------------------------------------------------------------------------------------
+# --- extenders
 
 
 class ManagedResource(Model):
@@ -103,7 +105,7 @@ class Extender(Model):
         return self
 
 
-# --- the file -----------------------------------------------------------------------------------------------------------
+# --- the file
 
 
 class LeaderElection(Model):

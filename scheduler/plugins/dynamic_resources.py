@@ -19,9 +19,9 @@ if TYPE_CHECKING:  # imported at run time only for pods with claims
     from minik8s.scheduler.plugins.devices.matching import SelectorCache
 
 _NAME = "DynamicResources"
-_NONE = Rejection(_NAME, "cannot allocate all claims", resolvable=False)
-_ELSEWHERE = Rejection(_NAME, "resourceclaim not available on the node", resolvable=False)
-_ENOUGH = Rejection(_NAME, "timed out trying to allocate devices", resolvable=False)
+_CANNOT_ALLOCATE = Rejection(_NAME, "cannot allocate all claims", resolvable=False)
+_NOT_AVAILABLE = Rejection(_NAME, "resourceclaim not available on the node", resolvable=False)
+_TIMED_OUT = Rejection(_NAME, "timed out trying to allocate devices", resolvable=False)
 
 
 class DynamicResources(Plugin):
@@ -45,11 +45,11 @@ class DynamicResources(Plugin):
         if not event & ClusterEvent.DEVICE_CLAIM:
             return True
         freed = old is not None and resourceclaims.allocation(old) and not resourceclaims.allocation(new)
-        own = meta.namespace(new) == pod.namespace and meta.name(new) in resourceclaims.known_names(pod.pod)
-        return bool(freed) or own
+        is_own = meta.namespace(new) == pod.namespace and meta.name(new) in resourceclaims.known_names(pod.pod)
+        return bool(freed) or is_own
 
     @cached_property
-    def _matching(self) -> "SelectorCache":
+    def _selector_cache(self) -> "SelectorCache":
         from minik8s.scheduler.plugins.devices.matching import SelectorCache
 
         return SelectorCache()
@@ -66,32 +66,33 @@ class DynamicResources(Plugin):
         if not pod.spec.get("resourceClaims"):
             return None
         self._renew_budget()
-        wrong = self._problem(pod)
-        return Rejection(_NAME, wrong, resolvable=False) if wrong else None
+        problem = self._problem(pod)
+        return Rejection(_NAME, problem, resolvable=False) if problem else None
 
     def _problem(self, pod: PodInfo) -> str:
+        """Return why the pod's claims cannot be allocated on any node, or an empty string."""
         try:
-            named = list(resourceclaims.names(pod.pod))
+            claim_names = list(resourceclaims.names(pod.pod))
         except resourceclaims.ClaimNotCreated as error:
             return str(error)
-        for _, name, made in named:
+        for _, name, is_generated in claim_names:
             key = f"{pod.namespace}/{name}"
             claim = self._devices.claim(key)
             if claim is None:
                 return f'could not find ResourceClaim "{key}"'
             if meta.is_deleting(claim):
                 return f'resourceclaim "{name}" is being deleted'
-            if made and (why := resourceclaims.not_for_pod(pod.pod, claim)):
-                return why
+            if is_generated and (reason := resourceclaims.not_for_pod(pod.pod, claim)):
+                return reason
             if key in self._devices.promised:
                 return f"resource claim {key} is in the process of being allocated"
-        return self._unusable(pod)
+        return self._parse_error(pod)
 
-    def _unusable(self, pod: PodInfo) -> str:
+    def _parse_error(self, pod: PodInfo) -> str:
         from minik8s.scheduler.plugins.devices.matching import AllocationError
 
         try:
-            self._search(pod)
+            self._allocator(pod)
         except AllocationError as error:
             return str(error)
         return ""
@@ -102,14 +103,14 @@ class DynamicResources(Plugin):
         keys = dict.fromkeys(f"{pod.namespace}/{name}" for _, name, _ in resourceclaims.names(pod.pod))
         return [claim for key in keys if (claim := self._devices.claim(key)) is not None]
 
-    def _search(self, pod: PodInfo) -> "Allocator | None":
+    def _allocator(self, pod: PodInfo) -> "Allocator | None":
         """Return an allocator for the pod's unallocated claims, or None if there are none. Raises AllocationError for
         an invalid claim.
         """
         from minik8s.scheduler.plugins.devices.allocator import Allocator
 
-        waiting = [claim for claim in self._claims(pod) if resourceclaims.allocation(claim) is None]
-        return Allocator(self._devices, self._matching, waiting, self._budget) if waiting else None
+        unallocated = [claim for claim in self._claims(pod) if resourceclaims.allocation(claim) is None]
+        return Allocator(self._devices, self._selector_cache, unallocated, self._budget) if unallocated else None
 
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         if not pod.spec.get("resourceClaims"):
@@ -117,24 +118,24 @@ class DynamicResources(Plugin):
         from minik8s.apimachinery.cel import OutOfBudget
         from minik8s.scheduler.plugins.devices.matching import AllocationError
 
-        search = self._search(pod)
+        allocator = self._allocator(pod)
         selectors = [
-            node_selector_matcher(found["nodeSelector"])
+            node_selector_matcher(allocation["nodeSelector"])
             for claim in self._claims(pod)
-            if (found := resourceclaims.allocation(claim)) and "nodeSelector" in found
+            if (allocation := resourceclaims.allocation(claim)) and "nodeSelector" in allocation
         ]
 
-        def ask(node: NodeInfo) -> Rejection | None:
+        def check(node: NodeInfo) -> Rejection | None:
             if not all(matches(node) for matches in selectors):
-                return _ELSEWHERE
+                return _NOT_AVAILABLE
             try:
-                return None if search is None or search.run(node) else _NONE
+                return None if allocator is None or allocator.run(node) else _CANNOT_ALLOCATE
             except AllocationError as error:
                 return Rejection(_NAME, str(error), resolvable=False)
             except OutOfBudget:
-                return _ENOUGH
+                return _TIMED_OUT
 
-        return ask
+        return check
 
     # --- reserve and post-filter
 
@@ -147,23 +148,23 @@ class DynamicResources(Plugin):
         from minik8s.scheduler.plugins.devices.results import allocation
 
         self._renew_budget()
-        search = self._search(pod)
-        found = iter(search.run(node) if search is not None else ())
-        wanted = [
-            PendingClaim(claim, None if resourceclaims.allocation(claim) else allocation(claim, next(found)))
+        allocator = self._allocator(pod)
+        devices_by_claim = iter(allocator.run(node) if allocator is not None else ())
+        pending = [
+            PendingClaim(claim, None if resourceclaims.allocation(claim) else allocation(claim, next(devices_by_claim)))
             for claim in self._claims(pod)
         ]
-        return DeviceReservation(self._devices, pod, wanted)
+        return DeviceReservation(self._devices, pod, pending)
 
     def release(self, pod: PodInfo, failure: FitError) -> Coroutine[Any, Any, None] | None:
         """Return a coroutine that deallocates a claim whose devices tie the pod to unsuitable nodes, if no other pod
         uses it.
         """
-        if all(rejection is not _ELSEWHERE for rejection in failure.rejections.values()):
+        if all(rejection is not _NOT_AVAILABLE for rejection in failure.rejections.values()):
             return None
         for claim in self._claims(pod):
             users = {consumer["uid"] for consumer in resourceclaims.reserved_for(claim)}
-            found = resourceclaims.allocation(claim)
-            if found is not None and "nodeSelector" in found and users <= {pod.uid}:
+            allocation = resourceclaims.allocation(claim)
+            if allocation is not None and "nodeSelector" in allocation and users <= {pod.uid}:
                 return deallocate(self._devices, claim)
         return None

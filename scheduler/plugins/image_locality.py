@@ -22,16 +22,16 @@ class ImageLocality(Plugin):
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
         containers = [*(pod.spec.get("initContainers") or ()), *(pod.spec.get("containers") or ())]
         names = [normalized_image(c["image"]) for c in containers if c.get("image")]
-        total = len(cluster.nodes)
+        node_count = len(cluster.nodes)
         # An image counts by the share of nodes that have it, or everything would go to the one node that has it.
-        spread = [(name, count / total) for name in names if total and (count := cluster.image_nodes(name))]
+        spread = [(name, count / node_count) for name in names if node_count and (count := cluster.image_nodes(name))]
         if not spread:
             return None
         maximum = _MAXIMUM_PER_CONTAINER * len(containers)
 
         def locality(node: NodeInfo) -> float:
-            present = sum(int(node.images.get(name, 0) * share) for name, share in spread)
-            present = min(max(present, _MINIMUM), maximum)
-            return MAX_SCORE * (present - _MINIMUM) // (maximum - _MINIMUM)
+            size = sum(int(node.images.get(name, 0) * share) for name, share in spread)
+            size = min(max(size, _MINIMUM), maximum)
+            return MAX_SCORE * (size - _MINIMUM) // (maximum - _MINIMUM)
 
         return locality

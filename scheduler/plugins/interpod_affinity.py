@@ -42,32 +42,36 @@ class InterPodAffinity(Plugin):
         """
         self._counters = PodCounters()
         self._hard_weight = hard_weight
-        self._alone = alone
+        self._ignore_existing_preferences = alone
 
-    # --- filter -------------------------------------------------------------------------------------------------
+    # --- filter
 
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
-        affinity, anti = (pod.required_affinity, pod.required_anti_affinity) if pod.has_affinity else ([], [])
-        unwelcome = _existing_anti_affinity_pairs(pod, cluster)
-        if not affinity and not anti and not unwelcome:
+        has_affinity = pod.has_affinity
+        affinity = pod.required_affinity if has_affinity else []
+        anti_affinity = pod.required_anti_affinity if has_affinity else []
+        repelled_from = _existing_anti_affinity_pairs(pod, cluster)
+        if not affinity and not anti_affinity and not repelled_from:
             return None
-        near = self._affinity_domains(affinity, cluster)
-        far = self._anti_affinity_domains(anti, cluster)
+        required_domains = self._affinity_domains(affinity, cluster)
+        forbidden_domains = self._anti_affinity_domains(anti_affinity, cluster)
         # The first pod of a group with affinity to itself must be schedulable somewhere.
         first_of_group = (
-            bool(affinity) and not near and all(term.matches(pod, cluster.namespace_labels) for term in affinity)
+            bool(affinity)
+            and not required_domains
+            and all(term.matches(pod, cluster.namespace_labels) for term in affinity)
         )
 
         def check(node: NodeInfo) -> Rejection | None:
             labels = node.labels
             for term in affinity:
                 value = labels.get(term.topology_key)
-                if value is None or ((term.topology_key, value) not in near and not first_of_group):
+                if value is None or ((term.topology_key, value) not in required_domains and not first_of_group):
                     return _AFFINITY
-            for term in anti:
-                if (term.topology_key, labels.get(term.topology_key)) in far:
+            for term in anti_affinity:
+                if (term.topology_key, labels.get(term.topology_key)) in forbidden_domains:
                     return _ANTI_AFFINITY
-            if unwelcome and any((key, value) in unwelcome for key, value in labels.items()):
+            if repelled_from and any((key, value) in repelled_from for key, value in labels.items()):
                 return _EXISTING
             return None
 
@@ -76,99 +80,104 @@ class InterPodAffinity(Plugin):
     def _affinity_domains(self, terms: Sequence[PodAffinityTerm], cluster: ClusterView) -> set[Pair]:
         """Return the topology domains, as (topology key, label value), that hold a pod matching all of the terms."""
         if len(terms) == 1:
-            return self._places(terms[0], cluster)
-        found: set[Pair] = set()
-        for node in cluster.nodes if terms else ():
+            return self._matching_domains(terms[0], cluster)
+        domains: set[Pair] = set()
+        if not terms:
+            return domains
+        for node in cluster.nodes:
             if any(all(t.matches(pod, cluster.namespace_labels) for t in terms) for pod in node.pods.values()):
-                found.update(_pairs(terms, node.labels))
-        return found
+                domains.update(_pairs(terms, node.labels))
+        return domains
 
     def _anti_affinity_domains(self, terms: Sequence[PodAffinityTerm], cluster: ClusterView) -> set[Pair]:
         """Return the topology domains, as (topology key, label value), that hold a pod matching any of the terms."""
-        found: set[Pair] = set()
-        return found.union(*(self._places(term, cluster) for term in terms))
+        domains: set[Pair] = set()
+        return domains.union(*(self._matching_domains(term, cluster) for term in terms))
 
-    def _places(self, term: PodAffinityTerm, cluster: ClusterView) -> set[Pair]:
-        return set(_domains(term, self._matching(term, cluster), cluster).values())
+    def _matching_domains(self, term: PodAffinityTerm, cluster: ClusterView) -> set[Pair]:
+        return set(_domains(term, self._count_matching(term, cluster), cluster).values())
 
-    def _matching(self, term: PodAffinityTerm, cluster: ClusterView) -> Mapping[str, int]:
+    def _count_matching(self, term: PodAffinityTerm, cluster: ClusterView) -> Mapping[str, int]:
         """Return the number of pods that a term matches, for each node that has any."""
         live_cache = cluster.live_cache
         if live_cache is not None and term.selector is not None and term.namespace_selector is None:
-            tally = self._counters.of(term.namespaces, term.selector, terminating=True)
-            tally.catch_up(live_cache)
-            return tally.counts
+            counter = self._counters.counter_for(term.namespaces, term.selector, terminating=True)
+            counter.catch_up(live_cache)
+            return counter.counts
         labels = cluster.namespace_labels
         return Counter(node.name for node in cluster.nodes for pod in node.pods.values() if term.matches(pod, labels))
 
-    # --- score --------------------------------------------------------------------------------------------------
+    # --- score
 
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
         preferred = pod.has_affinity and (pod.preferred_affinity or pod.preferred_anti_affinity)
-        if not preferred and (self._alone or not cluster.affinity_nodes):
+        if not preferred and (self._ignore_existing_preferences or not cluster.affinity_nodes):
             return None
         topology: Counter[Pair] = Counter()
-        own = [*pod.preferred_affinity, *((-w, term) for w, term in pod.preferred_anti_affinity)] if preferred else []
-        for weight, term in own:
-            _add(topology, term, self._matching(term, cluster), weight, cluster)
+        own_terms = (
+            [*pod.preferred_affinity, *((-weight, term) for weight, term in pod.preferred_anti_affinity)]
+            if preferred
+            else []
+        )
+        for weight, term in own_terms:
+            _add_scores(topology, term, self._count_matching(term, cluster), weight, cluster)
         assert cluster.live_cache is not None, "dry runs only filter"
-        for (term, stated), holders in cluster.live_cache.placed.attracting.items():
+        for (term, term_weight), pods_by_node in cluster.live_cache.placed.attracting.items():
             if term.matches(pod, cluster.namespace_labels):
-                counts = {name: len(pods) for name, pods in holders.items()}
-                _add(topology, term, counts, self._hard_weight if stated is None else stated, cluster)
+                counts = {name: len(pods) for name, pods in pods_by_node.items()}
+                _add_scores(topology, term, counts, self._hard_weight if term_weight is None else term_weight, cluster)
         if not topology:
             return None
         return lambda node: sum(topology.get(pair, 0) for pair in node.labels.items())
 
     @staticmethod
     def normalize(scores: Sequence[float]) -> list[int]:
-        least = min(scores, default=0)
-        most = max(scores, default=0)
-        if most == least:
+        lowest = min(scores, default=0)
+        highest = max(scores, default=0)
+        if highest == lowest:
             return [0] * len(scores)
-        return [int(MAX_SCORE * (score - least) / (most - least)) for score in scores]
+        return [int(MAX_SCORE * (score - lowest) / (highest - lowest)) for score in scores]
 
-    # --- events -------------------------------------------------------------------------------------------------
+    # --- events
 
     def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
         if not event & (ClusterEvent.POD_ADD | ClusterEvent.POD_DELETE | ClusterEvent.POD_LABELS):
             return True
+        # A pod with anti-affinity has changed or gone, and it may have been the reason for the rejection.
+        if old is not None and old.required_anti_affinity:
+            return True
         if not pod.has_affinity:
-            # Rejected for another pod's anti-affinity: that pod has to change or go.
-            return old is not None and bool(old.required_anti_affinity)
+            return False
         # Namespace selectors are not looked up here: a needless retry costs less than a missed one.
         terms = [*pod.required_affinity, *pod.required_anti_affinity]
-        return any(
-            term.selector is not None and term.selector.matches(other.labels)
-            for term in terms
-            for other in (old, new)
-            if other is not None
-        ) or (old is not None and bool(old.required_anti_affinity))
+        selectors = [term.selector for term in terms if term.selector is not None]
+        versions = [other for other in (old, new) if other is not None]
+        return any(selector.matches(other.labels) for selector in selectors for other in versions)
 
 
 def _existing_anti_affinity_pairs(pod: PodInfo, cluster: ClusterView) -> set[Pair]:
     """Return the topology domains, as (topology key, label value), that hold a pod whose required anti-affinity matches
     this pod.
     """
-    found: set[Pair] = set()
+    domains: set[Pair] = set()
     if not cluster.anti_affinity_nodes:
-        return found
+        return domains
     if cluster.live_cache is not None:
-        for term, holders in cluster.live_cache.placed.repelling.items():
+        for term, pods_by_node in cluster.live_cache.placed.repelling.items():
             if term.matches(pod, cluster.namespace_labels):
-                found.update(_domains(term, holders, cluster).values())
-        return found
+                domains.update(_domains(term, pods_by_node, cluster).values())
+        return domains
     verdicts: dict[PodAffinityTerm, bool] = {}
     for node in cluster.nodes:
         for other in node.anti_affinity_pods.values():
             for term in other.required_anti_affinity:
-                unwanted = verdicts.get(term)
-                if unwanted is None:
-                    unwanted = term.matches(pod, cluster.namespace_labels)
-                    verdicts[term] = unwanted
-                if unwanted and (value := node.labels.get(term.topology_key)) is not None:
-                    found.add((term.topology_key, value))
-    return found
+                matches = verdicts.get(term)
+                if matches is None:
+                    matches = term.matches(pod, cluster.namespace_labels)
+                    verdicts[term] = matches
+                if matches and (value := node.labels.get(term.topology_key)) is not None:
+                    domains.add((term.topology_key, value))
+    return domains
 
 
 def _pairs(terms: Iterable[PodAffinityTerm], labels: dict[str, str]) -> Iterable[Pair]:
@@ -181,7 +190,7 @@ def _domains(term: PodAffinityTerm, names: Iterable[str], cluster: ClusterView) 
     return {node.name: (key, node.labels[key]) for node in map(cluster.get, names) if node and key in node.labels}
 
 
-def _add(
+def _add_scores(
     topology: Counter[Pair], term: PodAffinityTerm, pods: Mapping[str, int], weight: int, cluster: ClusterView
 ) -> None:
     """Add ``weight`` to the score of a domain for each pod in it. ``pods`` has their number by node name."""

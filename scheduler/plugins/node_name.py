@@ -7,7 +7,7 @@ from minik8s.scheduler.framework import ClusterView, NodeFilter, Plugin, Rejecti
 from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.pod import PodInfo
 
-_WRONG = Rejection("NodeName", "node(s) didn't match the requested node name", resolvable=False)
+_MISMATCH = Rejection("NodeName", "node(s) didn't match the requested node name", resolvable=False)
 
 
 class NodeName(Plugin):
@@ -16,7 +16,9 @@ class NodeName(Plugin):
 
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         wanted = pod.node_name
-        return (lambda node: None if node.name == wanted else _WRONG) if wanted else None
+        if not wanted:
+            return None
+        return lambda node: None if node.name == wanted else _MISMATCH
 
     def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: NodeInfo) -> bool:
         return new.name == pod.node_name

@@ -19,10 +19,12 @@ class NodeResourcesBalancedAllocation(Plugin):
         memory = requests.memory
 
         def evenness(node: NodeInfo) -> float:
-            can = node.allocatable
-            if not can.cpu or not can.memory:
+            allocatable = node.allocatable
+            if not allocatable.cpu or not allocatable.memory:
                 return MAX_SCORE
-            difference = min((node.cpu + cpu) / can.cpu, 1) - min((node.memory + memory) / can.memory, 1)
+            difference = min((node.cpu + cpu) / allocatable.cpu, 1) - min(
+                (node.memory + memory) / allocatable.memory, 1
+            )
             # The standard deviation of two numbers is half their distance.
             return int((1 - abs(difference / 2)) * MAX_SCORE)
 

@@ -57,9 +57,9 @@ class Constraint:
     @classmethod
     def of_pod(cls, pod: PodInfo, spec: Object) -> "Constraint":
         selector = from_label_selector(spec.get("labelSelector"))
-        same = [key for key in spec.get("matchLabelKeys") or () if key in pod.labels]
-        if same and spec.get("labelSelector") is not None:
-            added = tuple(Requirement(key, "in", (pod.labels[key],)) for key in same)
+        label_keys = [key for key in spec.get("matchLabelKeys") or () if key in pod.labels]
+        if label_keys and spec.get("labelSelector") is not None:
+            added = tuple(Requirement(key, "in", (pod.labels[key],)) for key in label_keys)
             selector = Selector((*selector.requirements, *added))
         constraint = cls(selector, spec["topologyKey"], spec["maxSkew"])
         constraint.min_domains = spec.get("minDomains") or 1
@@ -111,22 +111,23 @@ class PodTopologySpread(Plugin):
         self._counters = PodCounters()
 
     def _constraints(self, pod: PodInfo, action: str) -> list[Constraint]:
+        """Return the pod's constraints, or else the configured defaults, whose ``whenUnsatisfiable`` is ``action``."""
         if self._defaults and not pod.spec.get("topologySpreadConstraints"):
             chosen = [spec for spec in self._defaults if spec["whenUnsatisfiable"] == action]
-            return self._of_workload(pod, [(spec["topologyKey"], spec["maxSkew"]) for spec in chosen])
+            return self._workload_constraints(pod, [(spec["topologyKey"], spec["maxSkew"]) for spec in chosen])
         return [
             Constraint.of_pod(pod, spec)
             for spec in pod.spec.get("topologySpreadConstraints") or ()
             if spec["whenUnsatisfiable"] == action
         ]
 
-    def _of_workload(self, pod: PodInfo, constraints: Sequence[tuple[str, int]]) -> list[Constraint]:
+    def _workload_constraints(self, pod: PodInfo, constraints: Sequence[tuple[str, int]]) -> list[Constraint]:
         selector = self._selectors.selector(pod) if self._selectors is not None else None
         if selector is None or selector.empty:
             return []
         return [Constraint(selector, key, max_skew) for key, max_skew in constraints]
 
-    # --- filter: hard constraints -------------------------------------------------------------------------------
+    # --- filter: hard constraints
 
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         constraints = self._constraints(pod, "DoNotSchedule")
@@ -134,18 +135,18 @@ class PodTopologySpread(Plugin):
             return None
         matching = self._matching_pods(pod, constraints, cluster)
         limits = []
-        for constraint, by_value in zip(constraints, matching, strict=True):
-            least = min(by_value.values(), default=0) if len(by_value) >= constraint.min_domains else 0
-            itself = 1 if constraint.selector.matches(pod.labels) else 0
-            limits.append((constraint.topology_key, by_value, constraint.max_skew + least - itself))
+        for constraint, domain_counts in zip(constraints, matching, strict=True):
+            min_count = min(domain_counts.values(), default=0) if len(domain_counts) >= constraint.min_domains else 0
+            self_match = 1 if constraint.selector.matches(pod.labels) else 0
+            limits.append((constraint.topology_key, domain_counts, constraint.max_skew + min_count - self_match))
 
         def check(node: NodeInfo) -> Rejection | None:
             labels = node.labels
-            for key, by_value, most in limits:
+            for key, domain_counts, max_count in limits:
                 value = labels.get(key)
                 if value is None:
                     return _NO_LABEL
-                if by_value.get(value, 0) > most:
+                if domain_counts.get(value, 0) > max_count:
                     return _SKEWED
             return None
 
@@ -159,47 +160,53 @@ class PodTopologySpread(Plugin):
         """
         inclusion = _Inclusion(pod)
         keys = {c.topology_key for c in constraints}
-        return [self._by_value(pod, constraint, keys, inclusion, cluster) for constraint in constraints]
+        return [self._count_by_domain(pod, constraint, keys, inclusion, cluster) for constraint in constraints]
 
-    def _tally(self, pod: PodInfo, constraint: Constraint, cluster: ClusterView) -> PodCounter:
-        tally = self._counters.of(frozenset((pod.namespace,)), constraint.selector, terminating=False)
+    def _counter(self, pod: PodInfo, constraint: Constraint, cluster: ClusterView) -> PodCounter:
+        counter = self._counters.counter_for(frozenset((pod.namespace,)), constraint.selector, terminating=False)
         if cluster.live_cache is not None:
-            tally.catch_up(cluster.live_cache)
-        return tally
+            counter.catch_up(cluster.live_cache)
+        return counter
 
-    def _by_value(
+    def _count_by_domain(
         self, pod: PodInfo, constraint: Constraint, keys: set[str], inclusion: _Inclusion, cluster: ClusterView
     ) -> dict[str, int]:
         """Count matching pods by topology value, over the included nodes that have all labels in ``keys``."""
         key = constraint.topology_key
-        tally = self._tally(pod, constraint, cluster)
+        counter = self._counter(pod, constraint, cluster)
         live_cache = cluster.live_cache
 
         def includes(node: NodeInfo) -> bool:
             return keys <= node.labels.keys() and inclusion.counts(constraint, node)
 
         if live_cache is not None:
-            return tally.by_domain(live_cache.topology(key, (frozenset(keys), inclusion.name(constraint)), includes))
-        by_value: dict[str, int] = {}
+            return counter.by_domain(live_cache.topology(key, (frozenset(keys), inclusion.name(constraint)), includes))
+        domain_counts: dict[str, int] = {}
         for node in cluster.nodes:
             value = node.labels.get(key)
             if value is not None and includes(node):
-                by_value[value] = by_value.get(value, 0) + tally.count(node)
-        return by_value
+                domain_counts[value] = domain_counts.get(value, 0) + counter.count(node)
+        return domain_counts
 
-    # --- score: soft constraints --------------------------------------------------------------------------------
+    # --- score: soft constraints
 
     def score(self, pod: PodInfo, cluster: ClusterView, feasible: Sequence[NodeInfo]) -> NodeScore | None:
-        own = self._defaults is not None or bool(pod.spec.get("topologySpreadConstraints"))
-        constraints = self._constraints(pod, "ScheduleAnyway") if own else self._of_workload(pod, _DEFAULTS)
+        has_explicit_constraints = self._defaults is not None or bool(pod.spec.get("topologySpreadConstraints"))
+        constraints = (
+            self._constraints(pod, "ScheduleAnyway")
+            if has_explicit_constraints
+            else self._workload_constraints(pod, _DEFAULTS)
+        )
         if not constraints:
             return None
-        # With the pod's own constraints a node without the labels is out of the picture; the defaults
-        # must also do for clusters whose nodes are in no zone.
-        keys = {c.topology_key for c in constraints} if own else set()
-        ignored = {node.name for node in feasible if not keys <= node.labels.keys()} if own else set()
+        # Explicit constraints ignore nodes that lack a topology label. The system defaults do not, because they must
+        # also work in clusters without zones.
+        keys = {c.topology_key for c in constraints} if has_explicit_constraints else set()
+        ignored = (
+            {node.name for node in feasible if not keys <= node.labels.keys()} if has_explicit_constraints else set()
+        )
         inclusion = _Inclusion(pod)
-        parts = [self._part(pod, c, keys, inclusion, cluster, feasible, ignored) for c in constraints]
+        scoring_data = [self._scoring_data(pod, c, keys, inclusion, cluster, feasible, ignored) for c in constraints]
 
         def score(node: NodeInfo) -> float:
             name = node.name
@@ -207,15 +214,16 @@ class PodTopologySpread(Plugin):
                 return -1
             total = 0.0
             labels = node.labels
-            for key, counts, by_value, weight, offset in parts:
+            for key, counts, domain_counts, weight, offset in scoring_data:
                 value = labels.get(key)
                 if value is not None:
-                    total += (counts.get(name, 0) if by_value is None else by_value.get(value, 0)) * weight + offset
+                    matching = counts.get(name, 0) if domain_counts is None else domain_counts.get(value, 0)
+                    total += matching * weight + offset
             return math.floor(total + 0.5)
 
         return score
 
-    def _part(
+    def _scoring_data(
         self,
         pod: PodInfo,
         constraint: Constraint,
@@ -236,22 +244,22 @@ class PodTopologySpread(Plugin):
         key = constraint.topology_key
         offset = constraint.max_skew - 1
         if key == _HOSTNAME:
-            counts = self._tally(pod, constraint, cluster).counts
+            counts = self._counter(pod, constraint, cluster).counts
             return key, counts, None, math.log(len(feasible) - len(ignored) + 2), offset
         values = {node.labels.get(key, "") for node in feasible if node.name not in ignored}
-        by_value = self._by_value(pod, constraint, keys, inclusion, cluster) if values != {""} else {}
+        domain_counts = self._count_by_domain(pod, constraint, keys, inclusion, cluster) if values != {""} else {}
         # The fewer values there are, the less one more pod says about balance.
-        return key, {}, by_value, math.log(len(values) + 2), offset
+        return key, {}, domain_counts, math.log(len(values) + 2), offset
 
     @staticmethod
     def normalize(scores: Sequence[float]) -> list[int]:
-        """Normalize so that the node with the fewest matching pods scores highest. Ignored nodes, marked -1, score 0."""
+        """Give the highest score to the node with the fewest matching pods. Ignored nodes, marked -1, score 0."""
         counted = [score for score in scores if score >= 0]
-        most = max(counted, default=0)
-        least = min(counted, default=0)
-        if most == 0:
+        highest = max(counted, default=0)
+        lowest = min(counted, default=0)
+        if highest == 0:
             return [MAX_SCORE if score >= 0 else 0 for score in scores]
-        return [int(MAX_SCORE * (most + least - score) // most) if score >= 0 else 0 for score in scores]
+        return [int(MAX_SCORE * (highest + lowest - score) // highest) if score >= 0 else 0 for score in scores]
 
     def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
         if event & (ClusterEvent.POD_ADD | ClusterEvent.POD_DELETE | ClusterEvent.POD_LABELS):

@@ -13,9 +13,11 @@ from minik8s.scheduler.volumes import Reservation, Storage
 
 _NAME = "VolumeBinding"
 _NO_VOLUME = Rejection(_NAME, "node(s) didn't find available persistent volumes to bind", resolvable=False)
-_ELSEWHERE = Rejection(_NAME, "node(s) didn't match PersistentVolume's node affinity", resolvable=False)
-_FULL = Rejection(_NAME, "node(s) did not have enough free storage", resolvable=False)
-_GONE = Rejection(_NAME, "node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)", resolvable=False)
+_NODE_CONFLICT = Rejection(_NAME, "node(s) didn't match PersistentVolume's node affinity", resolvable=False)
+_NO_CAPACITY = Rejection(_NAME, "node(s) did not have enough free storage", resolvable=False)
+_VOLUME_MISSING = Rejection(
+    _NAME, "node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)", resolvable=False
+)
 
 
 class VolumeBinding(Plugin):
@@ -43,14 +45,17 @@ class VolumeBinding(Plugin):
 
     def narrow(self, pod: PodInfo) -> set[str] | Rejection | None:
         """Reject all nodes if one of the pod's claims is missing, unusable, or unbound with immediate binding."""
-        wrong = self._problem(pod)
-        return Rejection(_NAME, wrong, resolvable=False) if wrong else None
+        problem = self._problem(pod)
+        return Rejection(_NAME, problem, resolvable=False) if problem else None
 
     def _problem(self, pod: PodInfo) -> str:
+        """Return why the pod's claims are unusable on every node, or an empty string."""
         unbound = False
-        named = volumes.claims_of(pod.pod)
-        for volume in pod.spec.get("volumes") or () if named else ():
-            name = named.get(volume["name"])
+        claim_names = volumes.claims_of(pod.pod)
+        if not claim_names:
+            return ""
+        for volume in pod.spec.get("volumes") or ():
+            name = claim_names.get(volume["name"])
             if name is None:
                 continue
             claim = self._storage.claims.get(f"{pod.namespace}/{name}")
@@ -59,19 +64,19 @@ class VolumeBinding(Plugin):
                     return f'waiting for ephemeral volume controller to create the persistentvolumeclaim "{name}"'
                 return f'persistentvolumeclaim "{name}" not found'
             if (claim.get("status") or {}).get("phase") == "Lost":
-                gone = claim["spec"].get("volumeName", "")
-                return f'persistentvolumeclaim "{name}" bound to non-existent persistentvolume "{gone}"'
+                volume_name = claim["spec"].get("volumeName", "")
+                return f'persistentvolumeclaim "{name}" bound to non-existent persistentvolume "{volume_name}"'
             if meta.is_deleting(claim):
                 return f'persistentvolumeclaim "{name}" is being deleted'
-            if "ephemeral" in volume and (why := volumes.not_for_pod(pod.pod, claim)):
-                return why
+            if "ephemeral" in volume and (reason := volumes.not_for_pod(pod.pod, claim)):
+                return reason
             unbound |= not volumes.is_bound(claim) and not self._is_delayed(claim)
         return "pod has unbound immediate PersistentVolumeClaims" if unbound else ""
 
     def _is_delayed(self, claim: Object) -> bool:
-        """Return whether the claim waits for the scheduler: its class is WaitForFirstConsumer and it names no volume."""
-        found = self._storage.classes.get(volumes.class_of(claim))
-        waits = found is not None and found.get("volumeBindingMode") == volumes.WAIT_FOR_CONSUMER
+        """Return whether the claim waits for the scheduler: it names no volume, with a WaitForFirstConsumer class."""
+        storage_class = self._storage.classes.get(volumes.class_of(claim))
+        waits = storage_class is not None and storage_class.get("volumeBindingMode") == volumes.WAIT_FOR_CONSUMER
         return waits and not claim["spec"].get("volumeName")
 
     # --- filter and reserve
@@ -81,45 +86,50 @@ class VolumeBinding(Plugin):
         if not claims:
             return None
 
-        def ask(node: NodeInfo) -> Rejection | None:
-            found = self._plan(claims, node)
-            return found if isinstance(found, Rejection) else None
+        def check(node: NodeInfo) -> Rejection | None:
+            plan = self._plan(claims, node)
+            return plan if isinstance(plan, Rejection) else None
 
-        return ask
+        return check
 
     def reserve(self, pod: PodInfo, node: NodeInfo) -> Reservation | None:
-        """Reserve the volumes to bind or provision on the node before the pod is bound. Return None if there are none."""
+        """Reserve the volumes to bind or provision on the node before the pod is bound. Return None for none."""
         claims = self._claims(pod)
-        found = self._plan(claims, node) if claims else None
-        if not isinstance(found, Reservation) or not (found.links or found.provisions):
+        plan = self._plan(claims, node) if claims else None
+        if not isinstance(plan, Reservation) or not (plan.links or plan.provisions):
             return None
-        found.promise()
-        return found
+        plan.promise()
+        return plan
 
     def _claims(self, pod: PodInfo) -> list[Object]:
         """Return the pod's claims, smallest first, so that a small claim does not take the only volume that fits a
         large one.
         """
         keys = {f"{pod.namespace}/{name}" for name in volumes.claims_of(pod.pod).values()}
-        found = [claim for key in sorted(keys) if (claim := self._storage.claims.get(key)) is not None]
-        return sorted(found, key=lambda claim: volumes.size_of(claim["spec"])) if len(found) > 1 else found
+        claims = [claim for key in sorted(keys) if (claim := self._storage.claims.get(key)) is not None]
+        return sorted(claims, key=lambda claim: volumes.size_of(claim["spec"])) if len(claims) > 1 else claims
 
     def _plan(self, claims: list[Object], node: NodeInfo) -> Reservation | Rejection:
+        """Return the bindings and provisioning that the claims need on this node, or why the node does not fit."""
         plan = Reservation(self._storage, node.name)
         taken = {volume for _, volume in self._storage.promised.values() if volume}
         for claim in claims:
-            wrong = self._bound(claim, node) if volumes.is_bound(claim) else self._unbound(claim, node, plan, taken)
-            if wrong is not None:
-                return wrong
+            rejection = (
+                self._check_bound(claim, node)
+                if volumes.is_bound(claim)
+                else self._plan_unbound(claim, node, plan, taken)
+            )
+            if rejection is not None:
+                return rejection
         return plan
 
-    def _bound(self, claim: Object, node: NodeInfo) -> Rejection | None:
+    def _check_bound(self, claim: Object, node: NodeInfo) -> Rejection | None:
         volume = self._storage.volumes.get(claim["spec"]["volumeName"])
         if volume is None:
-            return _GONE
-        return None if volumes.reachable_from(volume, node.labels) else _ELSEWHERE
+            return _VOLUME_MISSING
+        return None if volumes.reachable_from(volume, node.labels) else _NODE_CONFLICT
 
-    def _unbound(self, claim: Object, node: NodeInfo, plan: Reservation, taken: set[str]) -> Rejection | None:
+    def _plan_unbound(self, claim: Object, node: NodeInfo, plan: Reservation, taken: set[str]) -> Rejection | None:
         """Add a matching volume or a provisioning request for an unbound claim to ``plan``, or return a rejection."""
         promised, name = self._storage.promised.get(meta.key(claim), ("", ""))
         selected = promised or meta.annotations(claim).get(volumes.SELECTED_NODE)
@@ -136,12 +146,12 @@ class VolumeBinding(Plugin):
         storage_class = self._storage.classes.get(volumes.class_of(claim))
         if storage_class is None or not _can_provision(storage_class, node):
             return _NO_VOLUME
-        if not self._has_room(claim, storage_class, node):
-            return _FULL
+        if not self._has_capacity(claim, storage_class, node):
+            return _NO_CAPACITY
         plan.provisions.append(claim)
         return None
 
-    def _has_room(self, claim: Object, storage_class: Object, node: NodeInfo) -> bool:
+    def _has_capacity(self, claim: Object, storage_class: Object, node: NodeInfo) -> bool:
         """Return whether the node has CSIStorageCapacity for the claim; True if the driver does not report capacity."""
         driver = self._storage.drivers.get(storage_class["provisioner"])
         if driver is None or not driver["spec"].get("storageCapacity"):
@@ -157,9 +167,14 @@ class VolumeBinding(Plugin):
 
 
 def _can_provision(storage_class: Object, node: NodeInfo) -> bool:
+    """Return whether the class has a provisioner, and its ``allowedTopologies`` include the node."""
     if storage_class["provisioner"] == volumes.NO_PROVISIONER:
         return False
     terms = storage_class.get("allowedTopologies")
     return not terms or any(
-        all(node.labels.get(e["key"]) in e["values"] for e in term.get("matchLabelExpressions") or ()) for term in terms
+        all(
+            node.labels.get(expression["key"]) in expression["values"]
+            for expression in term.get("matchLabelExpressions") or ()
+        )
+        for term in terms
     )

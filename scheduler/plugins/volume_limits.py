@@ -32,31 +32,31 @@ class NodeVolumeLimits(Plugin):
         if not wanted:
             return None
 
-        needed = {driver for driver, _ in wanted if self._driver_is_required(driver)}
+        required_drivers = {driver for driver, _ in wanted if self._driver_is_required(driver)}
 
-        def ask(node: NodeInfo) -> Rejection | None:
+        def check(node: NodeInfo) -> Rejection | None:
             limits = self._limits(node.name)
-            if missing := needed - limits.keys():
+            if missing := required_drivers - limits.keys():
                 return Rejection(_NAME, f"{min(missing)} CSI driver is not installed on the node", resolvable=True)
             if all(limit is None for limit in limits.values()):
                 return None
-            there = {volume for other in node.pods.values() for volume in self._volumes(other)}
-            for driver in {driver for driver, _ in wanted - there}:
+            attached = {volume for other in node.pods.values() for volume in self._volumes(other)}
+            for driver in {driver for driver, _ in wanted - attached}:
                 limit = limits.get(driver)
-                if limit is not None and sum(name == driver for name, _ in wanted | there) > limit:
+                if limit is not None and sum(name == driver for name, _ in wanted | attached) > limit:
                     return _TOO_MANY
             return None
 
-        return ask
+        return check
 
     def _driver_is_required(self, driver: str) -> bool:
-        found = self._storage.drivers.get(driver)
-        return found is not None and bool(found["spec"].get("preventPodSchedulingIfMissing"))
+        csi_driver = self._storage.drivers.get(driver)
+        return csi_driver is not None and bool(csi_driver["spec"].get("preventPodSchedulingIfMissing"))
 
     def _limits(self, node: str) -> dict[str, int | None]:
         """Return the volume limit of each CSI driver installed on the node; None means unlimited."""
-        found = self._storage.csi_nodes.get(node) or {"spec": {}}
-        return {d["name"]: (d.get("allocatable") or {}).get("count") for d in found["spec"].get("drivers") or ()}
+        csi_node = self._storage.csi_nodes.get(node) or {"spec": {}}
+        return {d["name"]: (d.get("allocatable") or {}).get("count") for d in csi_node["spec"].get("drivers") or ()}
 
     def _volumes(self, pod: PodInfo) -> Iterator[tuple[str, str]]:
         """Yield (driver, volume id) for the pod's CSI volumes; an unprovisioned volume is identified by its claim."""

@@ -23,19 +23,21 @@ class VolumeRestrictions(Plugin):
         self._storage = storage
 
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
-        alone = {name for name in volumes.claims_of(pod.pod).values() if self._is_for_one(f"{pod.namespace}/{name}")}
-        if not alone:
+        exclusive_claims = {
+            name
+            for name in volumes.claims_of(pod.pod).values()
+            if self._is_read_write_once_pod(f"{pod.namespace}/{name}")
+        }
+        if not exclusive_claims:
             return None
         for node in cluster.nodes:
             for other in node.pods.values():
-                if (
-                    other.uid != pod.uid
-                    and other.namespace == pod.namespace
-                    and not alone.isdisjoint(volumes.claims_of(other.pod).values())
-                ):
+                if other.uid == pod.uid or other.namespace != pod.namespace:
+                    continue
+                if not exclusive_claims.isdisjoint(volumes.claims_of(other.pod).values()):
                     return lambda _: _IN_USE
         return None
 
-    def _is_for_one(self, key: str) -> bool:
+    def _is_read_write_once_pod(self, key: str) -> bool:
         claim = self._storage.claims.get(key)
         return claim is not None and "ReadWriteOncePod" in (claim["spec"].get("accessModes") or ())

@@ -8,7 +8,7 @@ from minik8s.scheduler.pod import PodInfo
 from minik8s.scheduler.volumes import Storage
 
 _NAME = "VolumeZone"
-_ELSEWHERE = Rejection(_NAME, "node(s) had no available volume zone", resolvable=False)
+_ZONE_CONFLICT = Rejection(_NAME, "node(s) had no available volume zone", resolvable=False)
 #: Topology labels and their deprecated equivalents.
 _LABELS = {
     "topology.kubernetes.io/zone": "failure-domain.beta.kubernetes.io/zone",
@@ -25,28 +25,28 @@ class VolumeZone(Plugin):
         self._storage = storage
 
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
-        wanted = self._places(pod)
+        wanted = self._required_topology(pod)
         if not wanted:
             return None
 
-        def ask(node: NodeInfo) -> Rejection | None:
-            where = {label: _value(node.labels, label) for label in _LABELS}
-            if not any(where.values()):
+        def check(node: NodeInfo) -> Rejection | None:
+            topology = {label: _topology_label(node.labels, label) for label in _LABELS}
+            if not any(topology.values()):
                 return None  # the node has no topology labels
-            return None if all(where[label] in values for label, values in wanted) else _ELSEWHERE
+            return None if all(topology[label] in values for label, values in wanted) else _ZONE_CONFLICT
 
-        return ask
+        return check
 
-    def _places(self, pod: PodInfo) -> list[tuple[str, list[str]]]:
+    def _required_topology(self, pod: PodInfo) -> list[tuple[str, list[str]]]:
         """Return the (label, allowed values) pairs that the pod's volumes require of a node."""
-        found: list[tuple[str, list[str]]] = []
+        required: list[tuple[str, list[str]]] = []
         for name in volumes.claims_of(pod.pod).values():
             claim = self._storage.claims.get(f"{pod.namespace}/{name}") or {"spec": {}}
             volume = self._storage.volumes.get(claim["spec"].get("volumeName") or "")
             labels = meta.labels(volume) if volume is not None else {}
-            found += [(label, value.split("__")) for label in _LABELS if (value := _value(labels, label))]
-        return found
+            required += [(label, value.split("__")) for label in _LABELS if (value := _topology_label(labels, label))]
+        return required
 
 
-def _value(labels: dict[str, str], label: str) -> str:
+def _topology_label(labels: dict[str, str], label: str) -> str:
     return labels.get(label) or labels.get(_LABELS[label]) or ""

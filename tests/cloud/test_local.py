@@ -22,11 +22,11 @@ def node(*addresses: str) -> Object:
 async def test_traffic_is_routed_only_to_addresses_in_the_node_network(monkeypatch: pytest.MonkeyPatch) -> None:
     led = {}
 
-    async def lead(address: object, nodes: list[object]) -> None:
+    async def ensure(address: object, nodes: list[object]) -> None:
         led[str(address)] = [str(one) for one in nodes]
 
     cloud = LocalCloud("10.64.1.0/24", "10.64.0.0/24", "10.64.0.10")
-    monkeypatch.setattr(cloud._routes, "lead", lead)
+    monkeypatch.setattr(cloud._routes, "ensure", ensure)
     liars = [node("192.0.2.1"), node("10.64.0.10"), node("10.64.0.1"), node("; reboot"), node(), node("10.64.0.12")]
     points = await cloud.ensure_balancer(service(), [node("fd00::1", "10.64.0.12"), node("10.64.0.11"), *liars])
     assert points == [{"ip": "10.64.1.1"}]
@@ -36,14 +36,14 @@ async def test_traffic_is_routed_only_to_addresses_in_the_node_network(monkeypat
 async def test_a_dual_stack_service_has_an_address_of_each_family(monkeypatch: pytest.MonkeyPatch) -> None:
     led: dict[str, list[str]] = {}
 
-    async def lead(address: object, nodes: list[object]) -> None:
+    async def ensure(address: object, nodes: list[object]) -> None:
         led[str(address)] = [str(one) for one in nodes]
 
     async def remove(address: object) -> None:
         del led[str(address)]
 
     cloud = LocalCloud("10.64.1.0/24,fd00:1::/64", "10.64.0.0/24,fd00:2::/64", "10.64.0.10,fd00:2::10")
-    monkeypatch.setattr(cloud._routes, "lead", lead)
+    monkeypatch.setattr(cloud._routes, "ensure", ensure)
     monkeypatch.setattr(cloud._routes, "remove", remove)
     nodes = [node("10.64.0.11", "fd00:2::11"), node("fd00:2::10"), node("fd00:2::1"), node("fd00:2::12%eth0")]
     dual = service(ipFamilies=["IPv6", "IPv4"], loadBalancerIP="fd00:1::9")

@@ -76,7 +76,7 @@ def test_pod_counter_stays_correct_through_heavy_node_churn() -> None:
 
 def test_equal_selectors_share_a_counter_but_match_all_and_match_none_do_not() -> None:
     tallies, here = PodCounters(), frozenset(("default",))
-    one = tallies.of(here, from_set({"app": "web"}), terminating=False)
-    assert tallies.of(here, from_set({"app": "web"}), terminating=False) is one
-    assert tallies.of(here, from_set({"app": "web"}), terminating=True) is not one
-    assert tallies.of(here, from_set({}), terminating=False) is not one
+    one = tallies.counter_for(here, from_set({"app": "web"}), terminating=False)
+    assert tallies.counter_for(here, from_set({"app": "web"}), terminating=False) is one
+    assert tallies.counter_for(here, from_set({"app": "web"}), terminating=True) is not one
+    assert tallies.counter_for(here, from_set({}), terminating=False) is not one

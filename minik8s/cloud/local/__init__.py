@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from minik8s.apimachinery.addresses import address as parsed
+from minik8s.apimachinery.addresses import address as parse_address
 from minik8s.apimachinery.addresses import by_family
 from minik8s.apimachinery.addresspool import Address, AddressPool, Unavailable
 from minik8s.apimachinery.meta import Object
@@ -19,8 +19,8 @@ from minik8s.cloud.provider import CloudError, Instance
 from minik8s.componentbase.host import system
 from minik8s.componentbase.linux.privileges import has_root
 
-_UNPRIVILEGED = Path("/proc/sys/net/ipv4/ip_unprivileged_port_start")
-_PLACE = {"topology.kubernetes.io/region": "local", "topology.kubernetes.io/zone": "local"}
+_UNPRIVILEGED_PORT_START = Path("/proc/sys/net/ipv4/ip_unprivileged_port_start")
+_TOPOLOGY_LABELS = {"topology.kubernetes.io/region": "local", "topology.kubernetes.io/zone": "local"}
 
 
 @dataclass
@@ -30,16 +30,20 @@ class _Family:
     version: int
     pool: AddressPool
     nodes: ipaddress.IPv4Network | ipaddress.IPv6Network | None
-    #: Addresses that are not nodes: ours, to which a route is refused, and the host's (the first), to which a route
-    #: would loop.
-    others: set[Address | None]
+    #: Addresses that cannot be a node's: this process's own, to which the kernel refuses a route, and the host's (the
+    #: network's first), to which a route would loop.
+    reserved: set[Address | None]
 
     def node(self, node: Object) -> Address | None:
         """Return the Node's InternalIP if it lies in the node network; a Node could report any address."""
         assert self.nodes is not None
-        claimed = (node.get("status") or {}).get("addresses") or ()
-        found = (parsed(a.get("address"), self.version) for a in claimed if a.get("type") == "InternalIP")
-        return next((ip for ip in found if ip is not None and ip in self.nodes and ip not in self.others), None)
+        reported = (node.get("status") or {}).get("addresses") or ()
+        internal_ips = (
+            parse_address(entry.get("address"), self.version) for entry in reported if entry.get("type") == "InternalIP"
+        )
+        return next(
+            (ip for ip in internal_ips if ip is not None and ip in self.nodes and ip not in self.reserved), None
+        )
 
 
 class LocalCloud:
@@ -55,12 +59,12 @@ class LocalCloud:
 
     def __init__(self, pools: str, node_networks: str = "", routers: str = "", instances: str = "") -> None:
         nodes = by_family(node_networks)
-        ours = by_family(routers)
+        own_addresses = by_family(routers)
         self._families: dict[str, _Family] = {}
         for version, pool in by_family(pools).items():
             network = ipaddress.ip_network(nodes[version]) if version in nodes else None
-            others = {parsed(ours.get(version), version), network[1]} if network else set()
-            family = _Family(version, AddressPool(ipaddress.ip_network(pool)), network, others)
+            reserved = {parse_address(own_addresses.get(version), version), network[1]} if network else set()
+            family = _Family(version, AddressPool(ipaddress.ip_network(pool)), network, reserved)
             self._families[f"IPv{version}"] = family
         self._instances = Path(instances) if instances else None
         self._routes = Routes()
@@ -79,27 +83,28 @@ class LocalCloud:
         return [{"ip": str(await self._ensure_address(family, service, nodes))} for family in served]
 
     async def _ensure_address(self, family: _Family, service: Object, nodes: Sequence[Object]) -> Address:
+        """Allocate the Service's address in one IP family, and route it to the nodes."""
         spec = service["spec"]
-        wish = service["spec"].get("loadBalancerIP") or ""
+        requested = service["spec"].get("loadBalancerIP") or ""
         if family.nodes is None:
-            _may_listen(spec.get("ports") or ())
-        points = ((service.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
-        has = next((ip for p in points if (ip := parsed(p.get("ip"), family.version))), None)
-        if len(spec.get("ipFamilies") or ()) > 1 and family.version not in by_family(wish):
-            wish = ""  # loadBalancerIP is of the other family
+            _check_unprivileged(spec.get("ports") or ())
+        ingress = ((service.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
+        current = next((ip for entry in ingress if (ip := parse_address(entry.get("ip"), family.version))), None)
+        if len(spec.get("ipFamilies") or ()) > 1 and family.version not in by_family(requested):
+            requested = ""  # loadBalancerIP is of the other family
         try:
-            address = family.pool.claim(_key(service), wish, has)
+            address = family.pool.claim(_key(service), requested, current)
         except Unavailable as error:
             raise CloudError(str(error)) from None
         if family.nodes is not None:
             hops = sorted({ip for node in nodes if (ip := family.node(node))})
             if spec.get("sessionAffinity") == "ClientIP":
                 hops = self._single_hop(address, hops)
-            await self._routes.lead(address, hops)
+            await self._routes.ensure(address, hops)
         return address
 
     def _single_hop(self, address: Address, hops: list[Address]) -> list[Address]:
-        """Choose one node, the current one if it still serves: each node remembers only its own clients' pods."""
+        """Choose one node, the current one if it still serves, because each node tracks session affinity on its own."""
         current = [hop for hop in self._routes.next_hops(address) if hop in hops]
         return (current or hops)[:1]
 
@@ -113,19 +118,22 @@ class LocalCloud:
             await self._routes.remove(address)
 
     def instance(self, node: str) -> Instance | None:
-        folder, prefix = (self._instances.parent, self._instances.name) if self._instances else (None, "")
-        if folder is not None and prefix + node not in {path.name for path in folder.iterdir()}:
-            return None
-        return Instance(f"local:///{node}", _PLACE)
+        if self._instances is not None:
+            namespaces = {path.name for path in self._instances.parent.iterdir()}
+            if self._instances.name + node not in namespaces:
+                return None
+        return Instance(f"local:///{node}", _TOPOLOGY_LABELS)
 
 
 def _key(service: Object) -> str:
     return f"{service['metadata']['namespace']}/{service['metadata']['name']}"
 
 
-def _may_listen(ports: Sequence[Object]) -> None:
+def _check_unprivileged(ports: Sequence[Object]) -> None:
     """Raise CloudError if a port is privileged and the nodes run without root."""
-    first = int(_UNPRIVILEGED.read_text()) if system.LINUX and not has_root() else 0
-    low = sorted({port["port"] for port in ports if port["port"] < first})
-    if low:
-        raise CloudError(f"listening on port {low[0]} requires root: use {first} or more, or the nodePort")
+    first_unprivileged = int(_UNPRIVILEGED_PORT_START.read_text()) if system.LINUX and not has_root() else 0
+    privileged = sorted({port["port"] for port in ports if port["port"] < first_unprivileged})
+    if privileged:
+        raise CloudError(
+            f"listening on port {privileged[0]} requires root: use {first_unprivileged} or more, or the nodePort"
+        )

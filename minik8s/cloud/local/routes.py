@@ -11,22 +11,24 @@ from minik8s.componentbase.linux.rtnetlink import BOOT, UNICAST, UNREACHABLE, Ro
 
 
 class Routes:
-    def __init__(self) -> None:
-        self._known: dict[Address, tuple[Address, ...]] = {}
+    """Installs the routes, and remembers them to skip writes that would change nothing."""
 
-    async def lead(self, address: Address, nodes: Sequence[Address]) -> None:
+    def __init__(self) -> None:
+        self._installed: dict[Address, tuple[Address, ...]] = {}
+
+    async def ensure(self, address: Address, nodes: Sequence[Address]) -> None:
         """Route ``address`` to ``nodes``, or make it unreachable if there are none. Raises :class:`CloudError`."""
         wanted = tuple(nodes)
-        if self._known.get(address) == wanted:
+        if self._installed.get(address) == wanted:
             return
         _replace(address, wanted)
-        self._known[address] = wanted
+        self._installed[address] = wanted
 
     def next_hops(self, address: Address) -> tuple[Address, ...]:
-        return self._known.get(address, ())
+        return self._installed.get(address, ())
 
     async def remove(self, address: Address) -> None:
-        self._known.pop(address, None)
+        self._installed.pop(address, None)
         _replace(address, None)
 
 

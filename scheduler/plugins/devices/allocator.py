@@ -20,12 +20,12 @@ from minik8s.scheduler.plugins.devices.requests import Constraint, DeviceRequest
 
 #: The search budget per pod, about half a second, during which no other pod is scheduled.
 LIMIT = 1_000_000
-_STEP = 40
-_LOOK = 4
-_MOST = 32  # devices that a claim can have
+_STEP_COST = 40
+_CHECK_COST = 4
+_MAX_DEVICES_PER_CLAIM = 32
 
 
-class _TooMany(Exception):
+class _TooManyDevices(Exception):
     """The claim would exceed its device limit; another alternative may need fewer."""
 
 
@@ -43,16 +43,16 @@ class Allocator:
 
     def __init__(self, known: Devices, matching: SelectorCache, claims: Sequence[Object], budget: Budget) -> None:
         """Parse the claims' requests and constraints. Raises AllocationError if they are invalid."""
-        self._known = known
-        self._matching = matching
+        self._cache = known
+        self._selectors = matching
         self._claims = claims
         self._budget = budget
         self._requests = [list(requests(claim, known.classes.get)) for claim in claims]
         self._constraints = [constraints(claim) for claim in claims]
         self._pools: list[Pool] = []
         self._devices: list[Device] = []
-        self._taken: list[list[AllocatedDevice]] = []
-        self._new: dict[DeviceId, list[tuple[int, Amounts | None]]] = {}
+        self._allocated: list[list[AllocatedDevice]] = []
+        self._tentative: dict[DeviceId, list[tuple[int, Amounts | None]]] = {}
 
     def run(self, node: NodeInfo) -> list[list[AllocatedDevice]]:
         """Return the devices chosen for each claim on this node, or an empty list if there is no solution.
@@ -60,39 +60,47 @@ class Allocator:
         Raises AllocationError for claims that cannot be allocated as written, and OutOfBudget if the search takes
         too long.
         """
-        self._matching.renew(self._known.epoch)
-        self._pools = gather(self._known, node)
+        self._selectors.renew(self._cache.epoch)
+        self._pools = gather(self._cache, node)
         self._devices = [device for pool in self._pools if not pool.problem for device in pool.devices]
         self._constraints = [constraints(claim) for claim in self._claims]
-        self._taken = [[] for _ in self._claims]
-        self._new = {}
-        for claim, asked in enumerate(self._requests):
-            for wanted in (one for alternatives in asked for one in alternatives if one.count is None):
-                wanted.everything = self._all(claim, wanted)
-            least = sum(min(_count(one) for one in alternatives) for alternatives in asked)
-            if least > _MOST:
-                text = f"number of requested devices {least} exceeds the claim limit of {_MOST}"
-                raise AllocationError(f"claim {meta.key(self._claims[claim])}: {text}")
+        self._allocated = [[] for _ in self._claims]
+        self._tentative = {}
+        for claim in range(len(self._claims)):
+            self._prepare_claim(claim)
         try:
-            found = self._next(0, 0)
-        except _TooMany:
-            found = False
+            solved = self._allocate_from(0, 0)
+        except _TooManyDevices:
+            solved = False
         except RecursionError:
             raise OutOfBudget("too many devices for one pod") from None
-        if not found and any(pool.problem not in ("", UPDATED) for pool in self._pools):
+        if not solved and any(pool.problem not in ("", UPDATED) for pool in self._pools):
             raise AllocationError("invalid resource pools were encountered")
-        return self._taken if found else []
+        return self._allocated if solved else []
 
-    def _all(self, claim: int, wanted: DeviceRequest) -> list[Device]:
+    def _prepare_claim(self, claim: int) -> None:
+        """Find the devices of the claim's requests with allocation mode All, and check the claim's device limit."""
+        minimum = 0
+        for alternatives in self._requests[claim]:
+            for wanted in alternatives:
+                if wanted.count is None:
+                    wanted.everything = self._all_matching(claim, wanted)
+            minimum += min(map(_device_count, alternatives))
+        if minimum > _MAX_DEVICES_PER_CLAIM:
+            text = f"number of requested devices {minimum} exceeds the claim limit of {_MAX_DEVICES_PER_CLAIM}"
+            raise AllocationError(f"claim {meta.key(self._claims[claim])}: {text}")
+
+    def _all_matching(self, claim: int, wanted: DeviceRequest) -> list[Device]:
+        """Return all devices that match the request. Raises AllocationError if a pool is incomplete or invalid."""
         for pool in self._pools:
             if pool.problem:
                 text = f"asks for all devices, but resource pool {pool.name} is {pool.problem}"
                 raise AllocationError(f"claim {meta.key(self._claims[claim])}, request {wanted.name}: {text}")
         return [device for device in self._devices if self._matches(claim, wanted, device)]
 
-    # --- the search ---------------------------------------------------------------------------------------------
+    # --- the search
 
-    def _next(self, claim: int, request: int) -> bool:
+    def _allocate_from(self, claim: int, request: int) -> bool:
         """Search for devices for the request at index ``request`` of the claim at index ``claim``, and for all later
         requests and claims. Return whether all could be allocated.
         """
@@ -100,100 +108,105 @@ class Allocator:
             return True
         if request == len(self._requests[claim]):
             try:
-                return self._next(claim + 1, 0)
-            except _TooMany:
+                return self._allocate_from(claim + 1, 0)
+            except _TooManyDevices:
                 return False
         too_many = True
         for wanted in self._requests[claim][request]:
             try:
-                if self._fill(claim, request, wanted, 0, 0):
+                if self._allocate_request(claim, request, wanted, 0, 0):
                     return True
                 too_many = False
-            except _TooMany:
+            except _TooManyDevices:
                 continue
         if too_many:
-            raise _TooMany
+            raise _TooManyDevices
         return False
 
-    def _fill(self, claim: int, request: int, wanted: DeviceRequest, count: int, start: int) -> bool:
+    def _allocate_request(self, claim: int, request: int, wanted: DeviceRequest, count: int, start: int) -> bool:
         """Continue the search for ``wanted``, which has been given ``count`` devices so far, then for all later
         requests. Return whether all could be allocated.
 
         Only devices from index ``start`` on are tried, so that a set of devices is not tried again in another order.
         """
-        self._budget.spend(_STEP)
-        total = _count(wanted)
+        self._budget.spend(_STEP_COST)
+        total = _device_count(wanted)
         if not total:
             return False  # mode All needs at least one device
         if count == total:
-            return self._next(claim, request + 1)
-        if len(self._taken[claim]) + total - count > _MOST:
-            raise _TooMany
+            return self._allocate_from(claim, request + 1)
+        if len(self._allocated[claim]) + total - count > _MAX_DEVICES_PER_CLAIM:
+            raise _TooManyDevices
         if wanted.count is None:
-            return self._with(claim, request, wanted, count, wanted.everything[count], 0)
+            return self._try_device(claim, request, wanted, count, wanted.everything[count], 0)
         return any(
             self._matches(claim, wanted, device)
-            and self._with(claim, request, wanted, count, device, start + place + 1)
-            for place, device in enumerate(self._devices[start:])
+            and self._try_device(claim, request, wanted, count, device, start + offset + 1)
+            for offset, device in enumerate(self._devices[start:])
             if self._is_free(claim, wanted, device)
         )
 
-    def _with(self, claim: int, request: int, wanted: DeviceRequest, count: int, device: Device, then: int) -> bool:
-        """Tentatively allocate ``device`` to ``wanted``, and continue the search from device index ``then``. Return
-        whether the search succeeded; if not, the allocation is undone.
+    def _try_device(
+        self, claim: int, request: int, wanted: DeviceRequest, count: int, device: Device, next_start: int
+    ) -> bool:
+        """Tentatively allocate ``device`` to ``wanted``, and continue the search from device index ``next_start``.
+
+        Return whether the search succeeded. If not, the allocation is undone.
         """
-        if not self._take(claim, wanted, device):
+        if not self._allocate_device(claim, wanted, device):
             return False
         try:
-            if self._fill(claim, request, wanted, count + 1, then):
+            if self._allocate_request(claim, request, wanted, count + 1, next_start):
                 return True
-        except _TooMany:
+        except _TooManyDevices:
             self._deallocate(claim, wanted, device)
             raise
         self._deallocate(claim, wanted, device)
         return False
 
     def _matches(self, claim: int, wanted: DeviceRequest, device: Device) -> bool:
+        """Return whether the device matches the selectors of the request and of its device class."""
         if device.spec.get("bindingConditions"):
             return False  # binding conditions are not supported
-        name = meta.name(wanted.device_class)
-        key = meta.key(self._claims[claim])
-        of_class = (wanted.device_class.get("spec") or {}).get("selectors") or []
-        return self._matching.all_match(f"class {name}", of_class, device, self._budget) and self._matching.all_match(
-            f"claim {key}", wanted.selectors, device, self._budget
-        )
+        class_name = meta.name(wanted.device_class)
+        class_selectors = (wanted.device_class.get("spec") or {}).get("selectors") or []
+        if not self._selectors.all_match(f"class {class_name}", class_selectors, device, self._budget):
+            return False
+        claim_key = meta.key(self._claims[claim])
+        return self._selectors.all_match(f"claim {claim_key}", wanted.selectors, device, self._budget)
 
     def _is_free(self, claim: int, wanted: DeviceRequest, device: Device) -> bool:
         """Return whether the device is available to this request. Admin access may use devices allocated to other
         claims.
         """
-        self._budget.spend(_LOOK)
-        if device.shared and (device.id in self._known.shares or device.id not in self._known.in_use):
+        self._budget.spend(_CHECK_COST)
+        if device.shared and (device.id in self._cache.shares or device.id not in self._cache.in_use):
             return True  # capacity is checked separately
-        mine = self._new.get(device.id, ())
+        tentative = self._tentative.get(device.id, ())
         if wanted.admin:
-            return all(other != claim for other, _ in mine)
-        return not mine and device.id not in self._known.in_use
+            return all(other != claim for other, _ in tentative)
+        return not tentative and device.id not in self._cache.in_use
 
     def _share(self, wanted: DeviceRequest, device: Device) -> Amounts | None:
         """Return the capacity that the request would consume on the device, or None if too little is left."""
         amounts = capacity.taken(device.spec, wanted.capacity)
-        mine = [share for _, share in self._new.get(device.id, ()) if share is not None]
-        there = self._known.shares.get(device.id, ()) if device.shared else ()
-        return amounts if amounts is not None and capacity.fits(device.spec, amounts, *mine, *there) else None
+        tentative = [share for _, share in self._tentative.get(device.id, ()) if share is not None]
+        existing = self._cache.shares.get(device.id, ()) if device.shared else ()
+        return amounts if amounts is not None and capacity.fits(device.spec, amounts, *tentative, *existing) else None
 
     # --- backtracking
 
-    def _take(self, claim: int, wanted: DeviceRequest, device: Device) -> bool:
-        self._budget.spend(_STEP)
-        if not self._is_free(claim, wanted, device) or not wanted.bears(device):
+    def _allocate_device(self, claim: int, wanted: DeviceRequest, device: Device) -> bool:
+        """Allocate the device and return True, unless taints, capacity, counters or constraints forbid it."""
+        self._budget.spend(_STEP_COST)
+        if not self._is_free(claim, wanted, device) or not wanted.tolerates_taints(device):
             return False
         share = self._share(wanted, device) if device.shared or wanted.capacity else {}
         if share is None:
             return False
-        left = device.pool.left
+        remaining = device.pool.left
         consumes = self._consumes(device)
-        if any(left[key] < amount for key, amount in consumes.items()):
+        if any(remaining[key] < amount for key, amount in consumes.items()):
             return False
         added: list[Constraint] = []
         for constraint in self._constraints[claim]:
@@ -206,27 +219,27 @@ class Allocator:
                 return False
             added.append(constraint)
         for key, amount in consumes.items():
-            left[key] -= amount
-        one = AllocatedDevice(wanted, device, share if device.shared else None)
-        self._new.setdefault(device.id, []).append((claim, one.share))
-        self._taken[claim].append(one)
+            remaining[key] -= amount
+        allocated = AllocatedDevice(wanted, device, share if device.shared else None)
+        self._tentative.setdefault(device.id, []).append((claim, allocated.share))
+        self._allocated[claim].append(allocated)
         return True
 
     def _consumes(self, device: Device) -> Counters:
         """Return the shared counters that taking the device consumes. A shared device consumes them only for its first
         allocation.
         """
-        first = device.id not in self._known.shares and not self._new.get(device.id)
-        return device.consumes if first or not device.shared else {}
+        is_first = device.id not in self._cache.shares and not self._tentative.get(device.id)
+        return device.consumes if is_first or not device.shared else {}
 
     def _deallocate(self, claim: int, wanted: DeviceRequest, device: Device) -> None:
         for constraint in self._constraints[claim]:
             constraint.remove(wanted.name)
-        self._taken[claim].pop()
-        self._new[device.id].pop()  # the last to come is the first to go
+        self._allocated[claim].pop()
+        self._tentative[device.id].pop()  # backtracking undoes allocations in reverse order
         for key, amount in self._consumes(device).items():
             device.pool.left[key] += amount
 
 
-def _count(wanted: DeviceRequest) -> int:
+def _device_count(wanted: DeviceRequest) -> int:
     return len(wanted.everything) if wanted.count is None else wanted.count

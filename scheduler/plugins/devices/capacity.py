@@ -6,18 +6,18 @@ from minik8s.apimachinery.quantity import Quantity
 from minik8s.scheduler.devices import Amounts
 
 
-def taken(device: Object, asked: Object) -> Amounts | None:
-    """Return the capacity that a request for the amounts ``asked`` consumes, or None if the device cannot provide it."""
+def taken(device: Object, requested: Object) -> Amounts | None:
+    """Return the capacity that the ``requested`` amounts consume, or None if the device cannot provide them."""
     capacities = device.get("capacity") or {}
-    if asked.keys() - capacities.keys():
+    if requested.keys() - capacities.keys():
         return None
-    found = {}
+    consumed = {}
     for name, capacity in capacities.items():
-        amount = _rounded(asked.get(name), capacity)
+        amount = _rounded(requested.get(name), capacity)
         if amount is None:
             return None
-        found[name] = amount
-    return found
+        consumed[name] = amount
+    return consumed
 
 
 def fits(device: Object, *uses: Amounts) -> bool:
@@ -29,28 +29,29 @@ def fits(device: Object, *uses: Amounts) -> bool:
     return True
 
 
-def _rounded(asked: str | None, capacity: Object) -> Quantity | None:
+def _rounded(requested: str | None, capacity: Object) -> Quantity | None:
     """Round a requested amount up to one that the policy allows. Without a request, use the default or the whole
     capacity.
     """
     policy = capacity.get("requestPolicy") or {}
-    if asked is None:
+    if requested is None:
         return quantity.parse(policy.get("default") or capacity["value"])
-    amount = quantity.parse(asked)
-    if (among := policy.get("validRange")) is not None:
-        return _in_range(amount, {name: quantity.parse(text) for name, text in among.items()})
+    amount = quantity.parse(requested)
+    if (valid_range := policy.get("validRange")) is not None:
+        return _in_range(amount, {name: quantity.parse(text) for name, text in valid_range.items()})
     if values := policy.get("validValues"):
         return next((value for value in map(quantity.parse, values) if not value < amount), None)
     return amount
 
 
-def _in_range(amount: Quantity, among: Amounts) -> Quantity | None:
-    least = among.get("min", Quantity(0))
-    most = among.get("max")
-    step = among.get("step")
-    if amount < least:
-        amount = least
+def _in_range(amount: Quantity, valid_range: Amounts) -> Quantity | None:
+    """Round the amount up to the range's minimum or its next step. Return None if that exceeds the maximum."""
+    minimum = valid_range.get("min", Quantity(0))
+    maximum = valid_range.get("max")
+    step = valid_range.get("step")
+    if amount < minimum:
+        amount = minimum
     elif step is not None:
-        steps = -((least.value - amount.value) // step.value)
-        amount = Quantity(least.value + steps * step.value, format=amount.format)
-    return None if most is not None and most < amount else amount
+        steps = -((minimum.value - amount.value) // step.value)
+        amount = Quantity(minimum.value + steps * step.value, format=amount.format)
+    return None if maximum is not None and maximum < amount else amount

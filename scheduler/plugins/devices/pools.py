@@ -11,7 +11,7 @@ from minik8s.scheduler.devices import Devices, pool_of
 from minik8s.scheduler.node import NodeInfo
 from minik8s.scheduler.plugins.node_affinity import node_selector_matcher
 
-#: A counter, by its set and its own name: partitions of one piece of hardware share some.
+#: Amounts by counter set and counter name. The partitions of one piece of hardware share a counter set.
 Counters = dict[tuple[str, str], Quantity]
 UPDATED = "currently being updated"
 INVALID = "currently invalid"
@@ -39,11 +39,11 @@ class Device:
         return bool(self.spec.get("allowMultipleAllocations"))
 
     def attribute(self, name: str) -> Object | None:
-        """Return an attribute by its qualified name; attributes in the driver's own domain may be stored unqualified."""
+        """Return an attribute by its qualified name. Those in the driver's own domain may be stored unqualified."""
         attributes = self.spec.get("attributes") or {}
-        domain, _, own = name.rpartition("/")
-        found: Object | None = attributes.get(name)
-        return attributes.get(own) if found is None and domain == self.id[0] else found
+        domain, _, short_name = name.rpartition("/")
+        value: Object | None = attributes.get(name)
+        return attributes.get(short_name) if value is None and domain == self.id[0] else value
 
 
 @dataclass(slots=True, eq=False)
@@ -57,6 +57,7 @@ class Pool:
 
 
 def reaches(place: Object, node: NodeInfo) -> bool:
+    """Return whether the node matches the ``nodeName``, ``allNodes`` or ``nodeSelector`` in ``place``."""
     if place.get("nodeName"):
         return bool(place["nodeName"] == node.name)
     if place.get("allNodes"):
@@ -65,9 +66,9 @@ def reaches(place: Object, node: NodeInfo) -> bool:
 
 
 def gather(known: Devices, node: NodeInfo) -> list[Pool]:
-    """Return the pools accessible from the node, each in its newest generation. Incomplete pools are marked unusable."""
-    near = [*known.slices.by_index("node", node.name), *known.slices.by_index("node", "")]
-    names = {pool_of(found) for found in near if _is_relevant(found["spec"], node)}
+    """Return the pools accessible from the node, each in its newest generation. Incomplete ones are unusable."""
+    candidates = [*known.slices.by_index("node", node.name), *known.slices.by_index("node", "")]
+    names = {pool_of(slice_) for slice_ in candidates if _is_relevant(slice_["spec"], node)}
     return [pool for name in sorted(names) if (pool := _pool(known, name, node)) is not None]
 
 
@@ -78,28 +79,36 @@ def _is_relevant(spec: Object, node: NodeInfo) -> bool:
 
 
 def _pool(known: Devices, name: str, node: NodeInfo) -> Pool | None:
+    """Build the named pool from its newest slices. Return None if the node can access none of them."""
     slices = known.slices.by_index("pool", name)
-    newest = max(_generation(found) for found in slices)
-    current = sorted((found for found in slices if _generation(found) == newest), key=meta.name)
-    if not any(_is_relevant(found["spec"], node) for found in current):
+    newest = max(_generation(slice_) for slice_ in slices)
+    current = sorted((slice_ for slice_ in slices if _generation(slice_) == newest), key=meta.name)
+    if not any(_is_relevant(slice_["spec"], node) for slice_ in current):
         return None  # this node's slices are being replaced
     if len(current) != current[0]["spec"]["pool"]["resourceSliceCount"]:
         return Pool(name, UPDATED)
     pool = Pool(name)
-    for found in current:
-        for counters in found["spec"].get("sharedCounters") or ():
-            if any(key[0] == counters["name"] for key in pool.left):
-                return Pool(name, INVALID)
-            pool.left.update(_counters(counters["name"], counters))
-    everywhere = [device for found in current for device in _devices(known, found["spec"], pool)]
-    pool.devices = [device for device in everywhere if reaches(device.place, node)]
-    unique = len({device.id for device in pool.devices}) == len(pool.devices)
-    if not unique or any(device.consumes.keys() - pool.left.keys() for device in everywhere):
+    if not _add_shared_counters(pool, current):
         return Pool(name, INVALID)
-    for device in everywhere:
+    all_devices = [device for slice_ in current for device in _devices(known, slice_["spec"], pool)]
+    pool.devices = [device for device in all_devices if reaches(device.place, node)]
+    unique = len({device.id for device in pool.devices}) == len(pool.devices)
+    if not unique or any(device.consumes.keys() - pool.left.keys() for device in all_devices):
+        return Pool(name, INVALID)
+    for device in all_devices:
         if device.consumes and device.id in known.in_use:
             take(pool.left, device.consumes)
     return pool
+
+
+def _add_shared_counters(pool: Pool, slices: list[Object]) -> bool:
+    """Add the slices' counter sets to the pool. Return False if two of them have the same name."""
+    for slice_ in slices:
+        for counter_set in slice_["spec"].get("sharedCounters") or ():
+            if any(set_name == counter_set["name"] for set_name, _ in pool.left):
+                return False
+            pool.left.update(_counters(counter_set["name"], counter_set))
+    return True
 
 
 def take(left: Counters, amounts: Counters) -> None:
@@ -107,23 +116,27 @@ def take(left: Counters, amounts: Counters) -> None:
         left[key] -= amount
 
 
-def _generation(found: Object) -> int:
-    return int(found["spec"]["pool"].get("generation") or 0)
+def _generation(slice_: Object) -> int:
+    return int(slice_["spec"]["pool"].get("generation") or 0)
 
 
 def _counters(name: str, holder: Object) -> Counters:
-    return {(name, own): quantity.parse(str(c["value"])) for own, c in (holder.get("counters") or {}).items()}
+    return {
+        (name, counter_name): quantity.parse(str(counter["value"]))
+        for counter_name, counter in (holder.get("counters") or {}).items()
+    }
 
 
 def _devices(known: Devices, spec: Object, pool: Pool) -> Iterator[Device]:
     rules = [rule["spec"] for rule in known.taint_rules.list()]
-    apart = bool(spec.get("perDeviceNodeSelection"))
+    per_device = bool(spec.get("perDeviceNodeSelection"))
     for device in spec.get("devices") or ():
         identity = spec["driver"], spec["pool"]["name"], device["name"]
         consumes: Counters = {}
         for part in device.get("consumesCounters") or ():
             consumes |= _counters(part["counterSet"], part)
-        more = (rule["taint"] for rule in rules if resourceclaims.is_selected(rule.get("deviceSelector"), identity))
-        yield Device(
-            identity, device, device if apart else spec, (*(device.get("taints") or ()), *more), consumes, pool
+        rule_taints = (
+            rule["taint"] for rule in rules if resourceclaims.is_selected(rule.get("deviceSelector"), identity)
         )
+        taints = (*(device.get("taints") or ()), *rule_taints)
+        yield Device(identity, device, device if per_device else spec, taints, consumes, pool)

@@ -30,7 +30,7 @@ class DeviceRequest:
     #: The matching devices, for allocation mode All.
     everything: list[Device] = field(default_factory=list)
 
-    def bears(self, device: Device) -> bool:
+    def tolerates_taints(self, device: Device) -> bool:
         """Return whether the request tolerates the device's NoSchedule and NoExecute taints."""
         return all(
             taint["effect"] not in ("NoSchedule", "NoExecute")
@@ -48,23 +48,26 @@ def requests(claim: Object, classes: Classes) -> Iterator[list[DeviceRequest]]:
         if "exactly" in request:
             yield [_resolve_request(name, request["exactly"], classes)]
         elif request.get("firstAvailable"):
-            yield [_resolve_request(f"{name}/{one['name']}", one, classes) for one in request["firstAvailable"]]
+            yield [
+                _resolve_request(f"{name}/{subrequest['name']}", subrequest, classes)
+                for subrequest in request["firstAvailable"]
+            ]
         else:
             raise AllocationError(f"resource claim {meta.key(claim)}, request {name}: unknown request type")
 
 
-def _resolve_request(name: str, asked: Object, classes: Classes) -> DeviceRequest:
-    found = classes(asked["deviceClassName"])
-    if found is None:
-        raise AllocationError(f"request {name}: device class {asked['deviceClassName']} does not exist")
+def _resolve_request(name: str, spec: Object, classes: Classes) -> DeviceRequest:
+    device_class = classes(spec["deviceClassName"])
+    if device_class is None:
+        raise AllocationError(f"request {name}: device class {spec['deviceClassName']} does not exist")
     return DeviceRequest(
         name,
-        found,
-        asked.get("selectors") or [],
-        asked.get("tolerations") or [],
-        None if asked["allocationMode"] == "All" else int(asked["count"]),
-        bool(asked.get("adminAccess")),
-        (asked.get("capacity") or {}).get("requests") or {},
+        device_class,
+        spec.get("selectors") or [],
+        spec.get("tolerations") or [],
+        None if spec["allocationMode"] == "All" else int(spec["count"]),
+        bool(spec.get("adminAccess")),
+        (spec.get("capacity") or {}).get("requests") or {},
     )
 
 
@@ -75,8 +78,8 @@ class Constraint:
 
     def __init__(self, spec: Object) -> None:
         self._requests = frozenset(spec.get("requests") or ())
-        self._same = "matchAttribute" in spec
-        self._attribute: str = spec["matchAttribute"] if self._same else spec["distinctAttribute"]
+        self._must_match = "matchAttribute" in spec
+        self._attribute: str = spec["matchAttribute"] if self._must_match else spec["distinctAttribute"]
         self._values: list[Object] = []
 
     def add(self, request: str, device: Device) -> bool:
@@ -86,7 +89,10 @@ class Constraint:
         value = device.attribute(self._attribute)
         if value is None:
             return False
-        fits = value in self._values[:1] or not self._values if self._same else value not in self._values
+        if self._must_match:
+            fits = not self._values or value == self._values[0]
+        else:
+            fits = value not in self._values
         if fits:
             self._values.append(value)
         return fits
@@ -102,9 +108,9 @@ class Constraint:
 
 def constraints(claim: Object) -> list[Constraint]:
     """Return the claim's device constraints. Raises AllocationError for an unsupported type."""
-    found = (claim["spec"].get("devices") or {}).get("constraints") or []
-    for place, spec in enumerate(found):
+    specs = (claim["spec"].get("devices") or {}).get("constraints") or []
+    for index, spec in enumerate(specs):
         if "matchAttribute" not in spec and "distinctAttribute" not in spec:
-            where = f"claim {meta.key(claim)}, constraint #{place}"
+            where = f"claim {meta.key(claim)}, constraint #{index}"
             raise AllocationError(f"{where}: empty constraint (unsupported constraint type?)")
-    return [Constraint(spec) for spec in found]
+    return [Constraint(spec) for spec in specs]

@@ -31,7 +31,7 @@ async def test_node_added_during_an_extender_call_is_also_sent_to_the_extender()
         async with opinion:
             assert cluster.algorithm.decide(pod).node.name == "new"
         assert asked == [["old"], ["new"]]
-        assert not extenders.plugin.opinions
+        assert not extenders.plugin.results
 
 
 async def test_extender_binds_the_pods_it_manages() -> None:
