@@ -14,6 +14,9 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("etcd_raft")
 _LEVELS = {"warn": "WARNING", "panic": "CRITICAL", "fatal": "CRITICAL"}
+#: At shutdown: how long to wait for a leadership transfer, and then for running client calls.
+_TRANSFER_SECONDS = 0.5
+_GRACE_SECONDS = 0.2
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -53,7 +56,7 @@ def main(argv: list[str] | None = None) -> int:
         return 1
 
 
-def _run(config: object) -> int:
+def _run(config: "ServerConfig") -> int:
     try:
         import uvloop
 
@@ -77,9 +80,9 @@ async def serve(config: object) -> int:
     member = Member(config)
     await member.start()
     loop = asyncio.get_running_loop()
-    asked_to_stop = asyncio.Event()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        loop.add_signal_handler(number, asked_to_stop.set)
+    stop_requested = asyncio.Event()
+    for signal_number in (signal.SIGTERM, signal.SIGINT):
+        loop.add_signal_handler(signal_number, stop_requested.set)
     api = Api(member)
     health = HealthServer(api)
     if config.initial_corrupt_check:
@@ -96,17 +99,17 @@ async def serve(config: object) -> int:
         background.append(asyncio.create_task(release_periodically(member.state.backend.path)))
         if config.compaction_retention:
             background.append(asyncio.create_task(_compact(api, config)))
-        asked = asyncio.create_task(asked_to_stop.wait())
-        await asyncio.wait([running, asked], return_when=asyncio.FIRST_COMPLETED)
-        asked.cancel()
+        stop_waiter = asyncio.create_task(stop_requested.wait())
+        await asyncio.wait([running, stop_waiter], return_when=asyncio.FIRST_COMPLETED)
+        stop_waiter.cancel()
         if not running.done():
-            await api.maintenance.transfer_leadership_on_shutdown(0.5)
+            await api.maintenance.transfer_leadership_on_shutdown(_TRANSFER_SECONDS)
     finally:
         for task in background:
             task.cancel()
         # Stop serving clients first, while the node can still finish their requests.
         health.stop()
-        await api.stop(0.2)
+        await api.stop(_GRACE_SECONDS)
         member.node.stop()
         await asyncio.wait([running])
         member.close()
@@ -121,11 +124,11 @@ async def _compact(api: "Api", config: "ServerConfig") -> None:
 
     from minik8s.etcd_raft.parity.compactor import CompactionPolicy, Periodic, Revisions, compact_automatically
 
-    kept = config.compaction_retention
-    plan: CompactionPolicy = (
-        Revisions(int(kept)) if config.compaction_mode == "revision" else Periodic(kept, time.monotonic())
+    retention = config.compaction_retention
+    policy: CompactionPolicy = (
+        Revisions(int(retention)) if config.compaction_mode == "revision" else Periodic(retention, time.monotonic())
     )
-    await compact_automatically(api.kv, plan)
+    await compact_automatically(api.kv, policy)
 
 
 if __name__ == "__main__":

@@ -27,12 +27,14 @@ def database_damage(path: Path) -> str:
     except lmdb.Error as error:
         return _unreadable(path, error)
     # LMDB does not write free pages at the end, so a sound file may be short too.
-    if size < expected and (size % page_size or size < _META_PAGES * page_size or not _is_readable(path)):
+    has_whole_pages = size % page_size == 0 and size >= _META_PAGES * page_size
+    if size < expected and not (has_whole_pages and _is_readable(path)):
         return f"{path}: the database is truncated: it has {size} of {expected} bytes"
     return ""
 
 
 def _unreadable(path: Path, error: Exception) -> str:
+    """Return the message for a file that LMDB cannot open."""
     from minik8s.etcd_raft.parity.bbolt import is_bbolt
 
     if is_bbolt(path):
@@ -44,6 +46,6 @@ def _unreadable(path: Path, error: Exception) -> str:
 
 
 def _is_readable(path: Path) -> bool:
-    """Read the whole database in another process, which a missing page kills."""
+    """Return whether all pages can be read. A subprocess does the reading, because a missing page kills it."""
     command = [sys.executable, "-P", "-c", _READ_ALL, str(path)]
     return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False).returncode == 0

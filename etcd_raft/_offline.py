@@ -75,6 +75,7 @@ def _is_disk_error(error: BaseException) -> bool:
 
 
 def _open(source: str, scratch: Path) -> _Source:
+    """Open a copy of ``source`` in the ``scratch`` directory, with its log applied. Raises ValueError if damaged."""
     copy = scratch / "db"
     if not source:
         empty = State(Backend(copy, _QUOTA))
@@ -147,6 +148,7 @@ def _values(state: State) -> Iterator[tuple[bytes, bytes]]:
 
 
 def _export(state: State, target: Path) -> None:
+    """Write the state as a snapshot file in etcd's format, with its SHA-256 appended."""
     state.commit()
     state.backend.close()
     snapshots.export(state.backend.path, target)
@@ -160,7 +162,7 @@ def _build(state: State, directory: Path, request: dict[str, Any]) -> None:
     ``request`` has the ``members`` (name -> peer URL), the cluster's ``token``, and ``changes`` (key -> value, or null
     to delete it). With ``revision``, the store goes on from that revision or a later one, without its history.
     """
-    _change(state, request["changes"])
+    _apply_changes(state, request["changes"])
     if request["revision"]:
         store = state.store
         store.revision = max(store.revision + 1, request["revision"])
@@ -182,8 +184,8 @@ def _join(state: State, directory: Path, request: dict[str, Any]) -> None:
     ``request`` has the IDs of the ``member`` and the ``cluster``, and ``peers`` (member ID -> peer URLs).
     """
     state.membership.cluster_id = request["cluster"]
-    for id, peer_urls in request["peers"].items():
-        state.membership.add(Member(ID=int(id), peerURLs=peer_urls))
+    for member_id, peer_urls in request["peers"].items():
+        state.membership.add(Member(ID=int(member_id), peerURLs=peer_urls))
     state.applied = 0
     state.commit()
     database = directory / "member" / "snap" / "db"
@@ -193,7 +195,7 @@ def _join(state: State, directory: Path, request: dict[str, Any]) -> None:
     WAL.create(directory / "member" / "wal", json.dumps(metadata).encode()).close()
 
 
-def _change(state: State, changes: dict[str, str | None]) -> None:
+def _apply_changes(state: State, changes: dict[str, str | None]) -> None:
     with state.store.writing() as write:
         for key, value in changes.items():
             if value is None:

@@ -62,6 +62,7 @@ def delete(path: Path) -> None:
 
 
 def _free(fd: int, path: Path) -> None:
+    """Shrink an unlinked file in steps, and close it. The directory is synced first, to make the unlink durable."""
     try:
         folder = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:

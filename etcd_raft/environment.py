@@ -1,7 +1,7 @@
 """The store's injectable environment: the clock, the random number generator and the disk's write path.
 
-It is the counterpart of the Kubernetes components' ``componentbase.world``. Connections, listeners and timers go through
-the running event loop; to replace those, supply another loop.
+It is the counterpart of the Kubernetes components' ``componentbase.world``. Connections, listeners and timers go
+through the running event loop; to replace those, supply another loop.
 """
 
 import os

@@ -23,4 +23,5 @@ class Histogram:
 
     def buckets(self) -> list[tuple[str, int]]:
         """Return each bucket's upper bound and non-cumulative count."""
-        return [*((f"{b:g}", c) for b, c in zip(self._bounds, self._counts, strict=False)), ("+Inf", self._counts[-1])]
+        labels = [*(f"{bound:g}" for bound in self._bounds), "+Inf"]
+        return list(zip(labels, self._counts, strict=True))

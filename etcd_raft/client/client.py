@@ -136,8 +136,8 @@ class EtcdClient:
         result = await self.txn([compare], [op_put(key, value, lease)], [op_get(key)] if mod_revision else [])
         if result.succeeded:
             return result.revision, None
-        found = result.responses[0].kvs if mod_revision else ()
-        return 0, found[0] if found else None
+        current = result.responses[0].kvs if mod_revision else ()
+        return 0, current[0] if current else None
 
     async def compact(self, revision: int, physical: bool = False, *, timeout: float | None = None) -> int:
         """Compact the history up to ``revision``. Return the store's current revision."""
@@ -252,9 +252,9 @@ class EtcdClient:
     ) -> bytes:
         """Send a request, with retries and failover, and return the encoded response."""
         data = request.SerializeToString()
-        total = self.timeout if timeout is None else timeout
-        deadline = environment.current().monotonic() + total
-        remaining = total
+        budget = self.timeout if timeout is None else timeout
+        deadline = environment.current().monotonic() + budget
+        remaining = budget
         retries = 0
         while True:
             connection = self.connection

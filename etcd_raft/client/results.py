@@ -156,7 +156,8 @@ class WatchBatch:
         self.is_progress = is_progress
 
 
-_RESULTS = {"=": 0, ">": 1, "<": 2, "!=": 3}
+_Compare = rpc_pb2.Compare
+_RESULTS = {"=": _Compare.EQUAL, ">": _Compare.GREATER, "<": _Compare.LESS, "!=": _Compare.NOT_EQUAL}
 
 
 class Compare:
@@ -164,23 +165,25 @@ class Compare:
 
     @staticmethod
     def version(key: bytes, op: str, number: int, range_end: bytes = b"") -> Any:
-        return rpc_pb2.Compare(target=0, result=_RESULTS[op], key=key, version=number, range_end=range_end)  # type: ignore[arg-type]
+        return _Compare(target=_Compare.VERSION, result=_RESULTS[op], key=key, version=number, range_end=range_end)
 
     @staticmethod
     def create_revision(key: bytes, op: str, number: int, range_end: bytes = b"") -> Any:
-        return rpc_pb2.Compare(target=1, result=_RESULTS[op], key=key, create_revision=number, range_end=range_end)  # type: ignore[arg-type]
+        return _Compare(
+            target=_Compare.CREATE, result=_RESULTS[op], key=key, create_revision=number, range_end=range_end
+        )
 
     @staticmethod
     def mod_revision(key: bytes, op: str, number: int, range_end: bytes = b"") -> Any:
-        return rpc_pb2.Compare(target=2, result=_RESULTS[op], key=key, mod_revision=number, range_end=range_end)  # type: ignore[arg-type]
+        return _Compare(target=_Compare.MOD, result=_RESULTS[op], key=key, mod_revision=number, range_end=range_end)
 
     @staticmethod
     def value(key: bytes, op: str, value: bytes, range_end: bytes = b"") -> Any:
-        return rpc_pb2.Compare(target=3, result=_RESULTS[op], key=key, value=value, range_end=range_end)  # type: ignore[arg-type]
+        return _Compare(target=_Compare.VALUE, result=_RESULTS[op], key=key, value=value, range_end=range_end)
 
     @staticmethod
     def lease(key: bytes, op: str, lease: int, range_end: bytes = b"") -> Any:
-        return rpc_pb2.Compare(target=4, result=_RESULTS[op], key=key, lease=lease, range_end=range_end)  # type: ignore[arg-type]
+        return _Compare(target=_Compare.LEASE, result=_RESULTS[op], key=key, lease=lease, range_end=range_end)
 
 
 def op_get(key: bytes, range_end: bytes | None = None, **options: Any) -> Any:

@@ -1,4 +1,4 @@
-"""Runs a transaction and learns how long its Raft commit took. See ``etcd_raft.server.timeline``."""
+"""Runs a transaction and reports how long its Raft commit took. See ``etcd_raft.server.timeline``."""
 
 import json
 from collections.abc import Sequence
@@ -15,20 +15,20 @@ class TimedTransactions:
 
     def __init__(self, client: EtcdClient) -> None:
         self._client = client
-        self._offered = True
+        self._is_supported = True
 
     async def txn(
         self, compare: Sequence[Any], success: Sequence[Any], failure: Sequence[Any]
     ) -> tuple[TxnResult, dict[str, Any]]:
         """Run a transaction that writes, like ``EtcdClient.txn``. Return its result and its times, if any."""
-        if self._offered:
+        if self._is_supported:
             request = pb.TxnRequest(compare=compare, success=success, failure=failure)
             try:
                 reply = await self._client._send("/minik8s.Timed/Txn", request, None, repeatable=False)
             except EtcdError as error:
                 if error.code != "UNIMPLEMENTED":
                     raise
-                self._offered = False
+                self._is_supported = False
             else:
                 times, _, response = reply.partition(b"\n")
                 return TxnResult(pb.TxnResponse.FromString(response)), json.loads(times)

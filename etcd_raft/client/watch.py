@@ -87,13 +87,14 @@ class Watcher:
         self._created.set()
 
     def deliver(self, response: Any) -> None:
+        """Queue a response's events, except those already delivered, or its progress notification."""
         revision = response.header.revision
         if response.events:
-            fresh = [Event(e) for e in response.events if e.kv.mod_revision >= self.next_revision]
-            if not fresh:
+            events = [Event(event) for event in response.events if event.kv.mod_revision >= self.next_revision]
+            if not events:
                 return
-            self.next_revision = fresh[-1].kv.mod_revision + 1
-            self._push(WatchBatch(fresh, fresh[-1].kv.mod_revision))
+            self.next_revision = events[-1].kv.mod_revision + 1
+            self._push(WatchBatch(events, events[-1].kv.mod_revision))
             return
         if response.watch_id != _BROADCAST_ID:
             # Only a notification for this specific watch advances the resume point: etcd before 3.4.25 and 3.5.8 can
@@ -149,7 +150,7 @@ class WatchStream:
         self.cancel_on_server(watcher)
 
     def create(self, watcher: Watcher) -> None:
-        """Send a watcher's create request. Does nothing while disconnected, since reconnecting recreates all watches."""
+        """Send a watcher's create request. Does nothing while disconnected: reconnecting recreates all watches."""
         if not self._connected:
             return
         watcher.request.start_revision = watcher.next_revision
@@ -179,6 +180,7 @@ class WatchStream:
             await asyncio.gather(task, return_exceptions=True)
 
     async def _run(self) -> None:
+        """Keep a stream open, failing over to the next endpoint whenever it ends."""
         pauses = _BACKOFF.delays()
         retries = RetryLog(log)
         while True:
@@ -245,7 +247,8 @@ class WatchStream:
     def _on_created(self, response: Any) -> None:
         watcher = self._pending.popleft()
         if response.canceled:  # the server rejected the watch
-            if self._watchers.pop(watcher, 0) is None:
+            if watcher in self._watchers:
+                del self._watchers[watcher]
                 watcher.fail(_cancel_error(response))
             return
         if watcher in self._watchers:

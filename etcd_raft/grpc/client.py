@@ -41,12 +41,12 @@ class ResponseHead:
     __slots__ = ("code", "encoding", "http_status", "text")
 
     def __init__(self, headers: Headers) -> None:
-        found = dict(headers)
-        self.http_status = found.get(":status", "")
-        self.encoding = found.get("grpc-encoding", "identity")
+        fields = dict(headers)
+        self.http_status = fields.get(":status", "")
+        self.encoding = fields.get("grpc-encoding", "identity")
         self.code: Code | None = None
-        self.text = decode_text(found.get("grpc-message", ""))
-        status = found.get("grpc-status")
+        self.text = decode_text(fields.get("grpc-message", ""))
+        status = fields.get("grpc-status")
         if status is not None:
             try:
                 self.code = Code(int(status))
@@ -123,7 +123,7 @@ class ClientStream(Stream):
 
     def on_data(self, payload: bytes, size: int, end: bool) -> None:
         try:
-            found = self._messages.feed(payload)
+            messages = self._messages.feed(payload)
         except RpcError as error:
             self.connection.abandon(self, error)
             return
@@ -131,8 +131,8 @@ class ClientStream(Stream):
             self.consumed(size)  # a unary response is buffered whole, whatever its size
         else:
             # An incomplete message is credited at once too: it may be longer than the window.
-            self.consumed(size - sum(len(message) + PREFIX.size for message in found))
-        self._inbox.extend(found)
+            self.consumed(size - sum(len(message) + PREFIX.size for message in messages))
+        self._inbox.extend(messages)
         self._wake()
         if end:
             self.end(RpcError(Code.INTERNAL, "server closed the stream without sending trailers"))
@@ -143,6 +143,7 @@ class ClientStream(Stream):
         self.end(RpcError(OF_RESET.get(error, Code.INTERNAL), text, unsent=error == ErrorCode.REFUSED_STREAM))
 
     def end(self, error: RpcError | None) -> None:
+        """Complete the call with ``error``, or with status OK if it is None, and wake its caller."""
         if self.remote_closed:
             return
         self.remote_closed = True
@@ -176,18 +177,18 @@ class ClientConnection(Connection):
 
     def __init__(self, among: "set[ClientConnection]", keepalive: float, keepalive_timeout: float) -> None:
         super().__init__(_SETTINGS, ResponseHead)
-        self._among = among
+        self._open_connections = among
         self._poll: select.poll | None = None
         self.ready: asyncio.Future[None] = self.loop.create_future()
         self.draining = False  # the server accepts no new streams
-        self._next = 1
+        self._next_stream_id = 1
         self._waiting: deque[asyncio.Future[None]] = deque()  # calls waiting for a free stream
         self._deadlines: asyncio.TimerHandle | None = None
         self._keepalive = keepalive
         self._keepalive_timeout = keepalive_timeout
         self._watchdog: asyncio.TimerHandle | None = None
         self._pinged_at: float | None = None
-        self._lost_because = ""
+        self._lost_reason = ""
 
     @property
     def usable(self) -> bool:
@@ -220,9 +221,9 @@ class ClientConnection(Connection):
         For a unary call, ``message`` is the request and ``answer`` is the future that receives the response. The
         request is sent and the stream half-closed, usually in a single write. Both are None for a streaming call.
         """
-        id = self._next
-        self._next += 2
-        if self._next > frames.MAX_WINDOW:
+        id = self._next_stream_id
+        self._next_stream_id += 2
+        if self._next_stream_id > frames.MAX_WINDOW:
             self.draining = True
         stream = ClientStream(self, id, answer)
         self.streams[id] = stream
@@ -281,7 +282,7 @@ class ClientConnection(Connection):
         stream.on_head(head, end)
 
     def on_stream_lost(self, stream: ClientStream, reason: str) -> None:
-        text = self._lost_because or reason
+        text = self._lost_reason or reason
         stream.end(RpcError(Code.UNAVAILABLE, f"the connection was lost: {text}"))
 
     def on_ready(self) -> None:
@@ -290,11 +291,13 @@ class ClientConnection(Connection):
 
     def on_goaway(self, last: int, code: int, text: str) -> None:
         self.draining = True
-        reason = f"the server closes the connection: {text or ErrorCode(code).name if code <= 13 else code}"
-        for stream in [s for s in self.streams.values() if s.id > last]:
+        is_known_code = code <= ErrorCode.HTTP_1_1_REQUIRED
+        detail = (text or ErrorCode(code).name) if is_known_code else code
+        reason = f"the server closes the connection: {detail}"
+        for stream in [stream for stream in self.streams.values() if stream.id > last]:
             stream.local_closed = True
             stream.end(RpcError(Code.UNAVAILABLE, reason, unsent=True))
-        self._lost_because = reason
+        self._lost_reason = reason
         self._release_waiting()
         if not self.streams:
             self.close()
@@ -303,14 +306,14 @@ class ClientConnection(Connection):
 
     def connection_made(self, transport: Any) -> None:
         super().connection_made(transport)
-        self._among.add(self)
-        if (below := transport.get_extra_info("socket")) is not None:  # asyncio does not promise a socket
+        self._open_connections.add(self)
+        if (socket := transport.get_extra_info("socket")) is not None:  # asyncio does not promise a socket
             self._poll = select.poll()
-            self._poll.register(below.fileno(), select.POLLRDHUP)
+            self._poll.register(socket.fileno(), select.POLLRDHUP)
 
     def connection_lost(self, error: Exception | None) -> None:
         super().connection_lost(error)
-        self._among.discard(self)
+        self._open_connections.discard(self)
         self._poll = None
         for timer in (self._deadlines, self._watchdog):
             if timer is not None:
@@ -320,7 +323,7 @@ class ClientConnection(Connection):
         self._release_waiting()
 
     def fail(self, error: ConnectionFailed) -> None:
-        self._lost_because = f"the server broke the protocol: {error}"
+        self._lost_reason = f"the server broke the protocol: {error}"
         super().fail(error)
 
     def _release_waiting(self) -> None:
@@ -334,7 +337,7 @@ class ClientConnection(Connection):
         return 0
 
     def is_idle(self, id: int) -> bool:
-        return not id & 1 or id >= self._next
+        return not id & 1 or id >= self._next_stream_id
 
     # ---- timers
 
@@ -348,13 +351,13 @@ class ClientConnection(Connection):
 
     def _expire(self) -> None:
         now = self.loop.time()
-        for stream in [s for s in self.streams.values() if s.deadline and s.deadline <= now]:
+        for stream in [stream for stream in self.streams.values() if stream.deadline and stream.deadline <= now]:
             self.abandon(stream, RpcError(Code.DEADLINE_EXCEEDED, "Deadline Exceeded"))
-        left = [s.deadline for s in self.streams.values() if s.deadline]
-        self._deadlines = self.loop.call_at(min(left), self._expire) if left else None
+        deadlines = [stream.deadline for stream in self.streams.values() if stream.deadline]
+        self._deadlines = self.loop.call_at(min(deadlines), self._expire) if deadlines else None
 
     def _start_keepalive(self) -> None:
-        """Start the keepalive timer: while calls are active, ping a silent server and disconnect if it does not reply."""
+        """Start the keepalive timer, which pings a silent server during calls and disconnects if it does not reply."""
         if self._watchdog is None:
             self._pinged_at = None
             self._watchdog = self.loop.call_later(self._keepalive, self._check_keepalive)
@@ -364,18 +367,18 @@ class ClientConnection(Connection):
         if self.closed or not self.streams:
             return
         if self._pinged_at is not None and self.heard < self._pinged_at:
-            self._lost_because = "keepalive watchdog timeout"
+            self._lost_reason = "keepalive watchdog timeout"
             self._transport.abort()
             return
         now = self.loop.time()
-        quiet = now - self.heard
-        if quiet >= self._keepalive:
+        idle_seconds = now - self.heard
+        if idle_seconds >= self._keepalive:
             self._pinged_at = now
             self.write(frames.frame(frames.PING, 0, 0, b"still up"))
             self._watchdog = self.loop.call_later(self._keepalive_timeout, self._check_keepalive)
             return
         self._pinged_at = None
-        self._watchdog = self.loop.call_later(self._keepalive - quiet, self._check_keepalive)
+        self._watchdog = self.loop.call_later(self._keepalive - idle_seconds, self._check_keepalive)
 
 
 class Channel:
@@ -405,10 +408,10 @@ class Channel:
         self._open: set[ClientConnection] = set()  # includes draining connections
         self._connecting: asyncio.Task[ClientConnection] | None = None
         self._pauses = _BACKOFF.delays()
-        self._not_before = 0.0
-        self._why_not = ""
+        self._retry_at = 0.0
+        self._last_error = ""
         self._closed = False
-        self._blocks: dict[Any, bytes] = {}
+        self._header_blocks: dict[Any, bytes] = {}
         self._timeouts: dict[float, bytes] = {}
 
     # ---- calls
@@ -416,7 +419,8 @@ class Channel:
     async def unary(
         self, path: str, request: bytes, timeout: float | None = None, metadata: Iterable[tuple[str, str]] = ()
     ) -> bytes:
-        block = self._block(path, metadata, timeout)
+        """Make a unary call and return the encoded response. Raises ``RpcError``."""
+        block = self._header_block(path, metadata, timeout)
         connection = self._connection
         if (
             connection is None
@@ -424,7 +428,7 @@ class Channel:
             or len(connection.streams) >= connection.peer_streams
             or connection.close_if_stale()
         ):
-            connection = await self._within(timeout)
+            connection = await self._connect_within(timeout)
         answer: asyncio.Future[bytes] = connection.loop.create_future()
         stream = connection.open(block, answer, request)
         if timeout is not None:
@@ -437,12 +441,12 @@ class Channel:
 
     async def stream(self, path: str, metadata: Iterable[tuple[str, str]] = ()) -> ClientStream:
         connection = await self._connected()
-        return connection.open(self._block(path, metadata, None), None, None)
+        return connection.open(self._header_block(path, metadata, None), None, None)
 
-    def _block(self, path: str, metadata: Iterable[tuple[str, str]], timeout: float | None) -> bytes:
+    def _header_block(self, path: str, metadata: Iterable[tuple[str, str]], timeout: float | None) -> bytes:
         """Return the request header block of a call. The part that is constant per method is cached."""
         key = (path, tuple(metadata))
-        block = self._blocks.get(key)
+        block = self._header_blocks.get(key)
         if block is None:
             scheme = "https" if self._context is not None else "http"
             head = [(":method", "POST"), (":scheme", scheme), (":path", path), (":authority", self._authority)]
@@ -453,7 +457,7 @@ class Channel:
                 *key[1],
             ]
             block = encode(head)
-            self._blocks[key] = block
+            self._header_blocks[key] = block
         if timeout is None:
             return block
         field = self._timeouts.get(timeout)
@@ -466,7 +470,7 @@ class Channel:
 
     # ---- the connection
 
-    async def _within(self, timeout: float | None) -> ClientConnection:
+    async def _connect_within(self, timeout: float | None) -> ClientConnection:
         try:
             async with asyncio.timeout(timeout):
                 return await self._connected()
@@ -474,20 +478,21 @@ class Channel:
             raise RpcError(Code.DEADLINE_EXCEEDED, "Deadline Exceeded", unsent=True) from None
 
     async def _connected(self) -> ClientConnection:
-        while True:
-            connection = self._connection
-            if connection is None or not connection.usable or connection.close_if_stale():
-                connection = await self._connect()
-            await connection.free_stream()
-            return connection
+        """Return a connection with room for another stream, connecting if necessary."""
+        connection = self._connection
+        if connection is None or not connection.usable or connection.close_if_stale():
+            connection = await self._connect()
+        await connection.free_stream()
+        return connection
 
     async def _connect(self) -> ClientConnection:
+        """Open a new connection. Concurrent callers share one attempt, and fail at once during a back-off."""
         if self._closed:
             raise RpcError(Code.CANCELLED, "the channel is closed", unsent=True)
         if self._connecting is None:
             loop = asyncio.get_running_loop()
-            if loop.time() < self._not_before:
-                raise RpcError(Code.UNAVAILABLE, self._why_not, unsent=True)
+            if loop.time() < self._retry_at:
+                raise RpcError(Code.UNAVAILABLE, self._last_error, unsent=True)
             self._connecting = loop.create_task(self._dial(), name=f"grpc-{self.address}")
             self._connecting.add_done_callback(self._dialled)
         dialling = self._connecting
@@ -507,32 +512,32 @@ class Channel:
             if context is not None:
                 context.set_alpn_protocols(["h2"])
             async with asyncio.timeout(_CONNECT_SECONDS):
-                connection = await self._connection_over(context)
+                connection = await self._open_connection(context)
                 await connection.ready
         except (OSError, TimeoutError, ValueError) as error:
             if connection is not None:
                 connection.close()
             reason = getattr(error, "strerror", None) or str(error) or type(error).__name__
-            self._why_not = f"failed to connect to all addresses; last error: {self.address}: {reason}"
-            self._not_before = loop.time() + next(self._pauses)
-            raise RpcError(Code.UNAVAILABLE, self._why_not, unsent=True) from None
+            self._last_error = f"failed to connect to all addresses; last error: {self.address}: {reason}"
+            self._retry_at = loop.time() + next(self._pauses)
+            raise RpcError(Code.UNAVAILABLE, self._last_error, unsent=True) from None
         self._pauses = _BACKOFF.delays()
         if self._closed:
             connection.close()
         self._connection = connection
         return connection
 
-    async def _connection_over(self, context: ssl.SSLContext | None) -> ClientConnection:
+    async def _open_connection(self, context: ssl.SSLContext | None) -> ClientConnection:
         loop = asyncio.get_running_loop()
 
-        def make() -> ClientConnection:
+        def protocol_factory() -> ClientConnection:
             return ClientConnection(self._open, *self._keepalive)
 
         if self._socket:
             # A leading @ denotes an abstract socket name.
             path = f"\0{self._socket[1:]}" if self._socket.startswith("@") else self._socket
-            return (await loop.create_unix_connection(make, path))[1]
-        return (await loop.create_connection(make, self._host, self._port, ssl=context))[1]
+            return (await loop.create_unix_connection(protocol_factory, path))[1]
+        return (await loop.create_connection(protocol_factory, self._host, self._port, ssl=context))[1]
 
     async def close(self) -> None:
         self._closed = True

@@ -29,13 +29,27 @@ _STREAM_HIGH = 256 * 1024
 _BURST = 256 * 1024
 _SOCKET_HIGH = 1 << 20
 _LINGER_SECONDS = 5.0
+# Payload sizes that RFC 9113 prescribes.
+_PRIORITY_SIZE = 5
+_PING_SIZE = 8
 
 
 class Stream:
     """The state common to client and server streams: flow-control windows and the send buffer."""
 
-    __slots__ = ("_drained", "_final", "_owed", "_pending", "connection", "id", "local_closed", "pending_size", "receive_window",
-                 "remote_closed", "send_window")  # fmt: skip
+    __slots__ = (
+        "_drained",
+        "_final",
+        "_unacknowledged",
+        "_pending",
+        "connection",
+        "id",
+        "local_closed",
+        "pending_size",
+        "receive_window",
+        "remote_closed",
+        "send_window",
+    )
 
     def __init__(self, connection: "Connection", id: int) -> None:
         self.connection = connection
@@ -44,7 +58,7 @@ class Stream:
         self.receive_window = connection.stream_window
         self.local_closed = False
         self.remote_closed = False
-        self._owed = 0
+        self._unacknowledged = 0
         self._pending: deque[memoryview] | None = None
         self.pending_size = 0
         self._final = b""
@@ -164,12 +178,12 @@ class Stream:
 
         To save frames, a WINDOW_UPDATE is sent only once half of the stream's window has been read.
         """
-        self._owed += size
+        self._unacknowledged += size
         connection = self.connection
-        if self._owed * 2 >= connection.stream_window and not self.remote_closed:
-            connection.write(frames.window_update(self.id, self._owed))
-            self.receive_window += self._owed
-            self._owed = 0
+        if self._unacknowledged * 2 >= connection.stream_window and not self.remote_closed:
+            connection.write(frames.window_update(self.id, self._unacknowledged))
+            self.receive_window += self._unacknowledged
+            self._unacknowledged = 0
 
     def on_data(self, payload: bytes, size: int, end: bool) -> None:
         raise NotImplementedError
@@ -186,12 +200,12 @@ class Connection(asyncio.Protocol):
     def __init__(self, settings: dict[int, int], interpret: Any) -> None:
         self.loop = asyncio.get_running_loop()
         self.streams: dict[int, Any] = {}
-        self.blocked: dict[Stream, None] = {}
-        self.unsent = 0
+        self.blocked: dict[Stream, None] = {}  # streams with buffered data, in round-robin order
+        self.unsent = 0  # the bytes that they have buffered
         self.answered = False  # headers or data were sent since the peer's last ping
         self.writable = False
         self.closed = False
-        self.heard = 0.0
+        self.heard = 0.0  # when data was last received, on the loop's clock
         self.peer_window = frames.DEFAULT_WINDOW
         self.peer_frame = frames.DEFAULT_FRAME
         self.peer_streams = frames.MAX_WINDOW
@@ -206,11 +220,12 @@ class Connection(asyncio.Protocol):
         self._outgoing_size = 0
         self._abort: asyncio.TimerHandle | None = None
         self._received = 0
-        self._settled = False  # the peer's first frame has to be its SETTINGS
+        self._has_peer_settings = False  # the peer's first frame has to be its SETTINGS
+        # A header block that awaits CONTINUATION frames: its stream id, its first frame's flags, and its bytes so far.
         self._block: tuple[int, int, bytearray] | None = None
         self._block_frames = 0
-        self._control = tokenbucket.TokenBucket(200, 20)
-        self._resets = tokenbucket.TokenBucket(2000, 500)
+        self._control_budget = tokenbucket.TokenBucket(200, 20)
+        self._reset_budget = tokenbucket.TokenBucket(2000, 500)
         self._handlers = {
             frames.PRIORITY: self._on_priority,
             frames.RST_STREAM: self._on_rst_stream,
@@ -229,8 +244,8 @@ class Connection(asyncio.Protocol):
         transport.set_write_buffer_limits(high=_SOCKET_HIGH)
         self.writable = True
         self.heard = self.loop.time()
-        widen = frames.window_update(0, _OWN_WINDOW - frames.DEFAULT_WINDOW)
-        transport.write(self.first_bytes + frames.settings(self._settings) + widen)
+        window_update = frames.window_update(0, _OWN_WINDOW - frames.DEFAULT_WINDOW)
+        transport.write(self.first_bytes + frames.settings(self._settings) + window_update)
 
     def connection_lost(self, error: Exception | None) -> None:
         self.closed = True
@@ -302,7 +317,7 @@ class Connection(asyncio.Protocol):
                     elif (handler := self._handlers.get(kind)) is not None:
                         handler(flags, id, payload)
                     else:
-                        self._spend(self._control, "frames of unknown type")
+                        self._spend(self._control_budget, "frames of unknown type")
                 except StreamFailed as error:
                     self.reset(error.stream, error.code)
                 if self.closed:
@@ -310,10 +325,10 @@ class Connection(asyncio.Protocol):
         except ConnectionFailed as failure:
             self.fail(failure)
 
-    def _spend(self, budget: tokenbucket.TokenBucket, what: str) -> None:
+    def _spend(self, budget: tokenbucket.TokenBucket, frame_type: str) -> None:
         """Count a frame against one of the peer's budgets, and fail the connection if that is used up."""
         if not budget.take(self.heard):
-            raise ConnectionFailed(ErrorCode.ENHANCE_YOUR_CALM, f"too many {what}")
+            raise ConnectionFailed(ErrorCode.ENHANCE_YOUR_CALM, f"too many {frame_type}")
 
     def _on_data(self, flags: int, id: int, payload: bytes) -> None:
         size = len(payload)
@@ -332,7 +347,7 @@ class Connection(asyncio.Protocol):
             raise StreamFailed(id, ErrorCode.STREAM_CLOSED, "DATA after the end of the stream")
         end = bool(flags & frames.END_STREAM)
         if not payload and not end:
-            self._spend(self._control, "empty DATA frames")
+            self._spend(self._control_budget, "empty DATA frames")
         stream.take(size)
         stream.on_data(payload, size, end)
 
@@ -340,10 +355,10 @@ class Connection(asyncio.Protocol):
         if flags & (frames.PADDED | frames.HAS_PRIORITY):
             payload = frames.unpadded(flags, payload)
             if flags & frames.HAS_PRIORITY:
-                if len(payload) < 5:
+                if len(payload) < _PRIORITY_SIZE:
                     raise ConnectionFailed(ErrorCode.FRAME_SIZE_ERROR, "HEADERS without the priority that it announces")
-                payload = payload[5:]
-        if not self._settled:
+                payload = payload[_PRIORITY_SIZE:]
+        if not self._has_peer_settings:
             raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, "HEADERS before SETTINGS")
         if id == 0:
             raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, "HEADERS on stream 0")
@@ -366,16 +381,16 @@ class Connection(asyncio.Protocol):
             self.on_headers(id, self._decoder.decode(bytes(block)), bool(first_flags & frames.END_STREAM))
 
     def _on_priority(self, flags: int, id: int, payload: bytes) -> None:
-        self._spend(self._control, "PRIORITY frames")
+        self._spend(self._control_budget, "PRIORITY frames")
         if id == 0:
             raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, "PRIORITY on stream 0")
-        if len(payload) != 5:
+        if len(payload) != _PRIORITY_SIZE:
             raise StreamFailed(id, ErrorCode.FRAME_SIZE_ERROR, "PRIORITY of a wrong length")
 
     def _on_rst_stream(self, flags: int, id: int, payload: bytes) -> None:
         code = frames.parse_number(payload, "RST_STREAM")
         self._reject_if_idle(id, "RST_STREAM")
-        self._spend(self._resets, "resets")
+        self._spend(self._reset_budget, "resets")
         stream = self.streams.pop(id, None)
         if stream is not None:
             stream.discard()
@@ -389,7 +404,7 @@ class Connection(asyncio.Protocol):
                 raise ConnectionFailed(ErrorCode.FRAME_SIZE_ERROR, "an acknowledgement of SETTINGS with a payload")
             self._decoder.acknowledged()
             return
-        self._spend(self._control, "SETTINGS")
+        self._spend(self._control_budget, "SETTINGS")
         for name, value in frames.parse_settings(payload):
             if name == frames.INITIAL_WINDOW_SIZE:
                 self._resize_windows(value - self.peer_window)
@@ -398,8 +413,8 @@ class Connection(asyncio.Protocol):
                 self.peer_frame = value
             elif name == frames.MAX_CONCURRENT_STREAMS:
                 self.peer_streams = value
-        first = not self._settled
-        self._settled = True
+        first = not self._has_peer_settings
+        self._has_peer_settings = True
         self.write(frames.frame(frames.SETTINGS, frames.ACK, 0))
         self._flush_blocked()
         if first:
@@ -417,7 +432,7 @@ class Connection(asyncio.Protocol):
     def _on_ping(self, flags: int, id: int, payload: bytes) -> None:
         if id:
             raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, "PING on a stream")
-        if len(payload) != 8:
+        if len(payload) != _PING_SIZE:
             raise ConnectionFailed(ErrorCode.FRAME_SIZE_ERROR, f"PING of {len(payload)} bytes")
         if flags & frames.ACK:
             self.on_pong(payload)
@@ -428,7 +443,7 @@ class Connection(asyncio.Protocol):
     def _on_goaway(self, flags: int, id: int, payload: bytes) -> None:
         if id:
             raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, "GOAWAY on a stream")
-        self._spend(self._control, "GOAWAY frames")
+        self._spend(self._control_budget, "GOAWAY frames")
         self.on_goaway(*frames.parse_goaway(payload))
 
     def _on_window_update(self, flags: int, id: int, payload: bytes) -> None:
@@ -458,9 +473,9 @@ class Connection(asyncio.Protocol):
                 return
             stream.flush()
 
-    def _reject_if_idle(self, id: int, what: str) -> None:
+    def _reject_if_idle(self, id: int, frame_type: str) -> None:
         if id == 0 or self.is_idle(id):
-            raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, f"{what} on idle stream {id}")
+            raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, f"{frame_type} on idle stream {id}")
 
     def reset(self, id: int, code: int) -> None:
         """Send RST_STREAM and close the stream, whatever its state."""

@@ -86,21 +86,21 @@ class FrameReader:
         if self._rest:
             data = self._rest + data
         frames: list[Frame] = []
-        at = 0
+        offset = 0
         end = len(data)
-        while end - at >= HEAD_SIZE:
-            high, low, kind, flags, stream = _HEAD.unpack_from(data, at)
+        while end - offset >= HEAD_SIZE:
+            high, low, kind, flags, stream = _HEAD.unpack_from(data, offset)
             length = high << 8 | low
             if length > self.limit:
                 raise ConnectionFailed(
                     ErrorCode.FRAME_SIZE_ERROR, f"a frame of {length} bytes exceeds the limit of {self.limit}"
                 )
-            start = at + HEAD_SIZE
+            start = offset + HEAD_SIZE
             if start + length > end:
                 break
-            at = start + length
-            frames.append((kind, flags, stream & MAX_WINDOW, data[start:at]))
-        self._rest = data[at:]
+            offset = start + length
+            frames.append((kind, flags, stream & MAX_WINDOW, data[start:offset]))
+        self._rest = data[offset:]
         return frames
 
 
@@ -130,15 +130,15 @@ def parse_settings(payload: bytes) -> list[tuple[int, int]]:
     """Parse a SETTINGS payload into (identifier, value) pairs, validated per section 6.5.2."""
     if len(payload) % _SETTING.size:
         raise ConnectionFailed(ErrorCode.FRAME_SIZE_ERROR, "SETTINGS of an odd length")
-    found = list(_SETTING.iter_unpack(payload))
-    for name, value in found:
+    pairs = list(_SETTING.iter_unpack(payload))
+    for name, value in pairs:
         if name == INITIAL_WINDOW_SIZE and value > MAX_WINDOW:
             raise ConnectionFailed(ErrorCode.FLOW_CONTROL_ERROR, f"an initial window of {value}")
         if name == MAX_FRAME_SIZE and not DEFAULT_FRAME <= value <= MAX_FRAME:
             raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, f"invalid MAX_FRAME_SIZE {value}")
         if name == ENABLE_PUSH and value > 1:
             raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, f"ENABLE_PUSH {value}")
-    return found
+    return pairs
 
 
 def window_update(stream: int, increment: int) -> bytes:

@@ -23,10 +23,11 @@ MAX_LIST_SIZE = 64 * 1024
 #: A dynamic table size update to 0, sent at the start of our first block.
 NO_TABLE = b"\x20"
 
-_MAX_REMEMBERED = 1024
-_MAX_REMEMBERED_SIZE = 1024
+_FIELD_OVERHEAD = 32
+_MAX_CACHED = 1024
+_MAX_CACHED_SIZE = 1024
 _STATIC_NAMES = {":status": 8, "content-type": 31, ":path": 4, ":authority": 1, "user-agent": 58}
-_WHOLE = {
+_STATIC_FIELDS = {
     (":method", "POST"): b"\x83",
     (":scheme", "http"): b"\x86",
     (":scheme", "https"): b"\x87",
@@ -56,13 +57,13 @@ class HeaderDecoder(Generic[Meaning]):
 
         Raises ``ConnectionFailed`` for an invalid block, since it corrupts the HPACK state of the whole connection.
         """
-        found = self._blocks.get(block)
-        if found is not None:
-            return found
+        meaning = self._blocks.get(block)
+        if meaning is not None:
+            return meaning
         try:
             if self._decoder.header_table_size or self._decoder.max_allowed_table_size:
-                return self._interpret(_texts(self._decoder.decode(block, raw=True)))
-            return self._stateless(block)
+                return self._interpret(_as_text(self._decoder.decode(block, raw=True)))
+            return self._decode_stateless(block)
         except OversizedHeaderListError as error:
             raise ConnectionFailed(ErrorCode.ENHANCE_YOUR_CALM, str(error)) from None
         except (HPACKError, IndexError, ValueError) as error:
@@ -70,64 +71,64 @@ class HeaderDecoder(Generic[Meaning]):
                 ErrorCode.COMPRESSION_ERROR, f"a header block that cannot be read: {error}"
             ) from None
 
-    def _stateless(self, block: bytes) -> Meaning:
+    def _decode_stateless(self, block: bytes) -> Meaning:
         headers: list[tuple[str, str]] = []
         size = 0
-        known = True
+        all_cached = True
         for raw in _split(block):
             field = self._fields.get(raw)
             if field is None:
-                known = False
-                ((name, value),) = _texts(self._decoder.decode(raw, raw=True))
+                all_cached = False
+                ((name, value),) = _as_text(self._decoder.decode(raw, raw=True))
                 field = (name, value)
                 _remember(self._fields, raw, field)
-            size += len(field[0]) + len(field[1]) + 32
+            size += len(field[0]) + len(field[1]) + _FIELD_OVERHEAD
             if size > MAX_LIST_SIZE:
                 raise OversizedHeaderListError(f"A header list larger than {MAX_LIST_SIZE} has been received")
             headers.append(field)
-        found = self._interpret(tuple(headers))
-        if known:  # a block with a new field may never repeat
-            _remember(self._blocks, block, found)
-        return found
+        meaning = self._interpret(tuple(headers))
+        if all_cached:  # a block with a new field may never repeat
+            _remember(self._blocks, block, meaning)
+        return meaning
 
 
 def _remember(cache: dict[bytes, Any], key: bytes, value: Any) -> None:
-    if len(key) > _MAX_REMEMBERED_SIZE:
+    if len(key) > _MAX_CACHED_SIZE:
         return
-    if len(cache) >= _MAX_REMEMBERED:
+    if len(cache) >= _MAX_CACHED:
         cache.clear()
     cache[key] = value
 
 
-def _texts(headers: Iterable[tuple[bytes, bytes]]) -> Headers:
+def _as_text(headers: Iterable[tuple[bytes, bytes]]) -> Headers:
     return tuple((bytes(name).decode("latin-1"), bytes(value).decode("latin-1")) for name, value in headers)
 
 
 def _split(block: bytes) -> list[bytes]:
     """Split a header block that uses no dynamic table into its encoded fields."""
     fields: list[bytes] = []
-    at = 0
+    offset = 0
     end = len(block)
-    while at < end:
-        start = at
-        first = block[at]
+    while offset < end:
+        start = offset
+        first = block[offset]
         if first & 0x80:  # an indexed field from the static table
-            _, used = decode_integer(block[at : at + 8], 7)
-            at += used
+            _, consumed = decode_integer(block[offset : offset + 8], 7)
+            offset += consumed
         elif first & 0xE0 == 0x20:  # a table size update; only 0 is allowed
             if first != 0x20 or fields:
                 raise HPACKError("a table size that was not allowed")
-            at += 1
+            offset += 1
             continue
-        else:
-            number, used = decode_integer(block[at : at + 8], 6 if first & 0x40 else 4)
-            at += used
-            for _ in range(1 if number else 2):
-                length, used = decode_integer(block[at : at + 8], 7)
-                at += used + length
-        if at > end:
+        else:  # a literal: a name index and a value, or index 0, a name and a value
+            name_index, consumed = decode_integer(block[offset : offset + 8], 6 if first & 0x40 else 4)
+            offset += consumed
+            for _ in range(1 if name_index else 2):
+                length, consumed = decode_integer(block[offset : offset + 8], 7)
+                offset += consumed + length
+        if offset > end:
             raise HPACKError("a field that is truncated")
-        fields.append(block[start:at])
+        fields.append(block[start:offset])
     return fields
 
 
@@ -135,17 +136,17 @@ def encode(headers: Iterable[tuple[str, str]]) -> bytes:
     """Encode headers without using the dynamic table."""
     parts: list[bytes] = []
     for name, value in headers:
-        whole = _WHOLE.get((name, value))
-        if whole is not None:
-            parts.append(whole)
+        indexed = _STATIC_FIELDS.get((name, value))
+        if indexed is not None:
+            parts.append(indexed)
             continue
         index = _STATIC_NAMES.get(name, 0)
         parts.append(bytes(encode_integer(index, 4)))
         if not index:
-            parts.append(_text(name.encode("latin-1")))
-        parts.append(_text(value.encode("latin-1")))
+            parts.append(_encode_string(name.encode("latin-1")))
+        parts.append(_encode_string(value.encode("latin-1")))
     return b"".join(parts)
 
 
-def _text(data: bytes) -> bytes:
+def _encode_string(data: bytes) -> bytes:
     return bytes(encode_integer(len(data), 7)) + data

@@ -1,4 +1,4 @@
-"""gRPC's length-prefixed message framing: a compression flag, a four-byte length and the message, across DATA frames."""
+"""gRPC's message framing: a compression flag, a four-byte length and the message, across DATA frames."""
 
 import struct
 import zlib
@@ -27,33 +27,33 @@ class MessageReader:
         return len(self._buffer)
 
     def feed(self, data: bytes) -> list[bytes]:
-        """Consume DATA bytes and return the complete messages. Raises ``RpcError`` for an invalid or oversized message."""
+        """Consume DATA bytes and return the complete messages. Raises ``RpcError`` for an invalid or oversized one."""
         if not self._buffer and len(data) >= PREFIX.size:
             flag, length = PREFIX.unpack_from(data)
             if not flag and length == len(data) - PREFIX.size and length <= self.limit:
                 return [data[PREFIX.size :]]  # the common case: exactly one whole message
-        found: list[bytes] = []
-        at = 0
+        messages: list[bytes] = []
+        offset = 0
         buffer: bytes | bytearray = data
         if self._buffer:
             self._buffer += data
             buffer = self._buffer
-        while len(buffer) - at >= PREFIX.size:
-            flag, length = PREFIX.unpack_from(buffer, at)
+        while len(buffer) - offset >= PREFIX.size:
+            flag, length = PREFIX.unpack_from(buffer, offset)
             if length > self.limit:
                 raise _too_large(length, self.limit)
-            end = at + PREFIX.size + length
+            end = offset + PREFIX.size + length
             if end > len(buffer):
                 break
-            found.append(self._plain(flag, bytes(buffer[at + PREFIX.size : end])))
-            at = end
+            messages.append(self._decompress(flag, bytes(buffer[offset + PREFIX.size : end])))
+            offset = end
         if buffer is self._buffer:
-            del self._buffer[:at]
+            del self._buffer[:offset]
         else:
-            self._buffer += data[at:]
-        return found
+            self._buffer += data[offset:]
+        return messages
 
-    def _plain(self, flag: int, data: bytes) -> bytes:
+    def _decompress(self, flag: int, data: bytes) -> bytes:
         if flag == 0:
             return data
         if flag != 1:

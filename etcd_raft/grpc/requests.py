@@ -7,7 +7,8 @@ from minik8s.etcd_raft.grpc.headers import Headers
 from minik8s.etcd_raft.grpc.status import parse_timeout
 
 # RFC 9113, 8.2.2: connection-specific headers make a request malformed.
-_OF_CONNECTION = frozenset({"connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"})
+_CONNECTION_HEADERS = frozenset({"connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"})
+_GRPC_SUBTYPES = ("application/grpc+", "application/grpc;")
 _PSEUDO = frozenset({":method", ":scheme", ":path", ":authority"})
 _RESERVED = frozenset({"content-type", "te", "user-agent", "grpc-timeout", "grpc-encoding", "grpc-accept-encoding"})
 
@@ -38,11 +39,12 @@ class RequestHead:
                 if name not in _PSEUDO or name in pseudo or fields:
                     self.malformed = f"a misplaced or unknown {name}"
                 pseudo[name] = value
-            elif name in _OF_CONNECTION or name != name.lower() or (name == "te" and value != "trailers"):
+            elif name in _CONNECTION_HEADERS or name != name.lower() or (name == "te" and value != "trailers"):
                 self.malformed = f"the header {name}: {value}"
             else:
                 fields[name] = f"{fields[name]},{value}" if name in fields else value
-        if not self.malformed and not (":method" in pseudo and ":scheme" in pseudo and pseudo.get(":path")):
+        is_complete = ":method" in pseudo and ":scheme" in pseudo and pseudo.get(":path")
+        if not self.malformed and not is_complete:
             self.malformed = "no method, scheme or path"
         self.http_method = pseudo.get(":method", "")
         self.path = pseudo.get(":path", "")
@@ -55,4 +57,4 @@ class RequestHead:
 
     @property
     def is_grpc(self) -> bool:
-        return self.content_type.startswith("application/grpc") and self.content_type[16:17] in ("", "+", ";")
+        return self.content_type == "application/grpc" or self.content_type.startswith(_GRPC_SUBTYPES)

@@ -32,6 +32,7 @@ PROTOCOLS = ("http/1.1", "h2")
 
 _HEAD = encode([(":status", "200"), ("content-type", "application/grpc")])
 _TRAILERS = encode([("grpc-status", "0"), ("grpc-message", "")])
+# The first five bytes of each frame's header, up to the stream id.
 _HEAD_START = frames.head(len(_HEAD), frames.HEADERS, frames.END_HEADERS, 0)[:5]
 _TRAILERS_START = frames.head(len(_TRAILERS), frames.HEADERS, frames.END_HEADERS | frames.END_STREAM, 0)[:5]
 _DATA_START = bytes((frames.DATA, 0))
@@ -47,10 +48,12 @@ _PING_SECONDS = 5.0
 _PING_STRIKES = 2
 _KEEPALIVE_SECONDS = 7200.0
 _KEEPALIVE_TIMEOUT = 20.0
-_MAX_LEFT = 1024
+_MAX_HALF_CLOSED = 1024
 
 
 class Unary:
+    """A method with one request and one response."""
+
     __slots__ = ("run",)
 
     def __init__(self, run: "Callable[[bytes, ServerStream], Awaitable[bytes]]") -> None:
@@ -58,6 +61,8 @@ class Unary:
 
 
 class Streaming:
+    """A method whose handler reads and writes the stream itself."""
+
     __slots__ = ("run",)
 
     def __init__(self, run: "Callable[[ServerStream], Awaitable[None]]") -> None:
@@ -142,7 +147,8 @@ class ServerStream(Stream):
         connection.send_window -= size
         connection.write(
             b"".join((
-                _HEAD_START, id, _HEAD, size.to_bytes(3, "big"), _DATA_START, id, PREFIX.pack(0, size - PREFIX.size), message,
+                _HEAD_START, id, _HEAD,
+                size.to_bytes(3, "big"), _DATA_START, id, PREFIX.pack(0, size - PREFIX.size), message,
                 _TRAILERS_START, id, _TRAILERS,
             ))
         )  # fmt: skip
@@ -180,34 +186,34 @@ class ServerStream(Stream):
 
     def on_data(self, payload: bytes, size: int, end: bool) -> None:
         server = self.connection.server
-        messages = self._messages
-        if messages is None:
-            messages = MessageReader(server.max_message, self.head.encoding)
-            self._messages = messages
-        held = messages.held
-        wrong = None
-        found = []
+        reader = self._messages
+        if reader is None:
+            reader = MessageReader(server.max_message, self.head.encoding)
+            self._messages = reader
+        held = reader.held
+        failure = None
+        messages = []
         try:
-            found = messages.feed(payload)
+            messages = reader.feed(payload)
         except RpcError as error:
-            wrong = error
-        server.held += messages.held - held
-        if wrong is not None:
+            failure = error
+        server.held += reader.held - held
+        if failure is not None:
             self.remote_closed = end
-            self._refuse(wrong.code, wrong.text)
+            self._refuse(failure.code, failure.text)
             return
         if isinstance(self._method, Unary):
             self.consumed(size)
-            if found and self.task is None:
-                self._start(self._unary(self._method, found[0]))
+            if messages and self.task is None:
+                self._start(self._unary(self._method, messages[0]))
         else:
             # Message bytes and prefixes are credited when the messages are consumed; padding is credited now.
-            kept = sum(len(message) for message in found)
-            server.held += kept
+            queued = sum(len(message) for message in messages)
+            server.held += queued
             self.consumed(size - len(payload))
             if self._inbox is None:
                 self._inbox = deque()
-            self._inbox.extend(found)
+            self._inbox.extend(messages)
             self._wake()
         if server.held > _MAX_HELD:
             raise StreamFailed(self.id, ErrorCode.ENHANCE_YOUR_CALM, "too much unread request data")
@@ -302,10 +308,10 @@ class ServerConnection(Connection):
         self.server = server
         self.common_name = ""
         self._preface = b""
-        self._greeted = False
-        self._last = 0
-        self._left: dict[int, None] = {}  # streams that we ended while the client was still sending
-        self._leaving = False
+        self._has_preface = False
+        self._last_stream_id = 0
+        self._half_closed: dict[int, None] = {}  # streams that we ended while the client was still sending
+        self._draining = False
         self._last_ping = -_PING_SECONDS
         self._strikes = 0
         self._deadlines: asyncio.TimerHandle | None = None
@@ -340,7 +346,7 @@ class ServerConnection(Connection):
         super()._send_outgoing()
 
     def data_received(self, data: bytes) -> None:
-        if not self._greeted:
+        if not self._has_preface:
             self._preface += data
             data = self._preface
             if not frames.PREFACE.startswith(data[: len(frames.PREFACE)]):
@@ -354,7 +360,7 @@ class ServerConnection(Connection):
         super().data_received(data)
 
     def _accept_preface(self) -> None:
-        self._greeted = True
+        self._has_preface = True
         self._preface = b""
         assert self._keepalive is not None
         self._keepalive.cancel()
@@ -390,13 +396,13 @@ class ServerConnection(Connection):
             return
         if not id & 1:
             raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, "a stream with an even number")
-        if id <= self._last:
-            if id in self._left:
+        if id <= self._last_stream_id:
+            if id in self._half_closed:
                 return
             raise ConnectionFailed(ErrorCode.STREAM_CLOSED, f"HEADERS on closed stream {id}")
-        if self._leaving:
+        if self._draining:
             return  # ignore streams opened after our GOAWAY
-        self._last = id
+        self._last_stream_id = id
         if head.malformed:
             raise StreamFailed(id, ErrorCode.PROTOCOL_ERROR, head.malformed)
         if len(self.streams) >= _MAX_STREAMS or self.unsent > _MAX_UNSENT:
@@ -426,7 +432,7 @@ class ServerConnection(Connection):
             self.prefix = b""
             self.write(frames.frame(frames.HEADERS, frames.END_HEADERS | frames.END_STREAM, id, block))
             if not end:
-                self._leave(id)
+                self._stop_sender(id)
             return
         service, _, name = head.path[1:].rpartition("/")
         if not head.path.startswith("/") or not service:
@@ -435,7 +441,7 @@ class ServerConnection(Connection):
             text = f"unknown method {name} for service {service}"
         else:
             text = f"unknown service {service}"
-        stream = ServerStream(self, id, head, _NOTHING)
+        stream = ServerStream(self, id, head, _NO_METHOD)
         self.streams[id] = stream
         stream.remote_closed = end
         stream.end(Code.UNIMPLEMENTED, text)
@@ -444,25 +450,27 @@ class ServerConnection(Connection):
         assert isinstance(stream, ServerStream)
         self.streams.pop(stream.id, None)
         if not stream.remote_closed:
-            self._leave(stream.id)
+            self._stop_sender(stream.id)
         stream.release()
 
-    def _leave(self, id: int) -> None:
+    def _stop_sender(self, id: int) -> None:
         """Ask the client to stop sending on a stream that has been answered (RFC 9113, 8.1)."""
         self.write(frames.rst_stream(id, ErrorCode.NO_ERROR))
-        if len(self._left) >= _MAX_LEFT:
-            del self._left[next(iter(self._left))]
-        self._left[id] = None
+        self._remember_half_closed(id)
 
     def reset(self, id: int, code: int) -> None:
         super().reset(id, code)
-        if len(self._left) >= _MAX_LEFT:
-            del self._left[next(iter(self._left))]
-        self._left[id] = None
+        self._remember_half_closed(id)
+
+    def _remember_half_closed(self, id: int) -> None:
+        """Remember a stream on which frames may still be in flight, so that they are ignored without an error."""
+        if len(self._half_closed) >= _MAX_HALF_CLOSED:
+            del self._half_closed[next(iter(self._half_closed))]
+        self._half_closed[id] = None
 
     def on_stray_data(self, id: int) -> None:
-        if id not in self._left:
-            self._spend(self._control, "frames on closed streams")
+        if id not in self._half_closed:
+            self._spend(self._control_budget, "frames on closed streams")
             self.write(frames.rst_stream(id, ErrorCode.STREAM_CLOSED))
 
     def on_stream_lost(self, stream: ServerStream, reason: str) -> None:
@@ -485,8 +493,8 @@ class ServerConnection(Connection):
         for stream in [s for s in self.streams.values() if s.deadline and s.deadline <= now]:
             stream.deadline = 0.0
             stream.expire()
-        left = [s.deadline for s in self.streams.values() if s.deadline]
-        self._deadlines = self.loop.call_at(min(left), self._expire) if left else None
+        deadlines = [s.deadline for s in self.streams.values() if s.deadline]
+        self._deadlines = self.loop.call_at(min(deadlines), self._expire) if deadlines else None
 
     def on_ping(self) -> None:
         if self.answered or self.heard - self._last_ping >= _PING_SECONDS:
@@ -499,9 +507,9 @@ class ServerConnection(Connection):
         self.answered = False
 
     def _keep_alive(self) -> None:
-        quiet = self.loop.time() - self.heard
-        if quiet < _KEEPALIVE_SECONDS:
-            self._keepalive = self.loop.call_later(_KEEPALIVE_SECONDS - quiet, self._keep_alive)
+        idle_seconds = self.loop.time() - self.heard
+        if idle_seconds < _KEEPALIVE_SECONDS:
+            self._keepalive = self.loop.call_later(_KEEPALIVE_SECONDS - idle_seconds, self._keep_alive)
             return
         self.write(frames.frame(frames.PING, 0, 0, b"still up"))
         self._keepalive = self.loop.call_later(_KEEPALIVE_TIMEOUT, self._transport.abort)
@@ -514,17 +522,17 @@ class ServerConnection(Connection):
     # ---- shutdown
 
     def last_stream(self) -> int:
-        return self._last
+        return self._last_stream_id
 
     def is_idle(self, id: int) -> bool:
         # Streams that the client opened after our GOAWAY are ignored, not idle.
-        return not id & 1 or (id > self._last and not self._leaving)
+        return not id & 1 or (id > self._last_stream_id and not self._draining)
 
     def leave(self) -> None:
         """Send GOAWAY and accept no new calls."""
-        self._leaving = True
-        if self._greeted:
-            self.write(frames.goaway(self._last, ErrorCode.NO_ERROR, "server stopped"))
+        self._draining = True
+        if self._has_preface:
+            self.write(frames.goaway(self._last_stream_id, ErrorCode.NO_ERROR, "server stopped"))
         if not self.streams:
             self.close()
 
@@ -554,8 +562,10 @@ class Server:
         self.http1 = http1
         self.connections: set[ServerConnection] = set()
         self.tasks: set[asyncio.Task[None]] = set()
-        self.held = 0
-        self.received = self.sent = 0  # bytes, of all connections
+        self.held = 0  # request bytes that are buffered, over all connections
+        # Bytes transferred, over all connections.
+        self.received = 0
+        self.sent = 0
         self.settings = {
             frames.HEADER_TABLE_SIZE: 0,
             frames.MAX_CONCURRENT_STREAMS: _MAX_STREAMS,
@@ -592,4 +602,4 @@ async def _never(stream: ServerStream) -> None:
     raise AssertionError("a stream without a method is never run")
 
 
-_NOTHING = Streaming(_never)
+_NO_METHOD = Streaming(_never)

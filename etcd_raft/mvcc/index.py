@@ -56,12 +56,12 @@ class KeyIndex:
         packed = RECORD.pack(*record)
         backend = self._backend
         if len(key) >= _SPLIT:
-            entries = self._shared(key)
-            place = bisect_left(entries, (key[_SPLIT:],))
-            if place < len(entries) and entries[place][0] == key[_SPLIT:]:
-                entries[place] = (key[_SPLIT:], packed)
+            entries = self._entries_with_prefix(key)
+            position = bisect_left(entries, (key[_SPLIT:],))
+            if position < len(entries) and entries[position][0] == key[_SPLIT:]:
+                entries[position] = (key[_SPLIT:], packed)
             else:
-                entries.insert(place, (key[_SPLIT:], packed))
+                entries.insert(position, (key[_SPLIT:], packed))
             packed = _pack(entries)
         backend.txn.put(key[:_SPLIT], packed, db=backend.index)
         backend.dirty += len(key) + len(packed) + 64
@@ -69,7 +69,7 @@ class KeyIndex:
     def delete(self, key: bytes) -> None:
         backend = self._backend
         if len(key) >= _SPLIT:
-            entries = [entry for entry in self._shared(key) if entry[0] != key[_SPLIT:]]
+            entries = [entry for entry in self._entries_with_prefix(key) if entry[0] != key[_SPLIT:]]
             if entries:
                 backend.txn.put(key[:_SPLIT], _pack(entries), db=backend.index)
                 return
@@ -91,18 +91,18 @@ class KeyIndex:
             if not cursor.set_range(key[:_SPLIT]):
                 return
             open_ended = end == NO_END
-            for found, value in cursor.iternext(keys=True, values=True):
-                if not open_ended and found >= end:
+            for stored_key, value in cursor.iternext(keys=True, values=True):
+                if not open_ended and stored_key >= end:
                     return
-                if len(found) < _SPLIT:
-                    yield found, value
+                if len(stored_key) < _SPLIT:
+                    yield stored_key, value
                     continue
                 for suffix, record in _unpack(value):
-                    whole = found + suffix
-                    if whole >= key and (open_ended or whole < end):
-                        yield whole, record
+                    full_key = stored_key + suffix
+                    if full_key >= key and (open_ended or full_key < end):
+                        yield full_key, record
 
-    def _shared(self, key: bytes) -> list[tuple[bytes, bytes]]:
+    def _entries_with_prefix(self, key: bytes) -> list[tuple[bytes, bytes]]:
         backend = self._backend
         value = backend.txn.get(key[:_SPLIT], db=backend.index)
         return _unpack(value) if value is not None else []

@@ -17,6 +17,7 @@ from minik8s.etcd_raft.proto.internal_pb2 import StoredLease
 
 MAX_TTL = 9_000_000_000
 _FOREVER = float("inf")
+_REVOKE_RETRY_SECONDS = 2.0
 
 
 @dataclass(slots=True)
@@ -67,7 +68,9 @@ class Lessor:
         lease = Lease(id, max(ttl, self.min_ttl))
         self.leases[id] = lease
         self.granted += 1
-        self._backend.txn.put(_place(id), StoredLease(id=id, ttl=lease.ttl).SerializeToString(), db=self._backend.lease)
+        self._backend.txn.put(
+            _lease_key(id), StoredLease(id=id, ttl=lease.ttl).SerializeToString(), db=self._backend.lease
+        )
         self._backend.dirty += 128
         if self.primary:
             self._schedule(lease, now + lease.ttl)
@@ -79,7 +82,7 @@ class Lessor:
         if lease is None:
             raise errors.LEASE_NOT_FOUND
         self.revoked += 1
-        self._backend.txn.delete(_place(id), db=self._backend.lease)
+        self._backend.txn.delete(_lease_key(id), db=self._backend.lease)
         self._backend.dirty += 64
         return lease
 
@@ -132,8 +135,8 @@ class Lessor:
         A lease that still exists two seconds later is returned again, in case the proposal to revoke it was never
         committed.
         """
-        found: list[int] = []
-        while self._heap and self._heap[0][0] <= now and len(found) < limit:
+        ids: list[int] = []
+        while self._heap and self._heap[0][0] <= now and len(ids) < limit:
             _, id = heapq.heappop(self._heap)
             lease = self.leases.get(id)
             if lease is None:
@@ -141,10 +144,10 @@ class Lessor:
             if lease.expiry > now:
                 heapq.heappush(self._heap, (lease.expiry, id))
             else:
-                found.append(id)
-                heapq.heappush(self._heap, (now + 2.0, id))
-        return found
+                ids.append(id)
+                heapq.heappush(self._heap, (now + _REVOKE_RETRY_SECONDS, id))
+        return ids
 
 
-def _place(id: int) -> bytes:
+def _lease_key(id: int) -> bytes:
     return (id & (2**64 - 1)).to_bytes(8, "big")

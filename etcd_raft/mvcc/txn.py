@@ -16,6 +16,11 @@ from minik8s.etcd_raft.proto import rpc_pb2 as pb
 from minik8s.etcd_raft.proto.kv_pb2 import KeyValue
 
 MAX_OPS = 128
+# The protobuf tags of ``ResponseOp``'s fields.
+_RANGE_TAG = 0x0A
+_PUT_TAG = 0x12
+_DELETE_TAG = 0x1A
+_TXN_TAG = 0x22
 
 
 @dataclass(slots=True)
@@ -47,20 +52,20 @@ class KVExecutor:
         self.ranges += 1
         filtered = _has_filters(request)
         by_key = request.sort_target == pb.RangeRequest.KEY
-        natural = request.sort_order == pb.RangeRequest.NONE or (
+        in_index_order = request.sort_order == pb.RangeRequest.NONE or (
             by_key and request.sort_order == pb.RangeRequest.ASCEND
         )
-        limit = request.limit if not filtered and natural else 0
-        found = store.range(
+        limit = request.limit if not filtered and in_index_order else 0
+        result = store.range(
             request.key, request.range_end, request.revision, limit + 1 if limit > 0 else 0, request.count_only
         )
-        kvs: list[bytes] = found.kvs
-        if filtered or not (natural and by_key) or request.keys_only:
+        kvs: list[bytes] = result.kvs
+        if filtered or not (in_index_order and by_key) or request.keys_only:
             kvs = _filter_and_sort(kvs, request, filtered)
         more = 0 < request.limit < len(kvs)
         if more:
             kvs = kvs[: request.limit]
-        return Applied(wire.range_body(kvs, more, found.count), store.revision if revision is None else revision)
+        return Applied(wire.range_body(kvs, more, result.count), store.revision if revision is None else revision)
 
     def put(self, request: Any) -> Applied:
         self.lessor.check(request.lease)
@@ -111,8 +116,8 @@ class KVExecutor:
             old = KeyValue.FromString(previous)
             value = old.value if request.ignore_value else value
             lease = old.lease if request.ignore_lease else lease
-        before = write.put(request.key, value, lease)
-        old_lease = before.lease if before is not None else 0
+        old_record = write.put(request.key, value, lease)
+        old_lease = old_record.lease if old_record is not None else 0
         if old_lease or lease:
             self.lessor.move(request.key, old_lease, lease)
         return wire.put_body(previous if request.prev_kv else None)
@@ -120,9 +125,9 @@ class KVExecutor:
     def _delete_range(self, request: Any, write: WriteTxn) -> bytes:
         store = self.store
         self.deletes += 1
-        doomed = [key for key, raw in store.index.scan(request.key, request.range_end) if not raw[-1]]
+        live_keys = [key for key, raw in store.index.scan(request.key, request.range_end) if not raw[-1]]
         previous: list[bytes] = []
-        for key in doomed:
+        for key in live_keys:
             record = store.index.get(key)
             assert record is not None
             if request.prev_kv and (kv := store.newest(key)) is not None:
@@ -130,26 +135,27 @@ class KVExecutor:
             if record.lease:
                 self.lessor.move(key, record.lease, 0)
             write.delete(key)
-        return wire.delete_body(len(doomed), previous)
+        return wire.delete_body(len(live_keys), previous)
 
     def _run(self, request: Any, path: Any, write: WriteTxn) -> bytes:
+        """Execute the branch that ``path`` selects (see :meth:`_choose`), and return the encoded response body."""
         succeeded = next(path)
         responses: list[bytes] = []
         for op in request.success if succeeded else request.failure:
             kind = op.WhichOneof("request")
             if kind == "request_range":
                 body = self.range(op.request_range).body
-                responses.append(wire.nested(0x0A, wire.revision_header(write.revision) + body))
+                responses.append(wire.nested(_RANGE_TAG, wire.revision_header(write.revision) + body))
             elif kind == "request_put":
                 body = self._put(op.request_put, write)
-                responses.append(wire.nested(0x12, wire.revision_header(write.revision) + body))
+                responses.append(wire.nested(_PUT_TAG, wire.revision_header(write.revision) + body))
             elif kind == "request_delete_range":
                 body = self._delete_range(op.request_delete_range, write)
-                responses.append(wire.nested(0x1A, wire.revision_header(write.revision) + body))
+                responses.append(wire.nested(_DELETE_TAG, wire.revision_header(write.revision) + body))
             elif kind == "request_txn":
                 body = self._run(op.request_txn, path, write)
                 # As in etcd, a nested transaction's header is present but empty.
-                responses.append(wire.nested(0x22, wire.revision_header(0) + body))
+                responses.append(wire.nested(_TXN_TAG, wire.revision_header(0) + body))
             else:
                 responses.append(b"")
         return wire.txn_body(succeeded, responses)
@@ -176,14 +182,14 @@ class KVExecutor:
 
     def _holds(self, compare: Any) -> bool:
         if compare.range_end:
-            found = self.store.range(compare.key, compare.range_end).kvs
+            kvs = self.store.range(compare.key, compare.range_end).kvs
         else:
             newest = self.store.newest(compare.key)
-            found = [] if newest is None else [newest]
-        if not found:
+            kvs = [] if newest is None else [newest]
+        if not kvs:
             # For a missing key, value comparisons always fail and revisions are 0.
             return compare.target != pb.Compare.VALUE and _compare(compare, KeyValue())
-        return all(_compare(compare, KeyValue.FromString(kv)) for kv in found)
+        return all(_compare(compare, KeyValue.FromString(kv)) for kv in kvs)
 
     def _check_put(self, request: Any) -> None:
         if (request.ignore_value or request.ignore_lease) and self.store.newest(request.key) is None:
@@ -215,7 +221,7 @@ def is_serializable(request: Any) -> bool:
 def check_range(request: Any) -> None:
     if not request.key:
         raise errors.EMPTY_KEY
-    if request.sort_order not in (0, 1, 2) or request.sort_target not in (0, 1, 2, 3, 4):
+    if request.sort_order not in _SORT_ORDERS or request.sort_target not in _SORT_KEYS:
         raise errors.INVALID_SORT
 
 
@@ -277,7 +283,7 @@ _Interval = tuple[bytes, bytes]
 
 
 def _check_intervals(ops: Sequence[Any]) -> tuple[set[bytes], list[_Interval]]:
-    """Return the keys that a branch puts and the ranges it deletes. Raises DUPLICATE_KEY if a key would change twice."""
+    """Return the keys that a branch puts and the ranges that it deletes. Raises DUPLICATE_KEY if they overlap."""
     deleted = [
         (op.request_delete_range.key, op.request_delete_range.range_end)
         for op in ops
@@ -289,10 +295,10 @@ def _check_intervals(ops: Sequence[Any]) -> tuple[set[bytes], list[_Interval]]:
             continue
         then_puts, then_deleted = _check_intervals(op.request_txn.success)
         else_puts, else_deleted = _check_intervals(op.request_txn.failure)
-        both = then_puts | else_puts  # only one of the branches will run: the same key in both is no conflict
-        if both & puts or any(_within(key, deleted) for key in both):
+        nested_puts = then_puts | else_puts  # only one of the branches will run: the same key in both is no conflict
+        if nested_puts & puts or any(_within(key, deleted) for key in nested_puts):
             raise errors.DUPLICATE_KEY
-        puts |= both
+        puts |= nested_puts
         deleted += then_deleted + else_deleted
     for op in ops:
         if op.WhichOneof("request") == "request_put":
@@ -321,12 +327,13 @@ def _has_filters(request: Any) -> bool:
     )
 
 
+_SORT_ORDERS = (pb.RangeRequest.NONE, pb.RangeRequest.ASCEND, pb.RangeRequest.DESCEND)
 _SORT_KEYS = {
-    0: lambda kv: kv.key,
-    1: lambda kv: kv.version,
-    2: lambda kv: kv.create_revision,
-    3: lambda kv: kv.mod_revision,
-    4: lambda kv: kv.value,
+    pb.RangeRequest.KEY: lambda kv: kv.key,
+    pb.RangeRequest.VERSION: lambda kv: kv.version,
+    pb.RangeRequest.CREATE: lambda kv: kv.create_revision,
+    pb.RangeRequest.MOD: lambda kv: kv.mod_revision,
+    pb.RangeRequest.VALUE: lambda kv: kv.value,
 }
 
 

@@ -9,6 +9,27 @@ from functools import lru_cache
 
 from minik8s.etcd_raft.varint import encode_varint
 
+# Protobuf tags: the field's number, shifted left by three bits, plus its wire type.
+_HEADER = 0x0A  # of every response
+_HEADER_CLUSTER_ID = 0x08
+_HEADER_MEMBER_ID = 0x10
+_HEADER_REVISION = 0x18
+_HEADER_RAFT_TERM = 0x20
+_RANGE_KVS = b"\x12"
+_RANGE_MORE = 0x18
+_RANGE_COUNT = 0x20
+_PUT_PREV_KV = 0x12
+_DELETE_DELETED = 0x10
+_DELETE_PREV_KVS = 0x1A
+_TXN_SUCCEEDED = 0x10
+_TXN_RESPONSES = 0x1A
+_EVENT_TYPE = 0x08
+_EVENT_KV = 0x12
+_EVENT_PREV_KV = 0x1A
+_WATCH_ID = 0x10
+_WATCH_FRAGMENT = 0x38
+_WATCH_EVENTS = 0x5A
+
 
 def nested(tag: int, data: bytes) -> bytes:
     """Encode a length-delimited field. ``tag`` includes the wire type: number << 3 | 2."""
@@ -25,46 +46,49 @@ def number(tag: int, value: int) -> bytes:
 
 def header(cluster: int, member: int, revision: int, term: int) -> bytes:
     """Encode the ``header`` field of a response."""
-    return nested(0x0A, _identity(cluster, member) + number(0x18, revision) + number(0x20, term))
+    fields = _identity(cluster, member) + number(_HEADER_REVISION, revision) + number(_HEADER_RAFT_TERM, term)
+    return nested(_HEADER, fields)
 
 
 @lru_cache(16)
 def _identity(cluster: int, member: int) -> bytes:
     """Encode the cluster and member ids of a response header."""
-    return number(0x08, cluster) + number(0x10, member)
+    return number(_HEADER_CLUSTER_ID, cluster) + number(_HEADER_MEMBER_ID, member)
 
 
 def revision_header(revision: int) -> bytes:
     """Encode the header of a response inside a transaction, which has only a revision."""
-    return nested(0x0A, number(0x18, revision))
+    return nested(_HEADER, number(_HEADER_REVISION, revision))
 
 
 def range_body(kvs: Iterable[bytes], more: bool, count: int) -> bytes:
     """Encode a ``RangeResponse`` without its header."""
     parts: list[bytes] = []
     for kv in kvs:
-        parts += (b"\x12", encode_varint(len(kv)), kv)
-    parts += (number(0x18, more), number(0x20, count))
+        parts += (_RANGE_KVS, encode_varint(len(kv)), kv)
+    parts += (number(_RANGE_MORE, more), number(_RANGE_COUNT, count))
     return b"".join(parts)
 
 
 def put_body(previous: bytes | None) -> bytes:
-    return nested(0x12, previous) if previous is not None else b""
+    return nested(_PUT_PREV_KV, previous) if previous is not None else b""
 
 
 def delete_body(deleted: int, previous: Sequence[bytes]) -> bytes:
-    return number(0x10, deleted) + b"".join(nested(0x1A, kv) for kv in previous)
+    return number(_DELETE_DELETED, deleted) + b"".join(nested(_DELETE_PREV_KVS, kv) for kv in previous)
 
 
 def txn_body(succeeded: bool, responses: Iterable[bytes]) -> bytes:
-    return number(0x10, succeeded) + b"".join(nested(0x1A, response) for response in responses)
+    return number(_TXN_SUCCEEDED, succeeded) + b"".join(nested(_TXN_RESPONSES, response) for response in responses)
 
 
 def event(deleted: bool, kv: bytes, previous: bytes | None) -> bytes:
     """Encode an ``mvccpb.Event``."""
-    return number(0x08, deleted) + nested(0x12, kv) + (nested(0x1A, previous) if previous is not None else b"")
+    previous_field = nested(_EVENT_PREV_KV, previous) if previous is not None else b""
+    return number(_EVENT_TYPE, deleted) + nested(_EVENT_KV, kv) + previous_field
 
 
 def watch_body(watch_id: int, events: Iterable[bytes], fragment: bool = False) -> bytes:
     """Encode a ``WatchResponse`` with events, without its header."""
-    return number(0x10, watch_id) + number(0x38, fragment) + b"".join([nested(0x5A, event) for event in events])
+    event_fields = b"".join([nested(_WATCH_EVENTS, event) for event in events])
+    return number(_WATCH_ID, watch_id) + number(_WATCH_FRAGMENT, fragment) + event_fields

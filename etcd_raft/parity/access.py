@@ -5,7 +5,7 @@ import os
 from typing import Any
 
 from minik8s.etcd_raft.mvcc import errors
-from minik8s.etcd_raft.parity.auth import hash_password
+from minik8s.etcd_raft.parity.auth import READ, WRITE, hash_password
 from minik8s.etcd_raft.proto import rpc_pb2 as pb
 from minik8s.etcd_raft.proto.internal_pb2 import Request
 from minik8s.etcd_raft.server.services import Services, current_user
@@ -17,7 +17,10 @@ MAINTENANCE = frozenset({"Defragment", "Hash", "HashKV", "Snapshot"})
 
 
 class Auth(Services):
+    """etcd's ``Auth`` service, which manages users and roles and issues tokens."""
+
     async def _change(self, response: Any, **operation: Any) -> bytes:
+        """Require the root role, replicate the operation, and return an empty response of the given type."""
         self.state.auth.require_admin(current_user.get())
         await self.propose(Request(**operation))
         return self._reply(response)
@@ -53,6 +56,7 @@ class Auth(Services):
 
     @staticmethod
     async def _hash(request: Any) -> None:
+        """Replace the request's password with its hash, so that the plaintext never enters the log."""
         if request.password:
             request.hashedPassword = await asyncio.to_thread(hash_password, request.password)
             request.ClearField("password")
@@ -112,7 +116,7 @@ def check_permission(member: Any, method: str, request: Any) -> None:
     user = current_user.get()
     match method:
         case "Range":
-            auth.require(user, 1, request.key, request.range_end)
+            auth.require(user, READ, request.key, request.range_end)
         case "Put":
             auth.require_put(user, request)
         case "DeleteRange":
@@ -121,10 +125,10 @@ def check_permission(member: Any, method: str, request: Any) -> None:
             auth.require_request(user, request)
         case "LeaseRevoke" | "LeaseTimeToLive":
             lease = member.state.lessor.leases.get(request.ID)
-            need = 2 if method == "LeaseRevoke" else 1
-            if method == "LeaseRevoke" or request.keys:
-                for key in lease.keys if lease is not None else ():
-                    auth.require(user, need, key)
+            is_revoke = method == "LeaseRevoke"
+            if lease is not None and (is_revoke or request.keys):
+                for key in lease.keys:
+                    auth.require(user, WRITE if is_revoke else READ, key)
         case _ if method in ADMINISTRATION:
             auth.require_admin(user)
         case _ if method in MAINTENANCE:

@@ -25,11 +25,15 @@ _READY_LEARNER = 0.9  # fraction of the leader's log that a learner needs for pr
 _MAX_LEARNERS = 1
 
 
+def _quorum(voters: int) -> int:
+    return voters // 2 + 1
+
+
 class Cluster(Services):
     """etcd's ``Cluster`` service, which lists and changes the members."""
 
     def _header(self) -> Any:
-        # Membership answers carry no revision, as etcd's do not.
+        # As in etcd, membership responses carry no revision.
         return pb.ResponseHeader(
             cluster_id=self.state.membership.cluster_id, member_id=self.node.id, raft_term=self.node.term
         )
@@ -90,21 +94,28 @@ class Cluster(Services):
             raise errors.MEMBER_NOT_FOUND
 
     def _check_quorum_after(self, kind: ConfChangeType, id: int) -> None:
-        """Reject a membership change that would leave too few live members for a quorum (``--strict-reconfig-check``)."""
+        """Reject a membership change that would leave too few live members for a quorum.
+
+        This is etcd's ``--strict-reconfig-check``.
+        """
         if not self.member.config.strict_reconfig_check:
             return
-        voters = {m.ID for m in self.state.membership.members.values() if not m.isLearner}
-        alive = {v for v in voters if v == self.node.id or ((p := self.member.transport.peers.get(v)) and p.connected)}
-        if kind == ConfChangeType.ADD_VOTER:
+        voters = {member.ID for member in self.state.membership.members.values() if not member.isLearner}
+        alive = set(filter(self._is_reachable, voters))
+        if kind == ConfChangeType.ADD_VOTER and len(voters) > 1:
             # The new member is not running yet, but already raises the quorum.
-            if len(voters) > 1 and len(alive) < (len(voters) + 1) // 2 + 1:
+            if len(alive) < _quorum(len(voters) + 1):
                 raise errors.MEMBER_NOT_ENOUGH_STARTED
-            if alive != voters and len(voters) > 1:
+            if alive != voters:
                 raise errors.UNHEALTHY
         elif kind == ConfChangeType.REMOVE and id in voters:
-            left = voters - {id}
-            if left and len(alive & left) < len(left) // 2 + 1:
+            remaining = voters - {id}
+            if remaining and len(alive & remaining) < _quorum(len(remaining)):
                 raise errors.MEMBER_NOT_ENOUGH_STARTED
+
+    def _is_reachable(self, id: int) -> bool:
+        peer = self.member.transport.peers.get(id)
+        return id == self.node.id or (peer is not None and peer.connected)
 
 
 class Maintenance(Services):
@@ -117,20 +128,23 @@ class Maintenance(Services):
 
     async def alarm(self, request: Any) -> bytes:
         if request.action == pb.AlarmRequest.GET:
-            found = {a for a in self.state.alarms if request.alarm in (0, a[1])}
+            affected = {(member, kind) for member, kind in self.state.alarms if request.alarm in (pb.NONE, kind)}
         else:
             if request.action == pb.AlarmRequest.DEACTIVATE:
                 with self.node.storage_errors_are_fatal():
                     self.node.checkpoint()  # so that the database size is current
-            found = (await self.propose(Request(alarm=request))).value
-        alarms = [pb.AlarmMember(memberID=member, alarm=kind) for member, kind in sorted(found)]  # type: ignore[arg-type]
+            affected = (await self.propose(Request(alarm=request))).value
+        alarms = [
+            pb.AlarmMember(memberID=member, alarm=kind)  # type: ignore[arg-type]
+            for member, kind in sorted(affected)
+        ]
         return pb.AlarmResponse(header=self.header_message(), alarms=alarms).SerializeToString()
 
     async def status(self, request: Any) -> bytes:
         raft = self.node.raft
         backend = self.state.backend
         node = self.node
-        mine = self.state.membership.members.get(node.id)
+        this_member = self.state.membership.members.get(node.id)
         failures = [f"memberID:{member} alarm:{pb.AlarmType.Name(kind)} " for member, kind in sorted(self.state.alarms)]
         if not node.leader:
             failures.insert(0, errors.NO_LEADER.text)
@@ -144,7 +158,7 @@ class Maintenance(Services):
             raftTerm=raft.term,
             raftAppliedIndex=raft.log.applied,
             errors=failures,
-            isLearner=bool(mine is not None and mine.isLearner),
+            isLearner=bool(this_member is not None and this_member.isLearner),
         ).SerializeToString()
 
     async def defragment(self, request: Any) -> bytes:
@@ -170,10 +184,10 @@ class Maintenance(Services):
         store = self.state.store
         if not request.revision:
             await self.node.linearizable()
-        at = store.check_revision(request.revision)
-        value = await hash_keys(store, at)
+        revision = store.check_revision(request.revision)
+        value = await hash_keys(store, revision)
         return pb.HashKVResponse(
-            header=self.header_message(), hash=value, compact_revision=store.compacted, hash_revision=at
+            header=self.header_message(), hash=value, compact_revision=store.compacted, hash_revision=revision
         ).SerializeToString()
 
     async def snapshot(self) -> AsyncIterator[bytes]:
@@ -189,13 +203,13 @@ class Maintenance(Services):
             await self.member.transport.copy_state(copy)  # type: ignore[misc]
             await asyncio.to_thread(export, copy, path)
             bulkio.delete(copy)
-            left = path.stat().st_size
+            remaining = path.stat().st_size
             digest = hashlib.sha256()
             with path.open("rb") as file:
                 while blob := file.read(_SNAPSHOT_CHUNK):
                     digest.update(blob)
-                    left -= len(blob)
-                    yield pb.SnapshotResponse(remaining_bytes=left, blob=blob, version=VERSION).SerializeToString()
+                    remaining -= len(blob)
+                    yield pb.SnapshotResponse(remaining_bytes=remaining, blob=blob, version=VERSION).SerializeToString()
                     await asyncio.sleep(0)  # a fast reader never makes the stream wait
             self.snapshot_times.observe(time.monotonic() - started)
             yield pb.SnapshotResponse(remaining_bytes=0, blob=digest.digest(), version=VERSION).SerializeToString()

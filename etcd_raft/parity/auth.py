@@ -20,13 +20,14 @@ from minik8s.etcd_raft.proto.internal_pb2 import UserTable
 
 ROOT = "root"
 _TOKEN_SECONDS = 300
+_SALT_SIZE = 16
 READ = 1
 WRITE = 2
 _NO_END = b"\0"
 
 
 def hash_password(password: str) -> str:
-    salt = os.urandom(16)
+    salt = os.urandom(_SALT_SIZE)
     return base64.b64encode(salt + _scrypt(password, salt)).decode()
 
 
@@ -79,7 +80,7 @@ class AuthStore:
         if user.options.no_password:
             raise errors.NO_PASSWORD_USER
         stored = base64.b64decode(user.password)
-        if not hmac.compare_digest(_scrypt(password, stored[:16]), stored[16:]):
+        if not hmac.compare_digest(_scrypt(password, stored[:_SALT_SIZE]), stored[_SALT_SIZE:]):
             raise errors.AUTH_FAILED
         claim = f"{base64.urlsafe_b64encode(name.encode()).decode()}.{int(time.time()) + _TOKEN_SECONDS}"
         return f"{claim}.{self._sign(user, claim)}"
@@ -87,14 +88,14 @@ class AuthStore:
     def user_of(self, token: str) -> str:
         """Verify a token and return its user name. Raises ``INVALID_TOKEN``."""
         claim, _, signature = token.rpartition(".")
-        encoded, _, end = claim.partition(".")
+        encoded, _, expiry = claim.partition(".")
         try:
             name = base64.urlsafe_b64decode(encoded.encode()).decode()
-            fresh = int(end) > time.time()
+            is_unexpired = int(expiry) > time.time()
         except ValueError:
             raise errors.INVALID_TOKEN from None
         user = self.users.get(name)
-        if user is None or not fresh or not hmac.compare_digest(self._sign(user, claim), signature):
+        if user is None or not is_unexpired or not hmac.compare_digest(self._sign(user, claim), signature):
             raise errors.INVALID_TOKEN
         return name
 
@@ -128,13 +129,11 @@ class AuthStore:
             raise errors.PERMISSION_DENIED
         if ROOT in user.roles:
             return
-        granted = [
-            permission
-            for role in user.roles
-            if role in self.roles
-            for permission in self.roles[role].keyPermission
-            if permission.permType == Permission.READWRITE or permission.permType == (0 if need == READ else 1)
-        ]
+        sufficient = (Permission.READWRITE, Permission.READ if need == READ else Permission.WRITE)
+        granted: list[Permission] = []
+        for role in user.roles:
+            if role in self.roles:
+                granted += [grant for grant in self.roles[role].keyPermission if grant.permType in sufficient]
         if not _covers(granted, key, end):
             raise errors.PERMISSION_DENIED
 
@@ -246,20 +245,21 @@ class AuthStore:
         if not request.HasField("perm"):
             raise errors.PERMISSION_NOT_GIVEN
         role = self.role(request.name)
-        kept = [p for p in role.keyPermission if (p.key, p.range_end) != (request.perm.key, request.perm.range_end)]
-        self._set_permissions(role, [*kept, request.perm])
+        remaining = [
+            p for p in role.keyPermission if (p.key, p.range_end) != (request.perm.key, request.perm.range_end)
+        ]
+        self._set_permissions(role, [*remaining, request.perm])
 
     def role_revoke_permission(self, request: Any) -> None:
         role = self.role(request.role)
-        kept = [p for p in role.keyPermission if (p.key, p.range_end) != (request.key, request.range_end)]
-        if len(kept) == len(role.keyPermission):
+        remaining = [p for p in role.keyPermission if (p.key, p.range_end) != (request.key, request.range_end)]
+        if len(remaining) == len(role.keyPermission):
             raise errors.PERMISSION_NOT_GRANTED
-        self._set_permissions(role, kept)
+        self._set_permissions(role, remaining)
 
     def _set_permissions(self, role: Any, permissions: list[Any]) -> None:
-        copies = sorted(permissions, key=lambda p: (p.key, p.range_end))
-        fresh = Role(name=role.name, keyPermission=copies)
-        self.roles[role.name.decode()] = fresh
+        ordered = sorted(permissions, key=lambda permission: (permission.key, permission.range_end))
+        self.roles[role.name.decode()] = Role(name=role.name, keyPermission=ordered)
         self._changed()
 
     # ---- lookups
@@ -277,15 +277,15 @@ class AuthStore:
 
 def _covers(granted: list[Any], key: bytes, end: bytes) -> bool:
     """Report whether the union of the granted ranges covers ``[key, end)``."""
-    reached = key
+    covered_to = key
     goal = end or key + b"\0"
     for permission in sorted(granted, key=lambda p: p.key):
-        upto = permission.range_end or permission.key + b"\0"
-        if permission.key > reached:
+        permission_end = permission.range_end or permission.key + b"\0"
+        if permission.key > covered_to:
             break
-        if upto == _NO_END:
+        if permission_end == _NO_END:
             return True
-        reached = max(reached, upto)
-        if goal != _NO_END and reached >= goal:
+        covered_to = max(covered_to, permission_end)
+        if goal != _NO_END and covered_to >= goal:
             return True
     return False

@@ -14,9 +14,8 @@ PAGE = 4096
 _MAGIC = 0xED0CDAED
 _VERSION = 2
 _HEADER = struct.Struct("<QHHI")  # id, flags, count, overflow
-_META = struct.Struct(
-    "<IIIIQQQQQ"
-)  # magic, version, page size, flags, root page, root sequence, free list, pages, transaction
+# magic, version, page size, flags, root page, root sequence, free list, pages, transaction
+_META = struct.Struct("<IIIIQQQQQ")
 _CHECKSUM = struct.Struct("<Q")
 _LEAF_ITEM = struct.Struct("<IIII")  # flags, position, key size, value size
 _BRANCH_ITEM = struct.Struct("<IIQ")  # position, key size, page
@@ -51,27 +50,28 @@ class Writer:
 
     def __init__(self, file: BinaryIO) -> None:
         self._file = file
-        self._next = 3  # after the meta pages and the freelist
+        self._next_page = 3  # after the meta pages and the freelist
         self._roots: list[Item] = []
-        file.write(bytes(self._next * PAGE))
+        file.write(bytes(self._next_page * PAGE))
 
     def bucket(self, name: bytes, items: Iterable[Item]) -> None:
         """Write a bucket. ``items`` must be sorted by key."""
         assert not self._roots or self._roots[-1][0] < name, "buckets come in order"
-        self._roots.append((name, _BUCKET.pack(self._tree(((key, value, 0) for key, value in items)), 0)))
+        self._roots.append((name, _BUCKET.pack(self._write_tree(((key, value, 0) for key, value in items)), 0)))
 
     def finish(self) -> None:
-        root = self._tree((name, value, _IS_BUCKET) for name, value in self._roots)
+        """Write the root tree, the meta pages and an empty freelist."""
+        root = self._write_tree((name, value, _IS_BUCKET) for name, value in self._roots)
         for number in (0, 1):
-            meta = _META.pack(_MAGIC, _VERSION, PAGE, 0, root, 0, 2, self._next, number)
+            meta = _META.pack(_MAGIC, _VERSION, PAGE, 0, root, 0, 2, self._next_page, number)
             page = _HEADER.pack(number, _METAPAGE, 0, 0) + meta + _CHECKSUM.pack(_fnv64a(meta))
             self._file.seek(number * PAGE)
             self._file.write(page.ljust(PAGE, b"\0"))
         self._file.seek(2 * PAGE)
         self._file.write(_HEADER.pack(2, _FREELIST, 0, 0).ljust(PAGE, b"\0"))
-        self._file.seek(self._next * PAGE)
+        self._file.seek(self._next_page * PAGE)
 
-    def _tree(self, items: Iterable[tuple[bytes, bytes, int]]) -> int:
+    def _write_tree(self, items: Iterable[tuple[bytes, bytes, int]]) -> int:
         """Write a B+tree bottom-up and return its root page id."""
         level: list[tuple[bytes, int]] = []
         batch: list[tuple[bytes, bytes, int]] = []
@@ -79,55 +79,57 @@ class Writer:
         for item in items:
             cost = _LEAF_ITEM.size + len(item[0]) + len(item[1])
             if batch and (size + cost > PAGE or len(batch) == _MAX_ITEMS):
-                level.append((batch[0][0], self._leaf(batch)))
+                level.append((batch[0][0], self._write_leaf(batch)))
                 batch = []
                 size = _HEADER.size
             batch.append(item)
             size += cost
-        level.append((batch[0][0] if batch else b"", self._leaf(batch)))
+        level.append((batch[0][0] if batch else b"", self._write_leaf(batch)))
         while len(level) > 1:
-            level = self._branches(level)
+            level = self._write_branch_level(level)
         return level[0][1]
 
-    def _branches(self, below: list[tuple[bytes, int]]) -> list[tuple[bytes, int]]:
+    def _write_branch_level(self, children: list[tuple[bytes, int]]) -> list[tuple[bytes, int]]:
+        """Write the branch pages above ``children``. Return the first key and the page id of each."""
         level: list[tuple[bytes, int]] = []
         batch: list[tuple[bytes, int]] = []
         size = _HEADER.size
-        for key, page in below:
+        for key, page in children:
             cost = _BRANCH_ITEM.size + len(key)
             # At least two in each, so that every level is shorter than the one below, however long the keys are.
             if len(batch) >= 2 and (size + cost > PAGE or len(batch) == _MAX_ITEMS):
-                level.append((batch[0][0], self._branch(batch)))
+                level.append((batch[0][0], self._write_branch(batch)))
                 batch = []
                 size = _HEADER.size
             batch.append((key, page))
             size += cost
-        level.append((batch[0][0], self._branch(batch)))
+        level.append((batch[0][0], self._write_branch(batch)))
         return level
 
-    def _leaf(self, items: list[tuple[bytes, bytes, int]]) -> int:
-        heads = bytearray()
+    def _write_leaf(self, items: list[tuple[bytes, bytes, int]]) -> int:
+        headers = bytearray()
         data = bytearray()
         for number, (key, value, flags) in enumerate(items):
             # Positions are relative to the item's header.
             position = (len(items) - number) * _LEAF_ITEM.size + len(data)
-            heads += _LEAF_ITEM.pack(flags, position, len(key), len(value))
+            headers += _LEAF_ITEM.pack(flags, position, len(key), len(value))
             data += key + value
-        return self._page(_LEAF, len(items), heads + data)
+        return self._write_page(_LEAF, len(items), headers + data)
 
-    def _branch(self, items: list[tuple[bytes, int]]) -> int:
-        heads = bytearray()
+    def _write_branch(self, items: list[tuple[bytes, int]]) -> int:
+        headers = bytearray()
         data = bytearray()
         for number, (key, page) in enumerate(items):
             position = (len(items) - number) * _BRANCH_ITEM.size + len(data)
-            heads += _BRANCH_ITEM.pack(position, len(key), page)
+            headers += _BRANCH_ITEM.pack(position, len(key), page)
             data += key
-        return self._page(_BRANCH, len(items), heads + data)
+        return self._write_page(_BRANCH, len(items), headers + data)
 
-    def _page(self, kind: int, count: int, content: bytearray) -> int:
+    def _write_page(self, kind: int, count: int, content: bytearray) -> int:
+        """Write a page, with overflow pages if the content needs them, and return its id."""
         pages = -(-(_HEADER.size + len(content)) // PAGE)
-        id = self._next
-        self._next = self._next + pages
+        id = self._next_page
+        self._next_page += pages
         self._file.write((_HEADER.pack(id, kind, count, pages - 1) + content).ljust(pages * PAGE, b"\0"))
         return id
 
@@ -157,12 +159,12 @@ class Reader:
         """Return the transaction id, page size and root page of a meta page, or None if it is corrupt."""
         # The second meta page is at the page size, which only the first records. etcd uses the system's, nearly always
         # 4 KiB.
-        at = number * PAGE + _HEADER.size
-        if len(self._data) < at + _META.size + _CHECKSUM.size:
+        offset = number * PAGE + _HEADER.size
+        if len(self._data) < offset + _META.size + _CHECKSUM.size:
             return None
-        raw = bytes(self._data[at : at + _META.size])
+        raw = bytes(self._data[offset : offset + _META.size])
         magic, version, size, _, root, _, _, _, transaction = _META.unpack(raw)
-        (checksum,) = _CHECKSUM.unpack_from(self._data, at + _META.size)
+        (checksum,) = _CHECKSUM.unpack_from(self._data, offset + _META.size)
         if (magic, version) != (_MAGIC, _VERSION) or checksum != _fnv64a(raw):
             return None
         return transaction, size, root
@@ -176,30 +178,32 @@ class Reader:
         value = self._buckets.get(name)
         if value is None:
             return
-        if len(value) < _BUCKET.size + _HEADER.size * (not any(value[:8])):
+        is_inline = not any(value[:8])  # the root page id is 0
+        if len(value) < _BUCKET.size + (_HEADER.size if is_inline else 0):
             raise FormatError(f"invalid database: the bucket {name!r} is truncated")
         root, _ = _BUCKET.unpack_from(value)
-        found = self._walk(root) if root else self._items(memoryview(value)[_BUCKET.size :])
-        for key, data, flags in found:
+        items = self._walk(root) if root else self._items(memoryview(value)[_BUCKET.size :])
+        for key, data, flags in items:
             if not flags & _IS_BUCKET:
                 yield key, data
 
     def _walk(self, root: int) -> Iterator[tuple[bytes, bytes, int]]:
+        """Yield the key, value and flags of every item in the tree under page ``root``, in key order."""
         stack = [root]
-        seen = 0
+        visited = 0
         while stack:
-            seen += 1
+            visited += 1
             id = stack.pop()
-            at = id * self._size
-            if at + self._size > len(self._data) or seen > len(self._data) // self._size + 1:
+            offset = id * self._size
+            if offset + self._size > len(self._data) or visited > len(self._data) // self._size + 1:
                 raise FormatError(f"invalid database: page {id} is not in the file")
-            _, kind, count, overflow = _HEADER.unpack_from(self._data, at)
-            page = self._data[at : at + (overflow + 1) * self._size]
+            _, kind, count, overflow = _HEADER.unpack_from(self._data, offset)
+            page = self._data[offset : offset + (overflow + 1) * self._size]
             if kind & _LEAF:
                 yield from self._items(page)
             elif kind & _BRANCH and _HEADER.size + count * _BRANCH_ITEM.size <= len(page):
-                heads = [_BRANCH_ITEM.unpack_from(page, _HEADER.size + n * _BRANCH_ITEM.size) for n in range(count)]
-                stack += [child for _, _, child in reversed(heads)]
+                headers = [_BRANCH_ITEM.unpack_from(page, _HEADER.size + n * _BRANCH_ITEM.size) for n in range(count)]
+                stack += [child for _, _, child in reversed(headers)]
             else:
                 raise FormatError(f"invalid database: page {id} is of the unknown kind {kind}")
 
@@ -209,13 +213,11 @@ class Reader:
         if _HEADER.size + count * _LEAF_ITEM.size > len(page):
             raise FormatError("invalid database: more items than their page has room for")
         for number in range(count):
-            at = _HEADER.size + number * _LEAF_ITEM.size
-            flags, position, key_size, value_size = _LEAF_ITEM.unpack_from(page, at)
-            start = at + position
-            if start + key_size + value_size > len(page):
+            offset = _HEADER.size + number * _LEAF_ITEM.size
+            flags, position, key_size, value_size = _LEAF_ITEM.unpack_from(page, offset)
+            start = offset + position
+            key_end = start + key_size
+            value_end = key_end + value_size
+            if value_end > len(page):
                 raise FormatError("invalid database: an item reaches beyond its page")
-            yield (
-                bytes(page[start : start + key_size]),
-                bytes(page[start + key_size : start + key_size + value_size]),
-                flags,
-            )
+            yield bytes(page[start:key_end]), bytes(page[key_end:value_end]), flags

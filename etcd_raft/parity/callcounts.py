@@ -2,15 +2,15 @@
 
 CODES = (
     "OK", "Canceled", "Unknown", "InvalidArgument", "DeadlineExceeded", "NotFound", "AlreadyExists", "PermissionDenied",
-    "ResourceExhausted", "FailedPrecondition", "Aborted", "OutOfRange", "Unimplemented", "Internal", "Unavailable", "DataLoss",
-    "Unauthenticated",
+    "ResourceExhausted", "FailedPrecondition", "Aborted", "OutOfRange", "Unimplemented", "Internal", "Unavailable",
+    "DataLoss", "Unauthenticated",
 )  # fmt: skip
-_SHOWN = {name.upper(): name for name in CODES}
+_GO_NAMES = {name.upper(): name for name in CODES}
 
 
 def shown_code(code: str) -> str:
     """Convert a gRPC code name to Go's spelling: ``OUT_OF_RANGE`` becomes ``OutOfRange``."""
-    return "Canceled" if code == "CANCELLED" else _SHOWN[code.replace("_", "")]
+    return "Canceled" if code == "CANCELLED" else _GO_NAMES[code.replace("_", "")]
 
 
 class CallCount:

@@ -17,7 +17,7 @@ from minik8s.etcd_raft.proto import rpc_pb2 as pb
 log = logging.getLogger(__name__)
 
 _HOUR = 3600.0
-_REVISIONS_EVERY = 300.0
+_REVISIONS_INTERVAL = 300.0
 
 
 class CompactionPolicy(Protocol):
@@ -45,37 +45,37 @@ class Periodic:
     def __init__(self, retention: float, now: float) -> None:
         self._interval = min(retention, _HOUR)
         self.pause = self._interval / 10
-        self._seen: deque[int] = deque(maxlen=int(retention / self.pause) + 1)
-        self._next = now + retention
-        self._last = 0
+        self._samples: deque[int] = deque(maxlen=int(retention / self.pause) + 1)
+        self._next_due = now + retention
+        self._last_compacted = 0
 
     def look(self, now: float, revision: int, leading: bool) -> int:
-        self._seen.append(revision)
-        oldest = self._seen[0]
-        if not leading or now < self._next or oldest == self._last:
+        self._samples.append(revision)
+        oldest = self._samples[0]
+        if not leading or now < self._next_due or oldest == self._last_compacted:
             return 0
         return oldest
 
     def done(self, now: float, at: int) -> None:
-        self._next = now + self._interval
-        self._last = at
+        self._next_due = now + self._interval
+        self._last_compacted = at
 
 
 class Revisions:
     """Keeps the latest ``retention`` revisions, compacting every five minutes."""
 
-    pause = _REVISIONS_EVERY
+    pause = _REVISIONS_INTERVAL
 
     def __init__(self, retention: int) -> None:
         self._retention = retention
-        self._last = 0
+        self._last_compacted = 0
 
     def look(self, now: float, revision: int, leading: bool) -> int:
-        at = revision - self._retention
-        return at if leading and at > 0 and at != self._last else 0
+        target = revision - self._retention
+        return target if leading and target > 0 and target != self._last_compacted else 0
 
     def done(self, now: float, at: int) -> None:
-        self._last = at
+        self._last_compacted = at
 
 
 async def compact_automatically(kv: Any, plan: CompactionPolicy) -> None:
@@ -84,16 +84,16 @@ async def compact_automatically(kv: Any, plan: CompactionPolicy) -> None:
     store = kv.state.store
     while True:
         await asyncio.sleep(plan.pause)
-        at = plan.look(time.monotonic(), store.revision, node.is_leader)
-        if not at:
+        revision = plan.look(time.monotonic(), store.revision, node.is_leader)
+        if not revision:
             continue
         try:
-            await kv.compact(pb.CompactionRequest(revision=at))
+            await kv.compact(pb.CompactionRequest(revision=revision))
         except COMPACTED:
-            log.debug("revision %d had been compacted already", at)
+            log.debug("revision %d had been compacted already", revision)
         except StoreError as error:
-            log.warning("automatic compaction at revision %d failed and will be retried: %s", at, error)
+            log.warning("automatic compaction at revision %d failed and will be retried: %s", revision, error)
             continue
         else:
-            log.info("compacted automatically at revision %d", at)
-        plan.done(time.monotonic(), at)
+            log.info("compacted automatically at revision %d", revision)
+        plan.done(time.monotonic(), revision)

@@ -27,6 +27,11 @@ class UnknownError(StoreError):
     """An error with the gRPC code UNKNOWN."""
 
 
+def _contender_key(prefix: bytes, lease: int) -> bytes:
+    """Return the key of a lease's holder: the prefix, and the lease id as an unsigned hexadecimal number."""
+    return b"%s%x" % (prefix, lease & (2**64 - 1))
+
+
 def _not_leader() -> UnknownError:
     return UnknownError("election: not leader")
 
@@ -38,7 +43,7 @@ class ConcurrencyService(Services):
         super().__init__(member)
         self._kv = KV(member)
         self._leases = Leases(member)
-        self._cleaning: set[asyncio.Task[Any]] = set()
+        self._cleanups: set[asyncio.Task[Any]] = set()
 
     async def session(self, lease: int) -> int:
         """Return the id of the lease for a lock or election key: ``lease`` after renewing it or, if it is 0, a newly
@@ -63,22 +68,22 @@ class ConcurrencyService(Services):
         self, key: bytes, revision: int, then: pb.RequestOp, otherwise: pb.RequestOp | None = None
     ) -> pb.TxnResponse:
         """Run ``then`` if the key was created at ``revision`` (0: it does not exist), else ``otherwise``."""
-        made = pb.Compare(target=pb.Compare.CREATE, key=key, create_revision=revision)
-        request = pb.TxnRequest(compare=[made], success=[then], failure=[otherwise] if otherwise is not None else [])
+        compare = pb.Compare(target=pb.Compare.CREATE, key=key, create_revision=revision)
+        request = pb.TxnRequest(compare=[compare], success=[then], failure=[otherwise] if otherwise is not None else [])
         check_permission(self.member, "Txn", request)
         return pb.TxnResponse.FromString(await self._kv.txn(request))
 
     async def wait_for_older(self, prefix: bytes, revision: int) -> None:
         """Wait until all keys under ``prefix`` that were created before ``revision`` are deleted."""
         while True:
-            newest = pb.RangeRequest(
+            request = pb.RangeRequest(
                 key=prefix, range_end=after(prefix), limit=1, max_create_revision=revision - 1,
                 sort_order=pb.RangeRequest.DESCEND, sort_target=pb.RangeRequest.CREATE,
             )  # fmt: skip
-            found = await self.get(newest)
-            if not found.kvs:
+            response = await self.get(request)
+            if not response.kvs:
                 return
-            async with aclosing(self.events(found.kvs[0].key, b"", found.header.revision)) as events:
+            async with aclosing(self.events(response.kvs[0].key, b"", response.header.revision)) as events:
                 async for event in events:
                     if event.type == Event.DELETE:
                         break
@@ -105,17 +110,17 @@ class ConcurrencyService(Services):
         does not block later clients.
         """
         task = asyncio.ensure_future(self.delete(key))
-        self._cleaning.add(task)
-        task.add_done_callback(self._forgotten)
+        self._cleanups.add(task)
+        task.add_done_callback(self._cleanup_done)
 
-    def _forgotten(self, task: asyncio.Task[Any]) -> None:
-        self._cleaning.discard(task)
+    def _cleanup_done(self, task: asyncio.Task[Any]) -> None:
+        self._cleanups.discard(task)
         if not task.cancelled():
             task.exception()  # on failure the key is deleted when its lease ends
 
 
 class _Queue:
-    """A watch sink backed by a queue. It is unbounded, because a lock's keys change no faster than they are consumed."""
+    """A watch sink backed by a queue. It is unbounded: a lock's keys change no faster than they are consumed."""
 
     full = False
 
@@ -132,6 +137,8 @@ class _Queue:
 
 
 class Lock(ConcurrencyService):
+    """etcd's ``Lock`` service."""
+
     async def lock(self, request: lock_pb2.LockRequest) -> bytes:
         try:
             return await self._lock(request)
@@ -141,32 +148,34 @@ class Lock(ConcurrencyService):
     async def _lock(self, request: lock_pb2.LockRequest) -> bytes:
         lease = await self.session(request.lease)
         prefix = request.name + b"/"
-        mine = b"%s%x" % (prefix, lease & (2**64 - 1))
-        put = pb.RequestOp(request_put=pb.PutRequest(key=mine, lease=lease))
-        get = pb.RequestOp(request_range=pb.RangeRequest(key=mine))
-        reply = await self.when_created(mine, 0, put, get)
+        own_key = _contender_key(prefix, lease)
+        put = pb.RequestOp(request_put=pb.PutRequest(key=own_key, lease=lease))
+        get = pb.RequestOp(request_range=pb.RangeRequest(key=own_key))
+        reply = await self.when_created(own_key, 0, put, get)
         revision = reply.header.revision
         if not reply.succeeded:
             revision = reply.responses[0].response_range.kvs[0].create_revision
         try:
             await self.wait_for_older(prefix, revision)
         except BaseException:
-            self.forget(mine)
+            self.forget(own_key)
             raise
-        held = await self.get(pb.RangeRequest(key=mine))
+        held = await self.get(pb.RangeRequest(key=own_key))
         if not held.kvs:
             raise UnknownError("mutex: session is expired")
-        return lock_pb2.LockResponse(header=held.header, key=mine).SerializeToString()
+        return lock_pb2.LockResponse(header=held.header, key=own_key).SerializeToString()
 
     async def unlock(self, request: lock_pb2.UnlockRequest) -> bytes:
         try:
-            gone = await self.delete(request.key)
+            deleted = await self.delete(request.key)
         except StoreError as error:
             raise UnknownError(error.text) from error
-        return lock_pb2.UnlockResponse(header=gone.header).SerializeToString()
+        return lock_pb2.UnlockResponse(header=deleted.header).SerializeToString()
 
 
 class Election(ConcurrencyService):
+    """etcd's ``Election`` service."""
+
     async def campaign(self, request: election_pb2.CampaignRequest) -> bytes:
         try:
             return await self._campaign(request)
@@ -176,23 +185,23 @@ class Election(ConcurrencyService):
     async def _campaign(self, request: election_pb2.CampaignRequest) -> bytes:
         lease = await self.session(request.lease)
         prefix = request.name + b"/"
-        mine = b"%s%x" % (prefix, lease & (2**64 - 1))
-        put = pb.RequestOp(request_put=pb.PutRequest(key=mine, value=request.value, lease=lease))
-        get = pb.RequestOp(request_range=pb.RangeRequest(key=mine))
-        reply = await self.when_created(mine, 0, put, get)
+        own_key = _contender_key(prefix, lease)
+        put = pb.RequestOp(request_put=pb.PutRequest(key=own_key, value=request.value, lease=lease))
+        get = pb.RequestOp(request_range=pb.RangeRequest(key=own_key))
+        reply = await self.when_created(own_key, 0, put, get)
         revision = reply.header.revision
         header = reply.header
         if not reply.succeeded:
-            standing = reply.responses[0].response_range.kvs[0]
-            revision = standing.create_revision
-            if standing.value != request.value:
-                await self._set_value(mine, revision, lease, request.value)
+            existing = reply.responses[0].response_range.kvs[0]
+            revision = existing.create_revision
+            if existing.value != request.value:
+                await self._set_value(own_key, revision, lease, request.value)
         try:
             await self.wait_for_older(prefix, revision)
         except BaseException:
-            self.forget(mine)
+            self.forget(own_key)
             raise
-        leader = election_pb2.LeaderKey(name=request.name, key=mine, rev=revision, lease=lease)
+        leader = election_pb2.LeaderKey(name=request.name, key=own_key, rev=revision, lease=lease)
         return election_pb2.CampaignResponse(header=header, leader=leader).SerializeToString()
 
     async def _set_value(self, key: bytes, revision: int, lease: int, value: bytes) -> pb.ResponseHeader:
@@ -223,14 +232,14 @@ class Election(ConcurrencyService):
 
     async def leader(self, request: election_pb2.LeaderRequest) -> bytes:
         try:
-            found = await self._first(request.name)
+            response = await self._oldest_key(request.name)
         except StoreError as error:
             raise UnknownError(error.text) from error
-        if not found.kvs:
+        if not response.kvs:
             raise UnknownError("election: no leader")
-        return election_pb2.LeaderResponse(header=found.header, kv=found.kvs[0]).SerializeToString()
+        return election_pb2.LeaderResponse(header=response.header, kv=response.kvs[0]).SerializeToString()
 
-    async def _first(self, name: bytes) -> pb.RangeResponse:
+    async def _oldest_key(self, name: bytes) -> pb.RangeResponse:
         prefix = name + b"/"
         return await self.get(
             pb.RangeRequest(
@@ -244,9 +253,9 @@ class Election(ConcurrencyService):
         request = election_pb2.LeaderRequest.FromString(await duplex.receive() or b"")
         try:
             while True:
-                found = await self._first(request.name)
-                header = found.header
-                kv = found.kvs[0] if found.kvs else await self._next_candidate(request.name, header)
+                response = await self._oldest_key(request.name)
+                header = response.header
+                kv = response.kvs[0] if response.kvs else await self._next_candidate(request.name, header)
                 await self._send_leader(duplex, header, kv)
                 async with aclosing(self.events(kv.key, b"", header.revision + 1)) as events:
                     async for event in events:
@@ -258,6 +267,7 @@ class Election(ConcurrencyService):
             raise UnknownError(error.text) from error
 
     async def _next_candidate(self, name: bytes, header: pb.ResponseHeader) -> KeyValue:
+        """Wait for the first key to be put under the election's prefix, and return it."""
         prefix = name + b"/"
         async with aclosing(self.events(prefix, after(prefix), header.revision + 1)) as events:
             async for event in events:
@@ -273,11 +283,11 @@ class Election(ConcurrencyService):
 def _leader(request: Any) -> election_pb2.LeaderKey:
     if not request.HasField("leader"):
         raise UnknownError('"leader" field must be provided')
-    found: election_pb2.LeaderKey = request.leader
-    return found
+    leader: election_pb2.LeaderKey = request.leader
+    return leader
 
 
 def after(prefix: bytes) -> bytes:
     """Return the range end that covers all keys with this prefix."""
-    short = prefix.rstrip(b"\xff")
-    return short[:-1] + bytes((short[-1] + 1,)) if short else b"\0"
+    stem = prefix.rstrip(b"\xff")
+    return stem[:-1] + bytes((stem[-1] + 1,)) if stem else b"\0"

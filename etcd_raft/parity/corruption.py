@@ -21,21 +21,22 @@ async def check(member: Member) -> None:
     store = member.state.store
     revision = store.revision
     compacted = store.compacted
-    mine = await hash_keys(store, revision)
+    own_hash = await hash_keys(store, revision)
     for id, other in member.state.membership.members.items():
         if id == member.id:
             continue
-        theirs = await _fetch_peer_hash(member, list(other.peerURLs), revision)
-        if theirs is None:
+        peer = await _fetch_peer_hash(member, list(other.peerURLs), revision)
+        if peer is None:
             continue
-        if theirs["compacted"] != compacted:
+        if peer["compacted"] != compacted:
             log.warning(
-                "cannot compare with member %x: compacted at %d there, at %d here", id, theirs["compacted"], compacted
+                "cannot compare with member %x: compacted at %d there, at %d here", id, peer["compacted"], compacted
             )
-        elif theirs["hash"] != mine:
+        elif peer["hash"] != own_hash:
             raise Fatal(
-                f"member {member.id:x} found data inconsistency with peers: at revision {revision} the hash is {mine} here and "
-                f"{theirs['hash']} at member {id:x}; add this member again with an empty data directory"
+                f"member {member.id:x} found data inconsistency with peers: at revision {revision} the hash is "
+                f"{own_hash} here and {peer['hash']} at member {id:x}; "
+                "add this member again with an empty data directory"
             )
     log.info("corruption check passed against all reachable members at revision %d", revision)
 

@@ -43,7 +43,11 @@ _PATHS = {
     "kv/lease/timetolive": (_LEASE, "LeaseTimeToLive"),
     "lease/leases": (_LEASE, "LeaseLeases"),
     "kv/lease/leases": (_LEASE, "LeaseLeases"),
-    **{f"cluster/member/{verb}": (_CLUSTER, f"Member{verb.title()}") for verb in ("add", "remove", "update", "list", "promote")},
+    "cluster/member/add": (_CLUSTER, "MemberAdd"),
+    "cluster/member/remove": (_CLUSTER, "MemberRemove"),
+    "cluster/member/update": (_CLUSTER, "MemberUpdate"),
+    "cluster/member/list": (_CLUSTER, "MemberList"),
+    "cluster/member/promote": (_CLUSTER, "MemberPromote"),
     "maintenance/alarm": (_MAINTENANCE, "Alarm"),
     "maintenance/status": (_MAINTENANCE, "Status"),
     "maintenance/defragment": (_MAINTENANCE, "Defragment"),
@@ -60,19 +64,41 @@ _PATHS = {
     "auth/user/revoke": (_AUTH, "UserRevokeRole"),
     "auth/role/grant": (_AUTH, "RoleGrantPermission"),
     "auth/role/revoke": (_AUTH, "RoleRevokePermission"),
-    **{f"auth/{kind}/{verb}": (_AUTH, (kind + verb.title())[0].upper() + (kind + verb.title())[1:])
-       for kind in ("user", "role") for verb in ("add", "get", "list", "delete")},
+    "auth/user/add": (_AUTH, "UserAdd"),
+    "auth/user/get": (_AUTH, "UserGet"),
+    "auth/user/list": (_AUTH, "UserList"),
+    "auth/user/delete": (_AUTH, "UserDelete"),
+    "auth/role/add": (_AUTH, "RoleAdd"),
+    "auth/role/get": (_AUTH, "RoleGet"),
+    "auth/role/list": (_AUTH, "RoleList"),
+    "auth/role/delete": (_AUTH, "RoleDelete"),
     "lock/lock": (_LOCK, "Lock"),
     "lock/unlock": (_LOCK, "Unlock"),
-    **{f"election/{verb}": (_ELECTION, verb.title()) for verb in ("campaign", "proclaim", "leader", "observe", "resign")},
-}  # fmt: skip
+    "election/campaign": (_ELECTION, "Campaign"),
+    "election/proclaim": (_ELECTION, "Proclaim"),
+    "election/leader": (_ELECTION, "Leader"),
+    "election/observe": (_ELECTION, "Observe"),
+    "election/resign": (_ELECTION, "Resign"),
+}
 # The number of each gRPC code, and the HTTP status that grpc-gateway maps it to.
 _CODES = {
-    "CANCELLED": (1, 408), "UNKNOWN": (2, 500), "INVALID_ARGUMENT": (3, 400), "DEADLINE_EXCEEDED": (4, 504), "NOT_FOUND": (5, 404),
-    "ALREADY_EXISTS": (6, 409), "PERMISSION_DENIED": (7, 403), "RESOURCE_EXHAUSTED": (8, 429), "FAILED_PRECONDITION": (9, 400),
-    "ABORTED": (10, 409), "OUT_OF_RANGE": (11, 400), "UNIMPLEMENTED": (12, 501), "INTERNAL": (13, 500), "UNAVAILABLE": (14, 503),
-    "DATA_LOSS": (15, 500), "UNAUTHENTICATED": (16, 401),
-}  # fmt: skip
+    "CANCELLED": (1, 408),
+    "UNKNOWN": (2, 500),
+    "INVALID_ARGUMENT": (3, 400),
+    "DEADLINE_EXCEEDED": (4, 504),
+    "NOT_FOUND": (5, 404),
+    "ALREADY_EXISTS": (6, 409),
+    "PERMISSION_DENIED": (7, 403),
+    "RESOURCE_EXHAUSTED": (8, 429),
+    "FAILED_PRECONDITION": (9, 400),
+    "ABORTED": (10, 409),
+    "OUT_OF_RANGE": (11, 400),
+    "UNIMPLEMENTED": (12, 501),
+    "INTERNAL": (13, 500),
+    "UNAVAILABLE": (14, 503),
+    "DATA_LOSS": (15, 500),
+    "UNAUTHENTICATED": (16, 401),
+}
 _FROM_GRPC = {"Grpc-Metadata-Content-Type": "application/grpc"}
 
 
@@ -81,6 +107,8 @@ class JsonError(Exception):
 
 
 class Gateway:
+    """Translates JSON requests to calls of the gRPC services' handlers."""
+
     def __init__(self, api: Api) -> None:
         self._api = api
         self._methods: dict[str, tuple[str, MethodDescriptor]] = {}
@@ -90,21 +118,22 @@ class Gateway:
             for service in file.services_by_name.values()
         }
         for path, (service, method) in _PATHS.items():
-            found = (f"{service}/{method}", services[service].methods_by_name[method])
-            self._methods[f"/v3/{path}"] = self._methods[f"/v3beta/{path}"] = found
+            route = (f"{service}/{method}", services[service].methods_by_name[method])
+            for prefix in ("/v3", "/v3beta"):
+                self._methods[f"{prefix}/{path}"] = route
         self._unary = api.unary()
         self._streams = api.streams()
 
     async def serve(self, exchange: Exchange) -> None:
         """Serve a request under /v3 or /v3beta."""
-        found = self._methods.get(exchange.path)
-        if found is None:
+        route = self._methods.get(exchange.path)
+        if route is None:
             await exchange.refuse(404, "Not Found\n")
             return
         if exchange.method != "POST":
             await exchange.refuse(405, "Method Not Allowed\n")
             return
-        name, method = found
+        name, method = route
         # As in etcd, the gateway authenticates only by token, not by client certificate.
         metadata = {name.removeprefix("grpc-metadata-"): value for name, value in exchange.headers.items()}
         call = Call(metadata)
@@ -133,29 +162,29 @@ class Gateway:
         """
         if verb not in ("Lock", "Campaign"):
             return await calling
-        working = asyncio.ensure_future(calling)
-        leaving = asyncio.ensure_future(exchange.gone())
+        call_task = asyncio.ensure_future(calling)
+        disconnect_task = asyncio.ensure_future(exchange.gone())
         exchange.keep_alive = False  # waiting for EOF consumes any pipelined request
         try:
-            await asyncio.wait((working, leaving), return_when=asyncio.FIRST_COMPLETED)
-            if not working.done():
+            await asyncio.wait((call_task, disconnect_task), return_when=asyncio.FIRST_COMPLETED)
+            if not call_task.done():
                 raise ConnectionResetError("the client no longer waits")
-            return working.result()
+            return call_task.result()
         finally:
-            working.cancel()
-            leaving.cancel()
-            await asyncio.gather(working, leaving, return_exceptions=True)
+            call_task.cancel()
+            disconnect_task.cancel()
+            await asyncio.gather(call_task, disconnect_task, return_exceptions=True)
 
     async def _serve_stream(
         self, exchange: Exchange, call: Call, method: MethodDescriptor, run: Callable[[Any, Call], Awaitable[None]]
     ) -> None:
         duplex = _JsonDuplex(exchange, method)
-        working = asyncio.ensure_future(run(duplex, call))
-        leaving: asyncio.Future[None] = asyncio.ensure_future(duplex.left())
+        call_task = asyncio.ensure_future(run(duplex, call))
+        disconnect_task: asyncio.Future[None] = asyncio.ensure_future(duplex.disconnected())
         try:
-            await asyncio.wait((working, leaving), return_when=asyncio.FIRST_COMPLETED)
-            if working.done():
-                working.result()
+            await asyncio.wait((call_task, disconnect_task), return_when=asyncio.FIRST_COMPLETED)
+            if call_task.done():
+                call_task.result()
                 duplex.begin()
                 await exchange.end()
         except JsonError as error:
@@ -163,9 +192,9 @@ class Gateway:
         except StoreError as error:
             await duplex.fail(error.code, error.text)
         finally:
-            working.cancel()
-            leaving.cancel()
-            await asyncio.gather(working, leaving, return_exceptions=True)
+            call_task.cancel()
+            disconnect_task.cancel()
+            await asyncio.gather(call_task, disconnect_task, return_exceptions=True)
 
 
 class _JsonDuplex:
@@ -176,10 +205,10 @@ class _JsonDuplex:
         self._request = GetMessageClass(method.input_type)
         self._response = GetMessageClass(method.output_type)
         # A watch continues after the request body ends; a keep-alive stream ends with it.
-        self._stays = method.name == "Watch"
+        self._outlives_input = method.name == "Watch"
         self._parts = exchange.parts()
         self._text = ""
-        self._input_over = asyncio.Event()
+        self._input_ended = asyncio.Event()
 
     async def receive(self) -> bytes | None:
         while True:
@@ -199,10 +228,10 @@ class _JsonDuplex:
             try:
                 self._text += (await anext(self._parts)).decode()
             except StopAsyncIteration:
-                self._input_over.set()
+                self._input_ended.set()
                 if self._text:
                     raise JsonError("unexpected EOF") from None
-                if self._stays:
+                if self._outlives_input:
                     await asyncio.Event().wait()
                 return None
 
@@ -215,9 +244,9 @@ class _JsonDuplex:
         if not self._exchange.answered:
             self._exchange.begin(200, JSON, _FROM_GRPC)
 
-    async def left(self) -> None:
+    async def disconnected(self) -> None:
         """Wait until the client disconnects, which can be detected only after its body has been read."""
-        await self._input_over.wait()
+        await self._input_ended.wait()
         await self._exchange.gone()
 
     async def fail(self, code: str, text: str) -> None:
@@ -259,13 +288,13 @@ def _dumps(value: Any) -> bytes:
 
 def to_json(message: Any) -> dict[str, Any]:
     """Convert a message's set fields to JSON, using the field names of the .proto file."""
-    out: dict[str, Any] = {}
+    fields: dict[str, Any] = {}
     for field, value in message.ListFields():
-        out[field.name] = [_plain(field, v) for v in value] if field.is_repeated else _plain(field, value)
-    return out
+        fields[field.name] = [_json_value(field, v) for v in value] if field.is_repeated else _json_value(field, value)
+    return fields
 
 
-def _plain(field: FieldDescriptor, value: Any) -> Any:
+def _json_value(field: FieldDescriptor, value: Any) -> Any:
     if field.type == FieldDescriptor.TYPE_MESSAGE:
         return to_json(value)
     if field.type == FieldDescriptor.TYPE_BYTES:
@@ -273,8 +302,8 @@ def _plain(field: FieldDescriptor, value: Any) -> Any:
     if field.type in _64_BITS:
         return str(value)
     if field.type == FieldDescriptor.TYPE_ENUM:
-        known = _enum_of(field).values_by_number.get(value)
-        return known.name if known is not None else value
+        enum_value = _enum_of(field).values_by_number.get(value)
+        return enum_value.name if enum_value is not None else value
     return value
 
 
@@ -297,12 +326,12 @@ def _syntax_error(text: str, error: json.JSONDecodeError) -> JsonError:
     rest = text[error.pos :].lstrip()
     if not rest or error.msg.startswith("Unterminated"):
         return JsonError("unexpected EOF")
-    wanted = {
+    context = {
         "Expecting property name enclosed in double quotes": "looking for beginning of object key string",
         "Expecting ':' delimiter": "after object key",
         "Expecting ',' delimiter": "after object key:value pair",
     }.get(error.msg, "looking for beginning of value")
-    return JsonError(f"invalid character {_quoted(rest[0])} {wanted}")
+    return JsonError(f"invalid character {_quoted(rest[0])} {context}")
 
 
 def _quoted(character: str) -> str:
@@ -316,59 +345,60 @@ def fill(message: Any, value: Any) -> None:
             return
         raise _mismatch(value, FieldDescriptor.TYPE_MESSAGE)
     fields = _fields(message.DESCRIPTOR)
-    for name, given in value.items():
+    for name, field_value in value.items():
         field = fields.get(name)
-        if field is None or given is None:
+        if field is None or field_value is None:
             continue
         if not field.is_repeated:
-            _set(message, field, given)
+            _set_field(message, field, field_value)
             continue
-        if not isinstance(given, list):
-            raise JsonError(f"json: cannot unmarshal {_kind(given)} into Go value of type []json.RawMessage")
-        into = getattr(message, field.name)
-        for item in given:
+        if not isinstance(field_value, list):
+            raise JsonError(f"json: cannot unmarshal {_json_type(field_value)} into Go value of type []json.RawMessage")
+        target = getattr(message, field.name)
+        for item in field_value:
             if field.type == FieldDescriptor.TYPE_MESSAGE:
-                fill(into.add(), item)
+                fill(target.add(), item)
             else:
-                into.append(_scalar(field, item))
+                target.append(_scalar(field, item))
 
 
-def _set(message: Any, field: FieldDescriptor, given: Any) -> None:
+def _set_field(message: Any, field: FieldDescriptor, field_value: Any) -> None:
     if field.type == FieldDescriptor.TYPE_MESSAGE:
-        into = getattr(message, field.name)
-        into.SetInParent()
-        fill(into, given)
+        target = getattr(message, field.name)
+        target.SetInParent()
+        fill(target, field_value)
     else:
-        setattr(message, field.name, _scalar(field, given))
+        setattr(message, field.name, _scalar(field, field_value))
 
 
-_BY_NAME: dict[str, dict[str, FieldDescriptor]] = {}
+_FIELDS_BY_MESSAGE: dict[str, dict[str, FieldDescriptor]] = {}
 
 
 def _fields(descriptor: Any) -> dict[str, FieldDescriptor]:
-    known = _BY_NAME.get(descriptor.full_name)
-    if known is None:
-        known = {name: field for field in descriptor.fields for name in (field.name, field.json_name)}
-        _BY_NAME[descriptor.full_name] = known
-    return known
+    """Return a message type's fields by their original and camel-case names."""
+    fields = _FIELDS_BY_MESSAGE.get(descriptor.full_name)
+    if fields is None:
+        fields = {name: field for field in descriptor.fields for name in (field.name, field.json_name)}
+        _FIELDS_BY_MESSAGE[descriptor.full_name] = fields
+    return fields
 
 
 def _scalar(field: FieldDescriptor, value: Any) -> Any:
     kind = field.type
     if kind == FieldDescriptor.TYPE_BYTES and isinstance(value, str):
-        return _decode(value)
+        return _decode_base64(value)
     if kind == FieldDescriptor.TYPE_ENUM:
         return _enum(field, value)
     if kind in _64_BITS or kind in _32_BITS:
         return _integer(field, value)
-    if (kind == FieldDescriptor.TYPE_BOOL and isinstance(value, bool)) or (
-        kind == FieldDescriptor.TYPE_STRING and isinstance(value, str)
-    ):
+    if kind == FieldDescriptor.TYPE_BOOL and isinstance(value, bool):
+        return value
+    if kind == FieldDescriptor.TYPE_STRING and isinstance(value, str):
         return value
     raise _mismatch(value, kind)
 
 
-def _decode(text: str) -> bytes:
+def _decode_base64(text: str) -> bytes:
     # Go accepts only padded standard base64, and reports the offset of the error.
     text = text.replace("\r", "").replace("\n", "")
     bad = re.search(r"[^A-Za-z0-9+/=]", text)
@@ -377,18 +407,18 @@ def _decode(text: str) -> bytes:
     try:
         return base64.b64decode(text, validate=True)
     except binascii.Error:
-        at = text.find("=") if "=" in text else len(text)
-        raise JsonError(f"illegal base64 data at input byte {min(at, len(text) // 4 * 4)}") from None
+        offset = text.find("=") if "=" in text else len(text)
+        raise JsonError(f"illegal base64 data at input byte {min(offset, len(text) // 4 * 4)}") from None
 
 
 def _enum(field: FieldDescriptor, value: Any) -> int:
     if isinstance(value, int) and not isinstance(value, bool):
         return value
-    known = _enum_of(field).values_by_name.get(value) if isinstance(value, str) else None
-    if known is None:
+    enum_value = _enum_of(field).values_by_name.get(value) if isinstance(value, str) else None
+    if enum_value is None:
         raw = json.dumps(json.dumps(value, separators=(",", ":")))
         raise JsonError(f"unknown value {raw} for enum {_enum_of(field).full_name}")
-    return int(known.number)
+    return int(enum_value.number)
 
 
 def _enum_of(field: FieldDescriptor) -> EnumDescriptor:
@@ -397,24 +427,21 @@ def _enum_of(field: FieldDescriptor) -> EnumDescriptor:
 
 
 def _integer(field: FieldDescriptor, value: Any) -> int:
-    given = value
-    if isinstance(value, str):
-        given = first_value(value.encode()) if value else _no_number()
-    if not isinstance(given, int) or isinstance(given, bool):
-        raise _mismatch(given, field.type)
+    """Convert a JSON number, or a string that holds one, and check it against the range of the field's type."""
+    if value == "":
+        raise JsonError("unexpected end of JSON input")
+    number = first_value(value.encode()) if isinstance(value, str) else value
+    if not isinstance(number, int) or isinstance(number, bool):
+        raise _mismatch(number, field.type)
     bits = 64 if field.type in _64_BITS else 32
-    signed = field.type in (FieldDescriptor.TYPE_INT64, FieldDescriptor.TYPE_INT32)
-    low, high = (-(1 << (bits - 1)), 1 << (bits - 1)) if signed else (0, 1 << bits)
-    if not low <= given < high:
-        raise JsonError(f"json: cannot unmarshal number {given} into Go value of type {_GO_TYPES[field.type]}")
-    return given
+    is_signed = field.type in (FieldDescriptor.TYPE_INT64, FieldDescriptor.TYPE_INT32)
+    minimum = -(1 << (bits - 1)) if is_signed else 0
+    if not minimum <= number < minimum + (1 << bits):
+        raise JsonError(f"json: cannot unmarshal number {number} into Go value of type {_GO_TYPES[field.type]}")
+    return number
 
 
-def _no_number() -> Any:
-    raise JsonError("unexpected end of JSON input")
-
-
-def _kind(value: Any) -> str:
+def _json_type(value: Any) -> str:
     match value:
         case bool():
             return "bool"
@@ -431,5 +458,5 @@ def _kind(value: Any) -> str:
 
 
 def _mismatch(value: Any, kind: int) -> JsonError:
-    shown = f"number {value}" if isinstance(value, float) else _kind(value)
+    shown = f"number {value}" if isinstance(value, float) else _json_type(value)
     return JsonError(f"json: cannot unmarshal {shown} into Go value of type {_GO_TYPES[kind]}")

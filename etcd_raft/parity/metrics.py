@@ -86,14 +86,14 @@ def _store(api: Api) -> Iterable[_Row]:
 
 def _process(api: Api) -> Iterable[_Row]:
     usage = resource.getrusage(resource.RUSAGE_SELF)
-    files, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-    used = len(system.open_descriptors())
+    fd_limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    open_fds = len(system.open_descriptors())
     virtual, resident = system.memory(os.getpid())
-    yield "os_fd_limit", "gauge", files
-    yield "os_fd_used", "gauge", used
+    yield "os_fd_limit", "gauge", fd_limit
+    yield "os_fd_used", "gauge", open_fds
     yield "process_cpu_seconds_total", "counter", usage.ru_utime + usage.ru_stime
-    yield "process_max_fds", "gauge", files
-    yield "process_open_fds", "gauge", used
+    yield "process_max_fds", "gauge", fd_limit
+    yield "process_open_fds", "gauge", open_fds
     yield "process_resident_memory_bytes", "gauge", resident
     yield "process_virtual_memory_bytes", "gauge", virtual
     yield "process_start_time_seconds", "gauge", time.time() - (time.monotonic() - api.member.started)
@@ -103,10 +103,10 @@ def _peers(api: Api) -> list[str]:
     peers = api.member.transport.peers
     if not peers:
         return []
-    mine = f"{api.member.id:x}"
+    own_id = f"{api.member.id:x}"
     lines = ["# TYPE etcd_network_active_peers gauge"]
     for id, peer in peers.items():
-        lines.append(f'etcd_network_active_peers{{Local="{mine}",Remote="{id:x}"}} {int(peer.connected)}')
+        lines.append(f'etcd_network_active_peers{{Local="{own_id}",Remote="{id:x}"}} {int(peer.connected)}')
     for name, label, attribute in (
         ("etcd_network_peer_sent_bytes_total", "To", "sent_bytes"),
         ("etcd_network_peer_sent_failures_total", "To", "send_failures"),
@@ -121,10 +121,10 @@ def _peers(api: Api) -> list[str]:
 
 def _calls(api: Api) -> list[str]:
     calls = sorted(api.calls.items())
-    labels = {
-        name: f'grpc_method="{name.partition("/")[2]}",grpc_service="{name.partition("/")[0]}",grpc_type="{count.kind}"'
-        for name, count in calls
-    }
+    labels = {}
+    for name, count in calls:
+        service, _, method = name.partition("/")
+        labels[name] = f'grpc_method="{method}",grpc_service="{service}",grpc_type="{count.kind}"'
     lines = ["# TYPE grpc_server_handled_total counter"]
     for name, count in calls:
         for code in CODES:
@@ -138,10 +138,10 @@ def _calls(api: Api) -> list[str]:
 def _histogram(name: str, times: Histogram, label: str = "") -> list[str]:
     lines = [f"# TYPE {name} histogram"]
     total = 0
-    before = f"{label}," if label else ""
+    label_prefix = f"{label}," if label else ""
     for bound, count in times.buckets():
         total += count
-        lines.append(f'{name}_bucket{{{before}le="{bound}"}} {total}')
+        lines.append(f'{name}_bucket{{{label_prefix}le="{bound}"}} {total}')
     braces = f"{{{label}}}" if label else ""
     return [*lines, f"{name}_sum{braces} {_number(times.sum)}", f"{name}_count{braces} {times.count}"]
 

@@ -27,7 +27,7 @@ from minik8s.etcd_raft.server.apply import State
 from minik8s.etcd_raft.server.membership import member_id
 from minik8s.etcd_raft.wal import WAL
 
-_DIGEST = hashlib.sha256().digest_size
+_DIGEST_SIZE = hashlib.sha256().digest_size
 
 
 class RestoreError(Exception):
@@ -38,7 +38,7 @@ def main(argv: list[str]) -> int:
     flags = _parser().parse_args(argv)
     try:
         if flags.command == "status":
-            _show(status(flags.snapshot), flags.write_out)
+            _print_status(status(flags.snapshot), flags.write_out)
         else:
             restore(flags)
     except (RestoreError, FormatError, snapshots.ConversionError, StoreError, OSError) as error:
@@ -50,20 +50,26 @@ def main(argv: list[str]) -> int:
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="etcd_raft snapshot", description="Restore or inspect a saved snapshot.")
     commands = parser.add_subparsers(dest="command", required=True)
-    p = commands.add_parser("restore", help="make a data directory from a snapshot")
-    p.add_argument("snapshot", type=Path)
-    p.add_argument("--data-dir", type=Path, default=None, help="default NAME.etcd")
-    p.add_argument("--name", default="default")
-    p.add_argument("--initial-cluster", default="default=http://localhost:2380")
-    p.add_argument("--initial-cluster-token", default="etcd-cluster")
-    p.add_argument("--initial-advertise-peer-urls", default="http://localhost:2380")
-    p.add_argument("--skip-hash-check", action="store_true", help="for a state file copied from a data directory")
-    p.add_argument("--bump-revision", type=int, default=0, help="increase the revision by this much, so that clients that "
-                   "have seen later revisions detect the restore")  # fmt: skip
-    p.add_argument("--mark-compacted", action="store_true", help="with --bump-revision: invalidate all earlier watches")
-    p = commands.add_parser("status", help="show a snapshot's hash, revision and size")
-    p.add_argument("snapshot", type=Path)
-    p.add_argument("-w", "--write-out", choices=("simple", "json", "table", "fields"), default="simple")
+    command = commands.add_parser("restore", help="make a data directory from a snapshot")
+    command.add_argument("snapshot", type=Path)
+    command.add_argument("--data-dir", type=Path, default=None, help="default NAME.etcd")
+    command.add_argument("--name", default="default")
+    command.add_argument("--initial-cluster", default="default=http://localhost:2380")
+    command.add_argument("--initial-cluster-token", default="etcd-cluster")
+    command.add_argument("--initial-advertise-peer-urls", default="http://localhost:2380")
+    command.add_argument("--skip-hash-check", action="store_true", help="for a state file copied from a data directory")
+    command.add_argument(
+        "--bump-revision",
+        type=int,
+        default=0,
+        help="increase the revision by this much, so that clients that have seen later revisions detect the restore",
+    )
+    command.add_argument(
+        "--mark-compacted", action="store_true", help="with --bump-revision: invalidate all earlier watches"
+    )
+    command = commands.add_parser("status", help="show a snapshot's hash, revision and size")
+    command.add_argument("snapshot", type=Path)
+    command.add_argument("-w", "--write-out", choices=("simple", "json", "table", "fields"), default="simple")
     return parser
 
 
@@ -77,12 +83,14 @@ def _content(snapshot: Path, skip_check: bool) -> Iterator[memoryview]:
         size = os.fstat(file.fileno()).st_size
         if not size:
             raise RestoreError(f"{snapshot} is empty")
-        has_digest = size % 512 == _DIGEST
+        has_digest = size % 512 == _DIGEST_SIZE  # the database itself is a whole number of pages
         if not has_digest and not skip_check:
-            raise RestoreError(f"snapshot missing hash but --skip-hash-check=false: {snapshot} is not a snapshot, or was copied from a "
-                               "data directory")  # fmt: skip
+            raise RestoreError(
+                f"snapshot missing hash but --skip-hash-check=false: {snapshot} is not a snapshot, "
+                "or was copied from a data directory"
+            )
         with mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as mapped, memoryview(mapped) as whole:
-            length = size - _DIGEST if has_digest else size
+            length = size - _DIGEST_SIZE if has_digest else size
             with whole[:length] as content:
                 if has_digest and not skip_check:
                     digest = hashlib.sha256(content).digest()
@@ -121,20 +129,20 @@ def status(snapshot: Path) -> dict[str, int]:
             state.backend.close()
         with _content(file, skip_check=True) as content:
             reader = Reader(content)
-            value = 0
+            checksum = 0
             revision = 0
             count = 0
             for name in reader.names:
-                value = _crc32c(name, value)
+                checksum = _crc32c(name, checksum)
                 for key, data in reader.bucket(name):
-                    value = _crc32c(data, _crc32c(key, value))
+                    checksum = _crc32c(data, _crc32c(key, checksum))
                     count += 1
                     if name == b"key":
                         revision = int.from_bytes(key[:8], "big")
-            return {"hash": value, "revision": revision, "totalKey": count, "totalSize": len(content)}
+            return {"hash": checksum, "revision": revision, "totalKey": count, "totalSize": len(content)}
 
 
-def _table() -> list[int]:
+def _crc_table() -> list[int]:
     """Build the CRC-32C (Castagnoli) lookup table; etcd uses that polynomial, and zlib lacks it."""
     table = []
     for number in range(256):
@@ -144,43 +152,48 @@ def _table() -> list[int]:
     return table
 
 
-_CRC = _table()
+_CRC_TABLE = _crc_table()
 
 
 def _crc32c(data: bytes, value: int) -> int:
     value ^= 0xFFFFFFFF
     for byte in data:
-        value = _CRC[(value ^ byte) & 0xFF] ^ value >> 8
+        value = _CRC_TABLE[(value ^ byte) & 0xFF] ^ value >> 8
     return value ^ 0xFFFFFFFF
 
 
-def _show(found: dict[str, int], form: str) -> None:
-    row = [f"{found['hash']:x}", str(found["revision"]), str(found["totalKey"]), _human(found["totalSize"])]
-    if form == "json":
-        print(json.dumps(found, separators=(",", ":")))
-    elif form == "fields":
-        for name, value in zip(("Hash", "Revision", "Keys", "Size"), found.values(), strict=True):
+def _print_status(summary: dict[str, int], output_format: str) -> None:
+    row = [
+        f"{summary['hash']:x}",
+        str(summary["revision"]),
+        str(summary["totalKey"]),
+        _format_size(summary["totalSize"]),
+    ]
+    if output_format == "json":
+        print(json.dumps(summary, separators=(",", ":")))
+    elif output_format == "fields":
+        for name, value in zip(("Hash", "Revision", "Keys", "Size"), summary.values(), strict=True):
             print(f'"{name}" : {value}')
-    elif form == "table":
-        heads = ["HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE"]
-        widths = [max(len(a), len(b)) for a, b in zip(heads, row, strict=True)]
-        line = "+" + "+".join("-" * (width + 2) for width in widths) + "+"
-        print(line)
-        print("|" + "|".join(f" {head.center(width)} " for head, width in zip(heads, widths, strict=True)) + "|")
-        print(line)
+    elif output_format == "table":
+        titles = ["HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE"]
+        widths = [max(len(a), len(b)) for a, b in zip(titles, row, strict=True)]
+        rule = "+" + "+".join("-" * (width + 2) for width in widths) + "+"
+        print(rule)
+        print("|" + "|".join(f" {head.center(width)} " for head, width in zip(titles, widths, strict=True)) + "|")
+        print(rule)
         print("|" + "|".join(f" {cell.rjust(width)} " for cell, width in zip(row, widths, strict=True)) + "|")
-        print(line)
+        print(rule)
     else:
         print(", ".join(row))
 
 
-def _human(size: int) -> str:
+def _format_size(size: int) -> str:
     units = ("B", "kB", "MB", "GB", "TB")
     value = float(size)
     unit = 0
     while value >= 1000 and unit < len(units) - 1:
-        value = value / 1000
-        unit = unit + 1
+        value /= 1000
+        unit += 1
     return f"{value:.0f} {units[unit]}" if unit == 0 or value >= 10 else f"{value:.1f} {units[unit]}"
 
 
@@ -188,6 +201,7 @@ def _human(size: int) -> str:
 
 
 def restore(flags: argparse.Namespace) -> None:
+    """Create a member's data directory from a snapshot, as the ``restore`` command's flags say."""
     from minik8s.etcd_raft.server.config import parse_cluster
 
     if bool(flags.bump_revision) != flags.mark_compacted or flags.bump_revision < 0:
@@ -202,13 +216,13 @@ def restore(flags: argparse.Namespace) -> None:
             f"--initial-cluster does not list {flags.initial_advertise_peer_urls} for the member {flags.name!r}"
         )
     try:
-        _make(flags, data_dir, cluster)
+        _create_data_dir(flags, data_dir, cluster)
     except BaseException:
         shutil.rmtree(data_dir, ignore_errors=True)  # a partial data directory would look complete
         raise
 
 
-def _make(flags: argparse.Namespace, data_dir: Path, cluster: dict[str, list[str]]) -> None:
+def _create_data_dir(flags: argparse.Namespace, data_dir: Path, cluster: dict[str, list[str]]) -> None:
     state = open_snapshot(flags.snapshot, data_dir / "member" / "snap" / "db", flags.skip_hash_check)
     if flags.bump_revision:
         state.store.revision += flags.bump_revision
@@ -228,8 +242,8 @@ def reset_membership(state: State, cluster: dict[str, list[str]], token: str) ->
     state.alarms = set()
     state.save_alarms()
     # Deterministic on all members, and past the old log, so that none of its entries can be mistaken for ours.
-    state.applied = state.applied + 1
-    state.applied_term = state.applied_term + 1
+    state.applied += 1
+    state.applied_term += 1
     state.commit()
     return Snapshot(state.applied, state.applied_term, membership.conf_state())
 

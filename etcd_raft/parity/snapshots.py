@@ -40,36 +40,37 @@ def export(state: Path, to: Path) -> None:
     with lmdb.open(str(state), subdir=False, readonly=True, lock=False, max_dbs=4) as env:
         log, lease, meta = (env.open_db(name, create=False) for name in (b"log", b"lease", b"meta"))
         with env.begin() as txn, bulkio.create(to) as file:
-            facts = dict(txn.cursor(db=meta).iternext())
-            users = UserTable.FromString(facts.get(b"auth", b""))
+            metadata = dict(txn.cursor(db=meta).iternext())
+            users = UserTable.FromString(metadata.get(b"auth", b""))
             writer = Writer(file)
-            writer.bucket(b"alarm", _alarms(facts))
+            writer.bucket(b"alarm", _alarms(metadata))
             writer.bucket(b"auth", _auth(users))
             writer.bucket(b"authRoles", sorted((role.name, role.SerializeToString()) for role in users.roles))
             writer.bucket(b"authUsers", sorted((user.name, user.SerializeToString()) for user in users.users))
             writer.bucket(b"cluster", [(b"clusterVersion", f"{API_VERSION}.0".encode())])
             writer.bucket(b"key", _keys(txn.cursor(db=log)))
             writer.bucket(b"lease", txn.cursor(db=lease).iternext())
-            members = Membership.FromString(facts.get(b"membership", b""))
+            members = Membership.FromString(metadata.get(b"membership", b""))
             writer.bucket(b"members", _members(members))
             writer.bucket(b"members_removed", sorted((f"{id:x}".encode(), b"removed") for id in members.removed))
-            writer.bucket(b"meta", _meta_bucket(facts, users, members))
+            writer.bucket(b"meta", _meta_bucket(metadata, users, members))
             writer.finish()
             file.flush()
             system.sync(file.fileno())
 
 
 def _keys(cursor: Any) -> Iterator[Item]:
-    for place, raw in cursor.iternext():
-        name = place[:8] + b"_" + place[8:].rjust(8, b"\0")
+    """Yield etcd's ``key`` bucket. Its keys are the main revision, ``_``, the sub revision and, if deleted, ``t``."""
+    for revision_key, raw in cursor.iternext():
+        name = revision_key[:8] + b"_" + revision_key[8:].rjust(8, b"\0")
         if raw[0]:
             yield name + _TOMBSTONE, KeyValue(key=KeyValue.FromString(raw[HEADER_SIZE:]).key).SerializeToString()
         else:
             yield name, raw[HEADER_SIZE:]
 
 
-def _alarms(facts: dict[bytes, bytes]) -> list[Item]:
-    stored = rpc_pb2.AlarmResponse.FromString(facts.get(b"alarms", b""))
+def _alarms(metadata: dict[bytes, bytes]) -> list[Item]:
+    stored = rpc_pb2.AlarmResponse.FromString(metadata.get(b"alarms", b""))
     return sorted((alarm.SerializeToString(), b"") for alarm in stored.alarms)
 
 
@@ -78,31 +79,36 @@ def _auth(users: UserTable) -> list[Item]:
 
 
 def _members(members: Membership) -> list[Item]:
-    return sorted(
-        (f"{m.ID:x}".encode(), json.dumps({
-            "id": m.ID, "peerURLs": list(m.peerURLs), "name": m.name, "clientURLs": list(m.clientURLs), "isLearner": m.isLearner,
-        }).encode())
-        for m in members.members
-    )  # fmt: skip
+    items = []
+    for member in members.members:
+        attributes = {
+            "id": member.ID,
+            "peerURLs": list(member.peerURLs),
+            "name": member.name,
+            "clientURLs": list(member.clientURLs),
+            "isLearner": member.isLearner,
+        }
+        items.append((f"{member.ID:x}".encode(), json.dumps(attributes).encode()))
+    return sorted(items)
 
 
-def _meta_bucket(facts: dict[bytes, bytes], users: UserTable, members: Membership) -> list[Item]:
-    index, term = unpack_applied(facts.get(b"applied"))
-    voters = sorted(m.ID for m in members.members if not m.isLearner)
-    learners = sorted(m.ID for m in members.members if m.isLearner)
+def _meta_bucket(metadata: dict[bytes, bytes], users: UserTable, members: Membership) -> list[Item]:
+    index, term = unpack_applied(metadata.get(b"applied"))
+    voters = sorted(member.ID for member in members.members if not member.isLearner)
+    learners = sorted(member.ID for member in members.members if member.isLearner)
     conf: dict[str, Any] = {"voters": voters, "auto_leave": False}
     if learners:
         conf["learners"] = learners
-    out = {
+    bucket = {
         b"confState": json.dumps(conf).encode(),
         b"consistent_index": index.to_bytes(8, "big"),
         b"term": term.to_bytes(8, "big"),
         _SECRET: users.secret,
     }
-    for ours, theirs in ((b"compacted", b"scheduledCompactRev"), (b"compact-done", b"finishedCompactRev")):
-        if ours in facts:
-            out[theirs] = facts[ours] + b"_" + bytes(8)
-    return sorted(out.items())
+    for our_key, etcd_key in ((b"compacted", b"scheduledCompactRev"), (b"compact-done", b"finishedCompactRev")):
+        if our_key in metadata:
+            bucket[etcd_key] = metadata[our_key] + b"_" + bytes(8)
+    return sorted(bucket.items())
 
 
 # ---- etcd's -> ours
@@ -112,21 +118,21 @@ def load(snapshot: memoryview, to: Path) -> State:
     """Convert an etcd snapshot to a new LMDB state. Membership is omitted, because a restore replaces it."""
     reader = Reader(snapshot)
     state = State(Backend(to, 2 << 30))
-    facts = dict(reader.bucket(b"meta"))
-    _load_users(state, reader, facts)
+    metadata = dict(reader.bucket(b"meta"))
+    _load_users(state, reader, metadata)
     _load_leases(state, reader)
-    _load_keys(state, reader, facts)
+    _load_keys(state, reader, metadata)
     alarms = (rpc_pb2.AlarmMember.FromString(key) for key, _ in reader.bucket(b"alarm"))
     state.alarms = {(alarm.memberID, alarm.alarm) for alarm in alarms}
     state.save_alarms()
-    state.applied = int.from_bytes(facts.get(b"consistent_index", b""), "big")
-    state.applied_term = int.from_bytes(facts.get(b"term", b""), "big")
+    state.applied = int.from_bytes(metadata.get(b"consistent_index", b""), "big")
+    state.applied_term = int.from_bytes(metadata.get(b"term", b""), "big")
     state.commit()
     state.reload()
     return state
 
 
-def _load_keys(state: State, reader: Reader, facts: dict[bytes, bytes]) -> None:
+def _load_keys(state: State, reader: Reader, metadata: dict[bytes, bytes]) -> None:
     store = state.store
     backend = state.backend
     revision = 1
@@ -140,11 +146,11 @@ def _load_keys(state: State, reader: Reader, facts: dict[bytes, bytes]) -> None:
         change = Change(kv.key, deleted, kv.SerializeToString(), store.revision_key_of(store.index.get(kv.key)))
         store.append_change(change, Record(revision, sub, kv.create_revision, kv.version, kv.lease, int(deleted)))
     store.revision = revision
-    for theirs, ours in ((b"scheduledCompactRev", b"compacted"), (b"finishedCompactRev", b"compact-done")):
-        if theirs in facts:
-            backend.put_meta(ours, facts[theirs][:8])
+    for etcd_key, our_key in ((b"scheduledCompactRev", b"compacted"), (b"finishedCompactRev", b"compact-done")):
+        if etcd_key in metadata:
+            backend.put_meta(our_key, metadata[etcd_key][:8])
             # The compacted revision may be newer than every remaining key.
-            store.revision = max(store.revision, int.from_bytes(facts[theirs][:8], "big"))
+            store.revision = max(store.revision, int.from_bytes(metadata[etcd_key][:8], "big"))
 
 
 def _load_leases(state: State, reader: Reader) -> None:
@@ -154,7 +160,7 @@ def _load_leases(state: State, reader: Reader) -> None:
         backend.txn.put(name, StoredLease(id=lease.id, ttl=lease.ttl).SerializeToString(), db=backend.lease)
 
 
-def _load_users(state: State, reader: Reader, facts: dict[bytes, bytes]) -> None:
+def _load_users(state: State, reader: Reader, metadata: dict[bytes, bytes]) -> None:
     auth = dict(reader.bucket(b"auth"))
     users = [User.FromString(value) for _, value in reader.bucket(b"authUsers")]
     enabled = auth.get(b"authEnabled") == b"\1"
@@ -171,6 +177,6 @@ def _load_users(state: State, reader: Reader, facts: dict[bytes, bytes]) -> None
         roles=[Role.FromString(value) for _, value in reader.bucket(b"authRoles")],
         enabled=enabled,
         revision=int.from_bytes(auth.get(b"authRevision", b"\1"), "big"),
-        secret=facts.get(_SECRET, b""),
+        secret=metadata.get(_SECRET, b""),
     )
     state.backend.put_meta(b"auth", table.SerializeToString())

@@ -14,8 +14,9 @@ FOLDERS = [
     )
 ]  # fmt: skip
 
-#: Generated code refuses to load under a protobuf older than its compiler. What it calls is the same in every release from 5 on
-#: (``tests/test_packaging.py`` loads it under the oldest), and a project that installs us beside it has a protobuf of its own.
+#: The check by which generated code refuses to load under a protobuf older than its compiler. It is removed, because a
+#: project that installs this one may pin its own protobuf. The code works with every release from 5 on, and
+#: ``tests/test_packaging.py`` loads it under the oldest.
 _VERSION_CHECK = re.compile(
     r"^from google\.protobuf import runtime_version.*?\n|^_runtime_version\.Validate.*?^\)\n", re.MULTILINE | re.DOTALL
 )

@@ -51,10 +51,10 @@ def encode_snapshot(snapshot: Snapshot) -> bytes:
 
 
 def decode_snapshot(data: bytes, offset: int = 0) -> tuple[Snapshot, int]:
-    index, term, voters, learners = _SNAPSHOT.unpack_from(data, offset)
+    index, term, voter_count, learner_count = _SNAPSHOT.unpack_from(data, offset)
     start = offset + _SNAPSHOT.size
-    ids = struct.unpack_from(f"<{voters + learners}Q", data, start)
-    return Snapshot(index, term, ConfState(list(ids[:voters]), list(ids[voters:]))), start + 8 * len(ids)
+    ids = struct.unpack_from(f"<{voter_count + learner_count}Q", data, start)
+    return Snapshot(index, term, ConfState(list(ids[:voter_count]), list(ids[voter_count:]))), start + 8 * len(ids)
 
 
 def encode_conf_change(change: ConfChange) -> bytes:
@@ -89,10 +89,10 @@ def encode_message(m: Message) -> bytes:
 
 
 def decode_message(data: bytes) -> Message:
-    kind, to, sender, term, log_term, index, commit, reject, hint, entries, context, has_snapshot = (
+    kind, to, sender, term, log_term, index, commit, reject, hint, entry_count, context_size, has_snapshot = (
         _MESSAGE.unpack_from(data)
     )
-    offset = _MESSAGE.size + context
+    offset = _MESSAGE.size + context_size
     message = Message(
         MessageType(kind),
         to=to,
@@ -107,7 +107,7 @@ def decode_message(data: bytes) -> Message:
     )
     if has_snapshot:
         message.snapshot, offset = decode_snapshot(data, offset)
-    for _ in range(entries):
+    for _ in range(entry_count):
         entry, offset = decode_entry(data, offset)
         message.entries.append(entry)
     if offset != len(data):

@@ -11,6 +11,7 @@ from minik8s.etcd_raft.tlsinfo import TLS
 
 VERSION = "3.5.1"  # the etcd release whose API is implemented; clients detect features by it
 API_VERSION = "3.5"
+_DEFAULT_QUOTA = 2 << 30
 
 
 class ConfigError(FlagError):
@@ -33,7 +34,7 @@ class ServerConfig:
     election_ms: int
     client_tls: TLS = field(default_factory=TLS)
     peer_tls: TLS = field(default_factory=TLS)
-    quota_bytes: int = 2 << 30
+    quota_bytes: int = _DEFAULT_QUOTA
     snapshot_count: int = 10_000
     keep_entries: int = 5_000
     max_request_bytes: int = 1536 * 1024
@@ -65,7 +66,8 @@ def from_flags(argv: list[str]) -> ServerConfig:
             f"--initial-cluster says {','.join(cluster[flags.name])} for {flags.name!r}, "
             f"--initial-advertise-peer-urls says {','.join(advertised)}"
         )
-    if len({url for urls in cluster.values() for url in urls}) < sum(map(len, cluster.values())):
+    all_urls = [url for urls in cluster.values() for url in urls]
+    if len(set(all_urls)) < len(all_urls):
         raise ConfigError(f"--initial-cluster has a duplicate URL: {flags.initial_cluster}")
     if flags.election_timeout < 5 * flags.heartbeat_interval:
         raise ConfigError("--election-timeout should be at least 5 times --heartbeat-interval")
@@ -97,7 +99,7 @@ def from_flags(argv: list[str]) -> ServerConfig:
             ciphers,
             versions,
         ),
-        quota_bytes=flags.quota_backend_bytes or 2 << 30,
+        quota_bytes=flags.quota_backend_bytes or _DEFAULT_QUOTA,
         snapshot_count=flags.snapshot_count,
         keep_entries=flags.snapshot_catchup_entries,
         max_request_bytes=flags.max_request_bytes,
@@ -133,6 +135,7 @@ def _urls(text: str, flag: str) -> list[str]:
 
 
 def parse_cluster(text: str) -> dict[str, list[str]]:
+    """Parse ``--initial-cluster`` into the peer URLs of each member, by name."""
     cluster: dict[str, list[str]] = {}
     for pair in text.split(","):
         name, separator, url = pair.partition("=")
@@ -154,14 +157,14 @@ def _retention(mode: str, text: str) -> float:
     if text.isdigit():
         return float(int(text) * 3600 if mode == "periodic" else int(text))
     try:
-        found = etcd_flags.seconds(text or "0")
+        duration = etcd_flags.seconds(text or "0")
     except argparse.ArgumentTypeError as error:
         raise ConfigError(f"--auto-compaction-retention: {error}") from None
-    if mode == "revision" and found:
+    if mode == "revision" and duration:
         raise ConfigError(
             f"--auto-compaction-retention={text} is a duration, --auto-compaction-mode=revision wants a number"
         )
-    return found
+    return duration
 
 
 # Go's names for the TLS 1.2 cipher suites. As in Go, TLS 1.3 suites are not configurable.

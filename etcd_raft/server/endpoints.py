@@ -29,6 +29,10 @@ log = logging.getLogger(__name__)
 
 # The gRPC message overhead allowed on top of the request size limit, as in etcd.
 _OVERHEAD = 512 * 1024
+# Encoded grpc.health.v1 messages: requests without a service name, and the two responses.
+_CHECK_WHOLE_SERVER = (b"", b"\x0a\x00")
+_SERVING = b"\x08\x01"
+_NOT_SERVING = b"\x08\x02"
 _STREAMS = {
     "etcdserverpb.Watch/Watch": "bidi_stream",
     "etcdserverpb.Lease/LeaseKeepAlive": "bidi_stream",
@@ -72,12 +76,10 @@ class Api:
         self.auth = Auth(member)
         self.locks = Lock(member)
         self.elections = Election(member)
-        self.calls = {
-            **{
-                f"{service}/{method}": CallCount("unary") for service, table in self.unary().items() for method in table
-            },
-            **{name: CallCount(kind) for name, kind in _STREAMS.items()},
-        }
+        self.calls: dict[str, CallCount] = {}
+        for service, methods in self.unary().items():
+            self.calls |= {f"{service}/{method}": CallCount("unary") for method in methods}
+        self.calls |= {name: CallCount(kind) for name, kind in _STREAMS.items()}
         self.health_successes = 0
         self.health_failures = 0
         # Protocol factory for connections to a client port that do not speak HTTP/2.
@@ -294,7 +296,7 @@ class Api:
         return run
 
     async def _health(self, request: bytes, caller: Caller) -> bytes:
-        """Implement grpc.health.v1 ``Check``. As in etcd, only the server as a whole has a status, not single services."""
-        if request not in (b"", b"\x0a\x00"):
+        """Implement grpc.health.v1 ``Check``. As in etcd, only the server as a whole has a status."""
+        if request not in _CHECK_WHOLE_SERVER:
             raise RpcError(Code.NOT_FOUND, "unknown service")
-        return b"\x08\x01" if self.member.node.leader else b"\x08\x02"  # SERVING, NOT_SERVING
+        return _SERVING if self.member.node.leader else _NOT_SERVING

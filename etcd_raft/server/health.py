@@ -18,20 +18,24 @@ from minik8s.etcd_raft.tlsinfo import server_context
 
 _METRICS = "text/plain; version=0.0.4; charset=utf-8"
 _PAGE_BODY = 1 << 16
+_LIVENESS_CHECKS = ("serializable_read",)
+_READINESS_CHECKS = ("data_corruption", "serializable_read", "linearizable_read")
 
 
 class HealthServer:
+    """Routes the HTTP/1.1 requests of the client and metrics URLs."""
+
     def __init__(self, api: Api) -> None:
         self._api = api
         self._gateway: Any = None
         self._pages: dict[str, Callable[[Exchange], Awaitable[None]]] = {
             "/health": self._health,
             "/healthz": self._health,
-            "/livez": lambda exchange: self._checks(exchange, ("serializable_read",)),
-            "/readyz": lambda exchange: self._checks(exchange, ("data_corruption", "serializable_read", "linearizable_read")),
+            "/livez": lambda exchange: self._checks(exchange, _LIVENESS_CHECKS),
+            "/readyz": lambda exchange: self._checks(exchange, _READINESS_CHECKS),
             "/version": self._version,
             "/metrics": self._metrics,
-        }  # fmt: skip
+        }
         limit = api.member.config.max_request_bytes * 2 + _PAGE_BODY  # room for base64 and JSON overhead
         self._for_clients = WebServer(self._serve_client, limit)
         self._for_metrics = WebServer(self._serve_page, _PAGE_BODY)
@@ -82,9 +86,9 @@ class HealthServer:
         serializable = exchange.query.get("serializable") == "true"
         if not reason and not serializable and not self._api.member.node.leader:
             reason = "RAFT NO LEADER"
-        if not reason:
-            failed = await self._read(serializable)
-            reason = f"{'RANGE' if serializable else 'QGET'} ERROR:{failed}" if failed else ""
+        if not reason and (error := await self._read(serializable)):
+            operation = "RANGE" if serializable else "QGET"
+            reason = f"{operation} ERROR:{error}"
         if reason:
             self._api.health_failures += 1
         else:

@@ -37,6 +37,9 @@ log = logging.getLogger(__name__)
 # All initial members derive the same membership from their flags. It takes the place of the first log entry.
 _BOOTSTRAP_INDEX = 1
 _BOOTSTRAP_TERM = 1
+_JOIN_ATTEMPTS = 20
+_JOIN_RETRY_SECONDS = 0.5
+_LEADER_RPC_SECONDS = 2.0
 _REMEDY = "restore this member from a snapshot, or add it again with an empty data directory"
 
 
@@ -106,7 +109,7 @@ class Member:
             raise Fatal(f"{damage}; {_REMEDY}")
 
     def _discard_unused_database(self) -> None:
-        """Delete what a first start left that crashed before creating the WAL. Raise ``Fatal`` if it holds writes."""
+        """Delete the database of a first start that crashed before creating the WAL, or raise ``Fatal`` if used."""
         database = self.folder / "snap" / "db"
         if not database.exists():
             return
@@ -116,7 +119,7 @@ class Member:
         database.unlink()
 
     def _open_state(self) -> None:
-        # As etcd: a lease shorter than this could run out during an election.
+        # 1.5 election timeouts, rounded up to seconds, as in etcd: a shorter lease could run out during an election.
         min_ttl = -(-3 * self.config.election_ms // 2000)
         self.state = State(Backend(self.folder / "snap" / "db", self.config.quota_bytes), min_lease_ttl=min_ttl)
 
@@ -129,6 +132,7 @@ class Member:
         )
 
     async def _first_start(self) -> tuple[WAL, RawNode]:
+        """Create the state and the WAL, either for a new cluster or to join an existing one."""
         config = self.config
         self._discard_unused_database()
         if config.new_cluster:
@@ -157,29 +161,30 @@ class Member:
         Raises ``ConfigError`` if none answers, or if no member with our peer URL has been added to the cluster.
         """
         config = self.config
-        mine = set(config.initial_advertise_peer_urls)
-        others = [url for urls in config.initial_cluster.values() for url in urls if url not in mine]
-        asking = Transport(id=0, cluster=lambda: 0, tls=config.peer_tls, folder=self.folder / "snap")
+        own_urls = set(config.initial_advertise_peer_urls)
+        others = [url for urls in config.initial_cluster.values() for url in urls if url not in own_urls]
+        transport = Transport(id=0, cluster=lambda: 0, tls=config.peer_tls, folder=self.folder / "snap")
         reasons: list[str] = []
-        for _ in range(20):
+        for _ in range(_JOIN_ATTEMPTS):
             for url in others:
                 try:
-                    known = await asking.ask(url, "members", None)
+                    response = await transport.ask(url, "members", None)
                 except (OSError, PeerError, TimeoutError, asyncio.IncompleteReadError) as error:
                     reasons.append(f"{url}: {error}")
                     continue
-                for member in known["members"]:
-                    if set(member["peer_urls"]) & mine:
+                for member in response["members"]:
+                    if set(member["peer_urls"]) & own_urls:
                         # These peers are used until the leader's snapshot arrives.
-                        self._known_peers = {m["id"]: m["peer_urls"] for m in known["members"]}
-                        return int(member["id"]), int(known["cluster"])
-                reasons.append(f"{url}: no member has the address {', '.join(sorted(mine))}")
-            await asyncio.sleep(0.5)
+                        self._known_peers = {m["id"]: m["peer_urls"] for m in response["members"]}
+                        return int(member["id"]), int(response["cluster"])
+                reasons.append(f"{url}: no member has the address {', '.join(sorted(own_urls))}")
+            await asyncio.sleep(_JOIN_RETRY_SECONDS)
         raise ConfigError(
             f"cannot join the cluster: {'; '.join(reasons[-len(others) :]) or 'no other member is named'}"
         )
 
     def _restart(self, recovered: Recovered) -> RawNode:
+        """Open the state, check it against the recovered WAL, and rebuild the Raft node. Raises ``Fatal``."""
         if not recovered.metadata:
             raise Fatal(f"{self.folder / 'wal'}: the log is empty; {_REMEDY}")
         metadata = json.loads(recovered.metadata)
@@ -198,8 +203,8 @@ class Member:
         last = recovered.entries[-1].index if recovered.entries else snapshot.index
         if state.applied > last:
             raise Fatal(
-                f"{self.folder}: the state holds entry {state.applied}, the log ends at {last}: part of the log is missing; "
-                f"{_REMEDY}"
+                f"{self.folder}: the state holds entry {state.applied}, the log ends at {last}: "
+                f"part of the log is missing; {_REMEDY}"
             )
         conf = state.membership.conf_state() if state.membership.members else ConfState()
         raw = RawNode(
@@ -225,8 +230,8 @@ class Member:
             raise Fatal(f"{self.state.backend.path}: the database is missing or empty; {_REMEDY}")
         if not path.exists():
             raise Fatal(
-                f"{self.folder}: the log starts after entry {snapshot.index}, the state holds only {self.state.applied}, "
-                f"and {path.name} is missing; {_REMEDY}"
+                f"{self.folder}: the log starts after entry {snapshot.index}, "
+                f"the state holds only {self.state.applied}, and {path.name} is missing; {_REMEDY}"
             )
         self.state.backend.replace_with(path)
         self.state.reload()
@@ -246,6 +251,7 @@ class Member:
     # ---- wiring
 
     def _connect(self) -> None:
+        """Create the peer transport, and connect its callbacks to the node."""
         node = self.node
         state = self.state
         transport = Transport(
@@ -294,8 +300,8 @@ class Member:
         if method == "ping":
             return None
         if method == "hash":
-            at = self.state.store.check_revision(body)
-            return {"hash": await hash_keys(self.state.store, at), "compacted": self.state.store.compacted}
+            revision = self.state.store.check_revision(body)
+            return {"hash": await hash_keys(self.state.store, revision), "compacted": self.state.store.compacted}
         if method == "renew":
             return await self.renew_lease(body)
         if method == "ttl":
@@ -340,7 +346,7 @@ class Member:
                 if self.node.is_leader:
                     return await self._handle_rpc(method, body)
                 if self.node.leader:
-                    return await self.transport.call(self.node.leader, method, body, 2.0)
+                    return await self.transport.call(self.node.leader, method, body, _LEADER_RPC_SECONDS)
             except errors.NOT_LEADER:
                 pass
             except PeerError as error:
@@ -382,9 +388,9 @@ class Member:
         """Publish this member's name and client URLs to the cluster, retrying until they are applied."""
         config = self.config
         while True:
-            mine = self.state.membership.members.get(self.id)
+            published = self.state.membership.members.get(self.id)
             urls = sorted(config.advertise_client_urls)
-            if mine is not None and mine.name == config.name and list(mine.clientURLs) == urls:
+            if published is not None and published.name == config.name and list(published.clientURLs) == urls:
                 return
             try:
                 if self.node.leader:
@@ -401,16 +407,16 @@ class Member:
         If the cluster already has a leader, the pre-vote fails and nothing is disrupted.
         """
         node = self.node
-        others = len(node.raft.voters) // 2
+        peers_needed = len(node.raft.voters) // 2
         rank = sorted(node.raft.voters).index(self.id) if self.id in node.raft.voters else 0
         for _ in range(50):
-            connected = sum(1 for id, p in self.transport.peers.items() if p.connected and id in node.raft.voters)
+            connected = sum(1 for id, peer in self.transport.peers.items() if peer.connected and id in node.raft.voters)
             if node.leader or node.stopped.is_set():
                 return
-            if connected >= others:
+            if connected >= peers_needed:
                 break
             await asyncio.sleep(0.02)
-        await asyncio.sleep(0.02 + 0.15 * rank)
+        await asyncio.sleep(0.02 + 0.15 * rank)  # staggered by member id, to avoid a split vote
         if not node.leader and not node.stopped.is_set():
             node.raw.campaign()
             node.wake()

@@ -1,4 +1,7 @@
-"""Cluster membership, stored in the backend and changed only by applied entries. Upstream: ``membership.RaftCluster``."""
+"""Cluster membership, stored in the backend and changed only by applied entries.
+
+Upstream: ``membership.RaftCluster``.
+"""
 
 import hashlib
 from collections.abc import Sequence

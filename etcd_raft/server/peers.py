@@ -41,6 +41,8 @@ _BACKOFF = Backoff(initial=0.05, cap=1.0)
 _CONNECT_SECONDS = 3.0
 _TCP_USER_TIMEOUT_MS = 5_000
 _PROBE_SECONDS = 5.0
+_CHUNK_SECONDS = 30
+_SNAPSHOT_ACK_SECONDS = 60
 
 
 class PeerError(Exception):
@@ -63,7 +65,7 @@ def _frame(kind: int, body: bytes) -> bytes:
 
 
 def _write(writer: asyncio.StreamWriter, data: bytes) -> None:
-    """Write to a stream, raising ``OSError`` if it is closed. Event loops otherwise stay silent or raise other types."""
+    """Write to a stream, raising ``OSError`` if it is closed. Event loops would stay silent or raise other types."""
     if writer.is_closing():
         raise ConnectionResetError("the connection is closed")
     writer.write(data)
@@ -101,17 +103,17 @@ class Peer:
         if self._writer is None:
             raise PeerError(f"member {self.id:x} is not reachable")
         self._next_call += 1
-        number = self._next_call
+        call_id = self._next_call
         future: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
-        self._calls[number] = future
+        self._calls[call_id] = future
         try:
-            self.send(_frame(_REQUEST, _CALL.pack(number) + json.dumps([method, body]).encode()))
+            self.send(_frame(_REQUEST, _CALL.pack(call_id) + json.dumps([method, body]).encode()))
             async with asyncio.timeout(timeout):
                 reply = json.loads(await future)
         except TimeoutError:
             raise PeerError(f"member {self.id:x} did not answer {method} in {timeout:g} s") from None
         finally:
-            self._calls.pop(number, None)
+            self._calls.pop(call_id, None)
         if reply.get("error"):
             raise PeerError(reply["error"], reply.get("code", ""))
         return reply.get("value")
@@ -123,10 +125,10 @@ class Peer:
     async def _run(self) -> None:
         pauses = _BACKOFF.delays()
         retries = RetryLog(log)
-        turn = 0
+        attempt = 0
         while True:
-            url = self.urls[turn % len(self.urls)]
-            turn += 1
+            url = self.urls[attempt % len(self.urls)]
+            attempt += 1
             try:
                 reader, writer = await self._owner.dial(url, self.id)
             except (OSError, PeerError, TimeoutError, asyncio.IncompleteReadError) as error:
@@ -155,8 +157,8 @@ class Peer:
         while True:
             kind, body = await _read_frame(reader)
             if kind == _RESPONSE:
-                (number,) = _CALL.unpack_from(body)
-                future = self._calls.get(number)
+                (call_id,) = _CALL.unpack_from(body)
+                future = self._calls.get(call_id)
                 if future is not None and not future.done():
                     future.set_result(body[_CALL.size :])
 
@@ -279,15 +281,16 @@ class Transport:
         return reply.get("value")
 
     async def dial(self, url: str, to: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        """Connect to the member ``to`` (0 for any) at ``url``, and complete the handshake. Raises ``PeerError``."""
         host, port = address(url)
         context = self._client_context() if url.startswith("https") else None
         async with asyncio.timeout(_CONNECT_SECONDS):
             reader, writer = await asyncio.open_connection(host, port, ssl=context)
             # Like etcd's peer deadlines. Without this, TCP's retransmission back-off delays recovery after a
             # partition.
-            connected = writer.get_extra_info("socket")
-            if connected is not None and hasattr(socket, "TCP_USER_TIMEOUT"):
-                connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _TCP_USER_TIMEOUT_MS)
+            raw_socket = writer.get_extra_info("socket")
+            if raw_socket is not None and hasattr(socket, "TCP_USER_TIMEOUT"):
+                raw_socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _TCP_USER_TIMEOUT_MS)
             try:
                 hello = {"cluster": self.cluster(), "from": self.id, "to": to}
                 _write(writer, _frame(_HELLO, json.dumps(hello).encode()))
@@ -309,9 +312,9 @@ class Transport:
         delivered = False
         try:
             assert self.copy_state is not None
-            about = await self.copy_state(path)
+            copy = await self.copy_state(path)
             copied = True
-            message.snapshot = about.snapshot
+            message.snapshot = copy.snapshot
             peer = self.peers.get(message.to)
             if peer is not None:
                 await self._stream_file(peer, message, path)
@@ -335,8 +338,10 @@ class Transport:
             with path.open("rb") as file:
                 while chunk := file.read(_CHUNK):
                     _write(writer, chunk)
-                    await asyncio.wait_for(writer.drain(), 30)
-            await asyncio.wait_for(_read_frame(reader), 60)  # the peer acknowledges once it is on disk
+                    await asyncio.wait_for(writer.drain(), _CHUNK_SECONDS)
+            await asyncio.wait_for(
+                _read_frame(reader), _SNAPSHOT_ACK_SECONDS
+            )  # the peer acknowledges once it is on disk
         finally:
             writer.close()
 
@@ -360,16 +365,17 @@ class Transport:
             writer.close()
 
     async def _accept_handshake(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> str | None:
+        """Read and answer a peer's handshake. Return the reason for rejecting it, or None if it is accepted."""
         async with asyncio.timeout(_CONNECT_SECONDS):
             kind, body = await _read_frame(reader)
         if kind != _HELLO:
             raise PeerError("missing handshake")
         hello = json.loads(body)
         reply: dict[str, Any] = {}
-        asking = hello["to"] == 0  # a joining member does not know our id yet
-        if not asking and hello["cluster"] != self.cluster():
+        is_joining = hello["to"] == 0  # a joining member does not know our id yet
+        if not is_joining and hello["cluster"] != self.cluster():
             reply["error"] = f"cluster ID mismatch: {hello['cluster']:x} spoke to {self.cluster():x}"
-        elif not asking and hello["to"] != self.id:
+        elif not is_joining and hello["to"] != self.id:
             reply["error"] = f"this is member {self.id:x}, not {hello['to']:x}"
         elif self.is_removed(hello["from"]):
             reply["error"] = f"member {hello['from']:x} has been removed from the cluster"
@@ -386,7 +392,7 @@ class Transport:
                 if (peer := self.peers.get(message.sender)) is not None:
                     peer.received_bytes += _FRAME.size + len(body)
                 if self.is_removed(message.sender):
-                    # it reconnects, and the handshake tells it
+                    # The peer reconnects, and learns of its removal from the handshake.
                     raise PeerError(f"member {message.sender:x} has been removed")
                 self.deliver(message)
             elif kind == _REQUEST:
@@ -395,7 +401,7 @@ class Transport:
                 await self._receive_snapshot(body, reader, writer)
 
     async def _answer(self, body: bytes, writer: asyncio.StreamWriter) -> None:
-        number = body[: _CALL.size]
+        call_id = body[: _CALL.size]
         method, argument = json.loads(body[_CALL.size :])
         try:
             assert self.answer is not None
@@ -404,10 +410,10 @@ class Transport:
             code = error.code if isinstance(error, StoreError) else ""
             reply = {"error": str(error) or type(error).__name__, "code": code}
         with contextlib.suppress(OSError):
-            _write(writer, _frame(_RESPONSE, number + json.dumps(reply).encode()))
+            _write(writer, _frame(_RESPONSE, call_id + json.dumps(reply).encode()))
 
     async def _receive_snapshot(self, body: bytes, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-
+        """Save the file that follows a snapshot frame, deliver it, and acknowledge it."""
         size = int.from_bytes(body[:8], "little")
         message = decode_message(body[8:])
         assert message.snapshot is not None
@@ -420,7 +426,7 @@ class Transport:
                 size -= len(chunk)
             file.flush()
             system.sync(file.fileno())
-        whole = self.folder / f"{message.snapshot.index:016x}.snap.db"
-        partial.rename(whole)
-        self.deliver_snapshot(message, whole)
+        complete = self.folder / f"{message.snapshot.index:016x}.snap.db"
+        partial.rename(complete)
+        self.deliver_snapshot(message, complete)
         _write(writer, _frame(_RESPONSE, _CALL.pack(0) + b"{}"))

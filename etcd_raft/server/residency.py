@@ -9,7 +9,7 @@ from pathlib import Path
 
 _PERIOD_SECONDS = 20.0
 #: A smaller database stays mapped.
-_SMALL = 4 << 20
+_MIN_DATABASE_BYTES = 4 << 20
 #: Unmapping blocks the event loop, so a large database is unmapped in steps, with pauses for requests.
 _STEP_BYTES = 16 << 20
 _PAUSE_SECONDS = 0.01
@@ -37,7 +37,7 @@ def unmap_pages(database: Path, offset: int = 0, length: int = sys.maxsize) -> b
     """
     try:
         size = database.stat().st_size
-        if size < _SMALL:
+        if size < _MIN_DATABASE_BYTES:
             return False
         lines = Path("/proc/self/maps").read_bytes().splitlines()
     except OSError:
@@ -46,8 +46,9 @@ def unmap_pages(database: Path, offset: int = 0, length: int = sys.maxsize) -> b
     for line in lines:
         span, permissions, *_, path = line.split(maxsplit=5)
         if path == name and permissions == b"r--s":
-            start, end = (int(address, 16) for address in span.split(b"-"))
-            start, end = start + offset, min(end, start + offset + length)
+            mapping_start, mapping_end = (int(address, 16) for address in span.split(b"-"))
+            start = mapping_start + offset
+            end = min(mapping_end, start + length)
             if start < end:
                 ctypes.CDLL(None).madvise(ctypes.c_void_p(start), ctypes.c_size_t(end - start), mmap.MADV_DONTNEED)
     return offset + length < size

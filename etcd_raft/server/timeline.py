@@ -1,4 +1,4 @@
-"""Times the way of a transaction through Raft, for the API server's traces. etcd has no counterpart.
+"""Times a transaction's steps through Raft, for the API server's traces. etcd has no counterpart.
 
 ``/minik8s.Timed/Txn`` is ``KV/Txn`` with a line of JSON before the response. This module is imported by the first such
 call, and the Raft loop is observed only while one is in flight.
@@ -55,13 +55,15 @@ class _Timeline:
                 times.update(wal=written, batch=last - first + 1)
 
     def finish(self, task: Any) -> None:
-        self._proposals.pop(self.calls.pop(task).pop("id", 0), None)
+        times = self.calls.pop(task)
+        self._proposals.pop(times.pop("id", 0), None)
 
 
 async def timed(node: Node, call: Awaitable[bytes]) -> bytes:
     """Await a call that may propose an entry, and return its reply after a line of JSON with the entry's times."""
     timeline = node.observer if isinstance(node.observer, _Timeline) else _Timeline()
-    node.observer, task = timeline, asyncio.current_task()
+    node.observer = timeline
+    task = asyncio.current_task()
     times: dict[str, Any] = {}
     timeline.calls[task] = times
     try:

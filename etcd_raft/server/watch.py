@@ -41,7 +41,7 @@ class WatchService(Services):
         self.streams.add(stream)
         sender = asyncio.create_task(stream.drain(duplex))
         receiver = asyncio.create_task(stream.listen(duplex))
-        guard = asyncio.create_task(self._guard()) if require_leader else None
+        guard = asyncio.create_task(self._require_leader()) if require_leader else None
         tasks = [task for task in (sender, receiver, guard) if task is not None]
         try:
             done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
@@ -54,7 +54,7 @@ class WatchService(Services):
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
 
-    async def _guard(self) -> None:
+    async def _require_leader(self) -> None:
         """Raise NO_LEADER after three election timeouts without a leader, for streams that require one."""
         missing = 0
         interval = self.node.election_seconds
@@ -81,15 +81,15 @@ class WatchStream:
         self._watchers: dict[int, Watcher] = {}
         self._next_id = 0
         self._outbox: deque[bytes] = deque()
-        self._size = 0
+        self._outbox_bytes = 0
         self._wake = asyncio.Event()
-        self._progress_asked = False
+        self._progress_requested = False
 
     # ---- called by the watch hub
 
     @property
     def full(self) -> bool:
-        return self._size >= _FULL_BYTES
+        return self._outbox_bytes >= _FULL_BYTES
 
     def events(self, watcher: Watcher, revision: int, events: list[bytes]) -> None:
         header = self._service.header()
@@ -109,6 +109,7 @@ class WatchStream:
     # ---- the client's side
 
     async def listen(self, duplex: Duplex) -> None:
+        """Handle the client's requests until it closes the stream."""
         while (data := await duplex.receive()) is not None:
             request = pb.WatchRequest.FromString(data)
             match request.WhichOneof("request_union"):
@@ -117,10 +118,11 @@ class WatchStream:
                 case "cancel_request":
                     self._cancel(request.cancel_request.watch_id)
                 case "progress_request":
-                    self._progress_asked = True
+                    self._progress_requested = True
                     self._answer_progress()
 
     async def drain(self, duplex: Duplex) -> None:
+        """Send the outbox to the client until cancelled."""
         while True:
             while self._outbox:
                 was_full = self.full
@@ -129,7 +131,7 @@ class WatchStream:
                 while self._outbox and size < _SEND_BYTES:  # batch messages into one write
                     messages.append(self._outbox.popleft())
                     size += len(messages[-1])
-                self._size -= size
+                self._outbox_bytes -= size
                 await duplex.send(*messages)
                 if was_full and not self.full:
                     self._service.node.wake()  # let unsynced watchers continue
@@ -145,7 +147,7 @@ class WatchStream:
 
     def _put(self, data: bytes) -> None:
         self._outbox.append(data)
-        self._size += len(data)
+        self._outbox_bytes += len(data)
         self._wake.set()
 
     def _respond(self, **fields: Any) -> None:
@@ -156,25 +158,21 @@ class WatchStream:
         store = self._service.state.store
         key = request.key or b"\0"
         end = request.range_end
-        if not request.key and not end:
-            end = b""
+
         id = request.watch_id
         if id == 0:
             id = self._free_id()
         elif id in self._watchers:
-            reason = "mvcc: watcher duplicate ID"
-            self._respond(watch_id=_BROADCAST_ID, created=True, canceled=True, cancel_reason=reason)
+            self._reject("mvcc: watcher duplicate ID")
             return
         try:
             self._service.state.auth.require(current_user.get(), READ, key, end)
         except errors.StoreError:
             # etcd reports every auth failure as this full gRPC error string, and its clients match on it.
-            reason = f"rpc error: code = PermissionDenied desc = {errors.PERMISSION_DENIED.text}"
-            self._respond(watch_id=_BROADCAST_ID, created=True, canceled=True, cancel_reason=reason)
+            self._reject(f"rpc error: code = PermissionDenied desc = {errors.PERMISSION_DENIED.text}")
             return
         if end and end != b"\0" and key >= end:
-            reason = "mvcc: watcher range is empty"
-            self._respond(watch_id=_BROADCAST_ID, created=True, canceled=True, cancel_reason=reason)
+            self._reject("mvcc: watcher range is empty")
             return
         start = request.start_revision if request.start_revision > 0 else store.revision + 1
         watcher = Watcher(self, id, key, end, start)
@@ -188,6 +186,9 @@ class WatchStream:
         self._hub.add(watcher)
         if not self._hub.is_synced(watcher):
             self._service.node.wake()
+
+    def _reject(self, reason: str) -> None:
+        self._respond(watch_id=_BROADCAST_ID, created=True, canceled=True, cancel_reason=reason)
 
     def _free_id(self) -> int:
         while self._next_id in self._watchers:
@@ -205,9 +206,9 @@ class WatchStream:
 
     def _answer_progress(self) -> None:
         """Answer a pending progress request once all watchers of this stream are synced."""
-        if not self._progress_asked or not all(self._hub.is_synced(w) for w in self._watchers.values()):
+        if not self._progress_requested or not all(self._hub.is_synced(w) for w in self._watchers.values()):
             return  # retried whenever the outbox is drained
-        self._progress_asked = False
+        self._progress_requested = False
         if any(self._is_ahead(w) for w in self._watchers.values()):
             return  # as in etcd: a progress notification below a watch's start revision would look like a regression
         self._respond(watch_id=_BROADCAST_ID)

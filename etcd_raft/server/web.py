@@ -64,19 +64,20 @@ class Exchange:
         length = self.headers.get("content-length", "0")
         if not length.isdigit():
             raise BadRequest(400, "bad Content-Length")
-        self._left = 0 if self._chunked else int(length)
-        self._taken = False
+        self._body_remaining = 0 if self._chunked else int(length)
+        self._body_started = False
         self.answered = False
 
     # ---- the request
 
     async def parts(self) -> AsyncIterator[bytes]:
         """Yield the request body in chunks. Raises ``BadRequest`` if it is too large or malformed."""
-        self._taken = True
+        self._body_started = True
         if self.headers.get("expect", "").lower() == "100-continue":
             self._writer.write(b"HTTP/1.1 100 Continue\r\n\r\n")
         total = 0
-        while (part := await (self._chunk() if self._chunked else self._read_piece())) is not None:
+        read_part = self._read_chunk if self._chunked else self._read_piece
+        while (part := await read_part()) is not None:
             total += len(part)
             if total > self._max_body:
                 raise BadRequest(413, "the body is too large")
@@ -86,15 +87,15 @@ class Exchange:
         return b"".join([part async for part in self.parts()])
 
     async def _read_piece(self) -> bytes | None:
-        if not self._left:
+        if not self._body_remaining:
             return None
-        part = await self._reader.read(min(self._left, 1 << 16))
+        part = await self._reader.read(min(self._body_remaining, 1 << 16))
         if not part:
             raise ConnectionResetError("the client disconnected during its request")
-        self._left -= len(part)
+        self._body_remaining -= len(part)
         return part
 
-    async def _chunk(self) -> bytes | None:
+    async def _read_chunk(self) -> bytes | None:
         line = await self._reader.readuntil(b"\n")
         try:
             size = int(line.split(b";")[0], 16)
@@ -108,7 +109,7 @@ class Exchange:
 
     async def skip_rest(self) -> None:
         """Discard an unread request body, so that the connection can serve the next request."""
-        if not self._taken:
+        if not self._body_started:
             async for _ in self.parts():
                 pass
 
@@ -116,14 +117,14 @@ class Exchange:
 
     async def reply(self, status: int, kind: str, body: str | bytes, headers: dict[str, str] | None = None) -> None:
         data = body.encode() if isinstance(body, str) else body
-        self._head(status, {"Content-Type": kind, **(headers or {}), "Content-Length": str(len(data))})
+        self._write_head(status, {"Content-Type": kind, **(headers or {}), "Content-Length": str(len(data))})
         if self.method != "HEAD":
             self._writer.write(data)
         await self._writer.drain()
 
     def preflight(self) -> None:
         """Respond to a CORS preflight request."""
-        self._head(200, {"Content-Length": "0"})
+        self._write_head(200, {"Content-Length": "0"})
 
     async def refuse(self, status: int, text: str, headers: dict[str, str] | None = None) -> None:
         """Send a plain-text error response."""
@@ -132,7 +133,7 @@ class Exchange:
     def begin(self, status: int, kind: str, headers: dict[str, str] | None = None) -> None:
         """Start a chunked response."""
         self.keep_alive = False  # a streaming response ends the connection
-        self._head(status, {"Content-Type": kind, **(headers or {}), "Transfer-Encoding": "chunked"})
+        self._write_head(status, {"Content-Type": kind, **(headers or {}), "Transfer-Encoding": "chunked"})
 
     async def chunk(self, data: bytes) -> None:
         self._writer.write(b"%x\r\n%s\r\n" % (len(data), data))
@@ -147,7 +148,7 @@ class Exchange:
         while await self._reader.read(1 << 12):
             pass
 
-    def _head(self, status: int, headers: dict[str, str]) -> None:
+    def _write_head(self, status: int, headers: dict[str, str]) -> None:
         assert not self.answered, "an exchange has one answer"
         self.answered = True
         lines = [f"HTTP/1.1 {status} {HTTPStatus(status).phrase}"]

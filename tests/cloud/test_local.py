@@ -61,7 +61,7 @@ async def test_privileged_port_without_root_gives_a_clear_error(
 ) -> None:
     limit = tmp_path / "limit"
     limit.write_text("1024\n")
-    monkeypatch.setattr(local, "_UNPRIVILEGED", limit)
+    monkeypatch.setattr(local, "_UNPRIVILEGED_PORT_START", limit)
     monkeypatch.setattr("os.geteuid", lambda: 1000)
     cloud = LocalCloud("127.99.1.0/24")
     with pytest.raises(CloudError, match="listening on port 80 requires root: use 1024 or more"):

@@ -72,7 +72,7 @@ def test_both_pod_cidr_and_pod_cidrs_fields_are_read() -> None:
 def test_deleting_a_node_does_not_release_subnets_of_other_nodes() -> None:
     """A node may register with any podCIDR; releasing all of it would give a new node another's subnet."""
     loop = NodeIpamController.__new__(NodeIpamController)
-    loop.sets, loop._promised = [cidrs("10.0.0.0/22")], {"new": ["10.0.1.0/24"]}
+    loop.sets, loop._reserved = [cidrs("10.0.0.0/22")], {"new": ["10.0.1.0/24"]}
     liar, honest = node(podCIDR="10.0.0.0/22"), node(podCIDR="10.0.0.0/24")
     loop.nodes = cast(Informer, SimpleNamespace(list=lambda: [honest]))
     for seen in (honest, liar):

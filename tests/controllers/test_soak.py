@@ -64,7 +64,7 @@ async def test_controllers_retain_nothing_of_deleted_crds(
 ) -> None:
     # pytest keeps each warning, whose traceback would keep the watch of a deleted kind alive.
     caplog.set_level("ERROR", "minik8s.kubeclient.informer")
-    monkeypatch.setattr(garbagecollector, "_SOON", 0.0)
+    monkeypatch.setattr(garbagecollector, "_CRD_SETTLE_SECONDS", 0.0)
     async with manager(server, monkeypatch) as (client, loops):
         collector = next(one for one in loops if isinstance(one, garbagecollector.GarbageCollector))
         where = await namespace(client, "kinds")

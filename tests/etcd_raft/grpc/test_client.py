@@ -16,7 +16,7 @@ async def test_attempt_that_fails_after_a_caller_left_is_reported_only_to_the_ot
         await refusing.wait()
         raise ConnectionRefusedError
 
-    monkeypatch.setattr(Channel, "_connection_over", refuse)
+    monkeypatch.setattr(Channel, "_open_connection", refuse)
     asyncio.get_running_loop().set_exception_handler(lambda loop, context: logged.append(context))
     channel = Channel("127.0.0.1:1", None)
     leaving, staying = (asyncio.create_task(channel.unary("/a/b", b"", 60)) for _ in range(2))

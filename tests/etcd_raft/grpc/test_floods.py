@@ -42,7 +42,7 @@ async def test_frequent_pings_are_allowed_only_between_responses() -> None:
 
 async def test_rapid_reset_closes_the_connection() -> None:
     wire, caller, methods = await greeted()
-    wire.connection._resets = TokenBucket(2000, 0)  # on a slow machine it refills as fast as we reset
+    wire.connection._reset_budget = TokenBucket(2000, 0)  # on a slow machine it refills as fast as we reset
     for id in range(1, 10_001, 2):
         wire.feed(caller.call(id, b"x", "/t.T/Wait") + frames.rst_stream(id, ErrorCode.CANCEL))
         if wire.closed:

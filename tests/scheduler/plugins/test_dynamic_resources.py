@@ -84,7 +84,7 @@ class DeviceCluster(Cluster):
         chosen = self.algorithm.decide(pod).node
         reserved = self.plugin.reserve(pod, chosen)
         assert reserved is not None
-        return chosen.name, [wanted.allocation or {} for wanted in reserved._wanted]
+        return chosen.name, [wanted.allocation or {} for wanted in reserved._pending]
 
     def got(self, claim: str) -> list[str]:
         """The devices that the claim would get."""
