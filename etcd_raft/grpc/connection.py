@@ -40,8 +40,8 @@ class Stream:
     __slots__ = (
         "_drained",
         "_final",
-        "_unacknowledged",
         "_pending",
+        "_unacknowledged",
         "connection",
         "id",
         "local_closed",

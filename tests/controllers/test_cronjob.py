@@ -5,9 +5,9 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from minik8s.apimachinery import meta
+from minik8s.apimachinery.cron import Schedule, ScheduleError
 from minik8s.apimachinery.meta import Object
 from minik8s.controllers.cronjob.plan import SCHEDULED, reconcile
-from minik8s.apimachinery.cron import Schedule, ScheduleError
 from tests.controllers.objects import metadata
 
 

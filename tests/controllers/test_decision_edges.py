@@ -3,9 +3,9 @@
 import pytest
 
 from minik8s.apimachinery import meta
+from minik8s.apimachinery.cron import Schedule
 from minik8s.controllers import nodehealth
 from minik8s.controllers.cronjob import plan as cronjobs
-from minik8s.apimachinery.cron import Schedule
 from minik8s.controllers.persistentvolumes.plan import Bind, Unbind, claim_status, mismatch, volume_step
 from tests.controllers.objects import node, pod, stamp
 from tests.controllers.persistentvolumes.making import claim, link, volume
