@@ -15,16 +15,19 @@ class AuthSecrets:
     def __init__(self, client: Client, changed: Callable[[], None]) -> None:
         self._secrets = client.resource("v1", "secrets")
         self._changed = changed
-        self._watches: dict[str, tuple[Informer, asyncio.Task[None]]] = {}
+        self._informers: dict[str, Informer] = {}
+        self._tasks: dict[str, asyncio.Task[None]] = {}
+        #: By Secret, and by whether it is read as a map.
         self._parsed: dict[str, dict[bool, Passwords]] = {}
 
     def keep(self, keys: Collection[str]) -> None:
         """Watch these Secrets, and no others."""
-        for key in self._watches.keys() - keys:
-            self._watches.pop(key)[1].cancel()
+        for key in self._informers.keys() - keys:
+            del self._informers[key]
+            self._tasks.pop(key).cancel()
             self._parsed.pop(key, None)
         for key in keys:
-            if key not in self._watches:
+            if key not in self._informers:
                 namespace, name = split_key(key)
                 informer = Informer(
                     self._secrets,
@@ -32,7 +35,8 @@ class AuthSecrets:
                     field_selector=f"metadata.name={name}",
                     transform=without_managed_fields,
                 )
-                self._watches[key] = informer, asyncio.create_task(self._follow(key, informer))
+                self._informers[key] = informer
+                self._tasks[key] = asyncio.create_task(self._follow(key, informer))
 
     async def _follow(self, key: str, informer: Informer) -> None:
         def changed(_: object) -> None:
@@ -46,11 +50,12 @@ class AuthSecrets:
             self._changed()
 
     def is_known(self, key: str) -> bool:
-        return self._watches[key][0].has_synced
+        """Return whether a watched Secret has been looked up, whether or not it exists."""
+        return self._informers[key].has_synced
 
     def passwords(self, auth: BasicAuth) -> Passwords | None:
         """Return the passwords of a watched Secret, or None if it does not exist."""
-        secret = self._watches[auth.secret][0].get(auth.secret)
+        secret = self._informers[auth.secret].get(auth.secret)
         if secret is None:
             return None
         parsed = self._parsed.setdefault(auth.secret, {})
@@ -60,7 +65,7 @@ class AuthSecrets:
 
     async def wait_synced(self) -> None:
         """Wait until the Secrets that are watched now are known, or no longer watched."""
-        for informer, following in list(self._watches.values()):
+        for informer, following in [(informer, self._tasks[key]) for key, informer in self._informers.items()]:
             synced = asyncio.create_task(informer.wait_synced())
             try:
                 await asyncio.wait((synced, following), return_when=asyncio.FIRST_COMPLETED)
@@ -68,6 +73,7 @@ class AuthSecrets:
                 synced.cancel()
 
     async def stop(self) -> None:
-        tasks = [task for _, task in self._watches.values()]
+        """Stop all watches, and wait for them to end."""
+        tasks = list(self._tasks.values())
         self.keep(())
         await asyncio.gather(*tasks, return_exceptions=True)

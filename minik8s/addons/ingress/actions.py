@@ -24,6 +24,7 @@ class HeaderChanges(NamedTuple):
 
 
 def changed(lines: Lines, changes: Iterable[HeaderChanges]) -> Lines:
+    """Return the header lines with these changes applied, in order."""
     for change in changes:
         lines = [line for line in lines if line.partition(b":")[0].lower() not in change.gone]
         lines += change.replaced
@@ -32,7 +33,10 @@ def changed(lines: Lines, changes: Iterable[HeaderChanges]) -> Lines:
 
 
 class DirectResponse(NamedTuple):
-    """A response that the proxy generates itself: an error or, with ``location``, a redirect. ``headers`` are further header lines."""
+    """A response that the proxy generates itself: an error or, with ``location``, a redirect.
+
+    ``headers`` are further header lines.
+    """
 
     status: int
     text: str

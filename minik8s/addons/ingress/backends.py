@@ -13,13 +13,13 @@ Address = tuple[str, int]
 
 
 class Backend:
-    """The endpoints of one Service port. ``wrong`` is a user-facing error if the port cannot be resolved."""
+    """The endpoints of one Service port. ``error`` is a message for the user if the port cannot be resolved."""
 
-    __slots__ = ("_turn", "endpoints", "wrong")
+    __slots__ = ("_turn", "endpoints", "error")
 
     def __init__(self) -> None:
         self.endpoints: tuple[Address, ...] = ()
-        self.wrong = ""
+        self.error = ""
         self._turn = 0
 
     def pick(self, tried: Container[Address]) -> Address | None:
@@ -27,9 +27,9 @@ class Backend:
         endpoints = self.endpoints
         for _ in endpoints:
             self._turn += 1
-            found = endpoints[self._turn % len(endpoints)]
-            if found not in tried:
-                return found
+            endpoint = endpoints[self._turn % len(endpoints)]
+            if endpoint not in tried:
+                return endpoint
         return None
 
 
@@ -53,49 +53,50 @@ class Backends:
         self._service_of = service_of
         self._slices_of = slices_of
         self._local = local
-        self._known: dict[Target, Backend] = {}
+        self._backends: dict[Target, Backend] = {}
         self._by_service: dict[str, set[Target]] = {}
 
     def get(self, target: Target) -> Backend:
-        found = self._known.get(target)
-        if found is None:
-            found = Backend()
-            self._known[target] = found
+        """Return the backend of a Service port. The same object is kept up to date from then on."""
+        backend = self._backends.get(target)
+        if backend is None:
+            backend = Backend()
+            self._backends[target] = backend
             self._by_service.setdefault(f"{target.namespace}/{target.service}", set()).add(target)
-            self._fill(target, found)
-        return found
+            self._refresh(target, backend)
+        return backend
 
     def changed(self, service: str) -> set[Address]:
         """Refresh the backends of a Service, and return the endpoints that were removed."""
-        gone: set[Address] = set()
+        removed: set[Address] = set()
         for target in self._by_service.get(service, ()):
-            backend = self._known[target]
+            backend = self._backends[target]
             before = backend.endpoints
-            self._fill(target, backend)
-            gone.update(set(before) - set(backend.endpoints))
-        return gone
+            self._refresh(target, backend)
+            removed.update(set(before) - set(backend.endpoints))
+        return removed
 
     def keep(self, targets: Container[Target]) -> None:
         """Drop every cached backend that is not in ``targets``."""
-        for target in [target for target in self._known if target not in targets]:
-            del self._known[target]
+        for target in [target for target in self._backends if target not in targets]:
+            del self._backends[target]
             key = f"{target.namespace}/{target.service}"
             self._by_service[key].discard(target)
             if not self._by_service[key]:
                 del self._by_service[key]
 
-    def _fill(self, target: Target, backend: Backend) -> None:
+    def _refresh(self, target: Target, backend: Backend) -> None:
         key = f"{target.namespace}/{target.service}"
-        name, backend.wrong = _port_name(self._service_of(key), target.port, target.service)
-        backend.endpoints = () if backend.wrong else _endpoints(self._slices_of(key), name, self._allowed)
+        name, backend.error = _find_port(self._service_of(key), target.port, target.service)
+        backend.endpoints = () if backend.error else _endpoints(self._slices_of(key), name, self._is_allowed)
 
-    def _allowed(self, address: IPv4Address) -> bool:
+    def _is_allowed(self, address: IPv4Address) -> bool:
         if address.is_loopback:
             return self._local
         return not (address.is_link_local or address.is_multicast or address.is_unspecified)
 
 
-def _port_name(service: Object | None, port: int | str, name: str) -> tuple[str, str]:
+def _find_port(service: Object | None, port: int | str, name: str) -> tuple[str, str]:
     """Find the TCP port with this number or name in the Service called ``name``.
 
     Return ``(port name, error)``: the name under which EndpointSlices list the port, and a user-facing error
@@ -108,25 +109,32 @@ def _port_name(service: Object | None, port: int | str, name: str) -> tuple[str,
     spec = service.get("spec") or {}
     if spec.get("type") == "ExternalName":
         return "", f"Service {name} is an ExternalName, which is not supported"
-    for found in spec.get("ports") or ():
-        if port in (found.get("name"), found["port"]) and found.get("protocol", "TCP") == "TCP":
-            return found.get("name") or "", ""
+    for service_port in spec.get("ports") or ():
+        if port in (service_port.get("name"), service_port["port"]) and service_port.get("protocol", "TCP") == "TCP":
+            return service_port.get("name") or "", ""
     return "", f"Service {name} has no TCP port {port}"
+
+
+def _port_numbers(endpoint_slice: Object, name: str) -> list[int]:
+    ports = endpoint_slice.get("ports") or ()
+    return [port["port"] for port in ports if (port.get("name") or "") == name and port.get("port")]
 
 
 def _endpoints(slices: Iterable[Object], port_name: str, allowed: Callable[[IPv4Address], bool]) -> tuple[Address, ...]:
     """Return the port's ready endpoints or, if there are none, the terminating ones that still serve."""
     ready = set[Address]()
-    leaving = set[Address]()
-    for one in slices:
-        ports = [p["port"] for p in one.get("ports") or () if (p.get("name") or "") == port_name and p.get("port")]
-        for endpoint in one.get("endpoints") or () if one.get("addressType") == "IPv4" else ():
-            conditions = endpoint.get("conditions") or {}
+    terminating = set[Address]()
+    for endpoint_slice in slices:
+        if endpoint_slice.get("addressType") != "IPv4":
+            continue
+        numbers = _port_numbers(endpoint_slice, port_name)
+        for endpoint in endpoint_slice.get("endpoints") or ():
             address = ipv4(next(iter(endpoint.get("addresses") or ()), None))
             if address is None or not allowed(address) or is_hollow_endpoint(endpoint, str(address)):
                 continue
+            conditions = endpoint.get("conditions") or {}
             if conditions.get("ready") is not False:
-                ready.update((str(address), port) for port in ports)
+                ready.update((str(address), number) for number in numbers)
             elif conditions.get("serving") and conditions.get("terminating"):
-                leaving.update((str(address), port) for port in ports)
-    return tuple(sorted(ready or leaving))
+                terminating.update((str(address), number) for number in numbers)
+    return tuple(sorted(ready or terminating))

@@ -30,12 +30,10 @@ _BACKLOG = 1024
 
 
 async def run(options: Options, world: World = MACHINE) -> None:
-    """Run the ingress controller and proxy until cancelled. ``world`` supplies the clock, randomness and network;
-    simulations pass their own.
-    """
+    """Run the ingress controller and proxy until cancelled. ``world`` supplies the clock, randomness and network."""
     enter(world)
-    _allow_many_connections()
-    certs = certificates.Certificates(_front(options))
+    system.raise_open_file_limit()
+    certs = certificates.Certificates(_default_certificate(options))
     local = ipaddress.ip_address(options.bind_address).is_loopback
     health = HealthServer(options.bind_address, options.healthz_port, metrics=False)
     async with Client(Config.load(options.kubeconfig or None), user_agent="ingress-controller") as client:
@@ -48,8 +46,8 @@ async def run(options: Options, world: World = MACHINE) -> None:
             stand_in=options.stand_in,
             ports=(options.http_port, options.https_port),
         )
-        front = ProxyState()
-        controller.on_gone = front.pool.drop
+        proxy = ProxyState()
+        controller.on_gone = proxy.pool.drop
         health.add_check("informer-sync", controller.informers.unsynced, ready_only=True)
         await health.start()
         servers: list[asyncio.Server] = []
@@ -57,26 +55,26 @@ async def run(options: Options, world: World = MACHINE) -> None:
         async def serve() -> None:
             # Listening before the routes are known would answer 404.
             await controller.ready.wait()
-            servers.extend(await _listen(options, front, controller.find, certs.front))
+            servers.extend(await _listen(options, proxy, controller.find, certs.front))
             log.info("HTTP on %s:%d, HTTPS on port %d", options.bind_address, options.http_port, options.https_port)
-            await front.sweep()
+            await proxy.sweep()
 
         async def serve_gateways() -> None:
             """Run the Gateway controller once the Gateway API CRDs are installed."""
             if options.gateway_pool:
-                await _defined(client)
+                await _wait_for_gateway_api(client)
             else:
                 await asyncio.Event().wait()
             from minik8s.addons.ingress.gatewayapi.controller import GatewayController
 
             gateways = GatewayController(
                 client,
-                front,
+                proxy,
                 options.gateway_pool,
                 backends=controller.backends,
                 services=controller.services,
                 secrets=controller.secrets,
-                make_default=lambda: _front(options),
+                make_default=lambda: _default_certificate(options),
             )
             await gateways.run()
 
@@ -87,12 +85,12 @@ async def run(options: Options, world: World = MACHINE) -> None:
                 server.close()
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(_SHUTDOWN_GRACE_SECONDS):
-                    while front.busy:
+                    while proxy.busy:
                         await asyncio.sleep(0.02)
             await health.stop()
 
 
-async def _defined(client: Client) -> None:
+async def _wait_for_gateway_api(client: Client) -> None:
     """Wait until HTTPRoute is served; it is the last CRD of the standard manifest that the controller reads."""
     definitions = Informer(
         client.resource("apiextensions.k8s.io/v1", "customresourcedefinitions"),
@@ -109,43 +107,41 @@ async def _defined(client: Client) -> None:
 
 
 def load_balancer_ingress(options: Options) -> Object:
-    """Return the entry for an Ingress's ``status.loadBalancer.ingress``. Ports are listed unless they are 80 and 443."""
-    found: Object = {"ip": options.publish_status_address or options.bind_address}
+    """Return the entry for an Ingress's ``status.loadBalancer.ingress``. It omits the default ports, 80 and 443."""
+    entry: Object = {"ip": options.publish_status_address or options.bind_address}
     if (options.http_port, options.https_port) != (80, 443):
-        found["ports"] = [{"port": port, "protocol": "TCP"} for port in (options.http_port, options.https_port)]
-    return found
+        entry["ports"] = [{"port": port, "protocol": "TCP"} for port in (options.http_port, options.https_port)]
+    return entry
 
 
-def _front(options: Options) -> TlsFiles:
+def _default_certificate(options: Options) -> TlsFiles:
+    """Return the TLS context for hosts without a Secret. Without a certificate, their handshakes fail."""
     files = [file for file in (options.tls_cert_file, options.tls_private_key_file) if file]
 
     def make() -> ssl.SSLContext:
         if files:
             certificate, key = (Path(file).read_bytes() for file in files)
             return certificates.context(certificate, key)
-        bare = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        bare.set_ciphers(CIPHERS)
-        return bare
+        without_certificate = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        without_certificate.set_ciphers(CIPHERS)
+        return without_certificate
 
     return TlsFiles(files, make)
 
 
-async def _listen(options: Options, front: ProxyState, find: Find, context: ssl.SSLContext) -> list[asyncio.Server]:
+async def _listen(options: Options, proxy: ProxyState, find: Find, context: ssl.SSLContext) -> list[asyncio.Server]:
+    """Open the HTTP and HTTPS listeners."""
     loop = asyncio.get_running_loop()
     plain = await loop.create_server(
-        lambda: ClientProtocol(front, find, "http", options.http_port),
+        lambda: ClientProtocol(proxy, find, "http", options.http_port),
         sock=listen(options.bind_address, options.http_port),
         backlog=_BACKLOG,
     )
     secure = await loop.create_server(
-        lambda: ClientProtocol(front, find, "https", options.https_port),
+        lambda: ClientProtocol(proxy, find, "https", options.https_port),
         sock=listen(options.bind_address, options.https_port),
         backlog=_BACKLOG,
         ssl=context,
         ssl_handshake_timeout=10.0,
     )
     return [plain, secure]
-
-
-def _allow_many_connections() -> None:
-    system.raise_open_file_limit()

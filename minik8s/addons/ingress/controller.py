@@ -12,12 +12,13 @@ from minik8s.addons.ingress._authsecrets import AuthSecrets
 from minik8s.addons.ingress.actions import RouteAction
 from minik8s.addons.ingress.backends import SERVICE_LABEL, Address, Backend, Backends
 from minik8s.addons.ingress.heads import Head
+from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient import Client, Controller, EventRecorder, InformerFactory
 from minik8s.kubeclient.informer import key_of, split_key, without_managed_fields
 
 _API = "networking.k8s.io/v1"
-_OLD_CLASS = "kubernetes.io/ingress.class"
+_CLASS_ANNOTATION = "kubernetes.io/ingress.class"
 #: Delay before a problem is reported, since a Service or Secret is often created just after its Ingress.
 _REPORT_DELAY = 3.0
 #: The classes that most manifests name.
@@ -50,7 +51,7 @@ class IngressController:
         self._stand_in_classes = _STAND_IN_CLASSES if stand_in else ()
         self._ports = ports
         self._controller = controller
-        self._point = point
+        self._status_entry = point
         self._certificates = certs
         informers = InformerFactory(client, transform=without_managed_fields)
         self.informers = informers
@@ -68,10 +69,10 @@ class IngressController:
         self._api = client.resource(_API, "ingresses")
         self.events = EventRecorder(client, "ingress-controller")
         self.loop = Controller("ingress", self.reconcile, workers=2)
-        self._rebuilding: asyncio.TimerHandle | None = None
-        self._wrong_since: dict[str, float] = {}
+        self._rebuild_timer: asyncio.TimerHandle | None = None
+        self._problems_since: dict[str, float] = {}
         self._reported: dict[str, frozenset[Problem]] = {}
-        self._announced: set[str] = set()  # Ingresses that were told of the stand-in
+        self._announced: set[str] = set()  # Ingresses that have had the StandingIn event
         #: Called with the endpoints that were removed.
         self.on_gone: Callable[[set[Address]], None] = lambda endpoints: None
         #: Set once the rules are known.
@@ -84,13 +85,11 @@ class IngressController:
         self.slices.on_any(lambda obj: self._service_changed(_service_of(obj)))
 
     def find(self, method: bytes, host: bytes, url: bytes, head: Head) -> Backend | RouteAction | None:
-        """Return the backend or action for a request, or None if no rule matches. Raises :class:`routes.BadPath` for an ambiguous
-        path.
-        """
-        found = self._routes.find(host, url)
-        if isinstance(found, IngressRule):
-            return found.action(method, host, url, head)
-        return self.backends.get(found) if found is not None else None
+        """Return the backend or action for a request, or None if no rule matches. Raises :class:`routes.BadPath`."""
+        rule = self._routes.find(host, url)
+        if isinstance(rule, IngressRule):
+            return rule.action(method, host, url, head)
+        return self.backends.get(rule) if rule is not None else None
 
     async def run(self) -> None:
         """Build the routes once the informers have synced, then reconcile Ingresses until cancelled."""
@@ -102,18 +101,19 @@ class IngressController:
             self.ready.set()
             await asyncio.gather(self.loop.run(), self.events.run())
         finally:
-            if self._rebuilding is not None:
-                self._rebuilding.cancel()
+            if self._rebuild_timer is not None:
+                self._rebuild_timer.cancel()
             await self._auth_secrets.stop()
 
     # --- event handlers
 
     def _service_changed(self, key: str | None) -> None:
+        """Refresh a Service's endpoints, and queue the Ingresses that route to it."""
         if key is None:
             return
-        gone: set[Address] = self.backends.changed(key)
-        if gone:
-            self.on_gone(gone)
+        removed: set[Address] = self.backends.changed(key)
+        if removed:
+            self.on_gone(removed)
         for ingress in self.ingresses.by_index("service", key):
             self.loop.queue.add(key_of(ingress))
 
@@ -123,53 +123,63 @@ class IngressController:
 
     def _forget(self, key: str) -> None:
         self._reported.pop(key, None)
-        self._wrong_since.pop(key, None)
+        self._problems_since.pop(key, None)
         self._announced.discard(key)
 
     def _rebuild_soon(self) -> None:
         """Schedule a rebuild of the routes, debounced so that a burst of changes causes only one."""
-        if self._rebuilding is None:
-            self._rebuilding = asyncio.get_running_loop().call_later(0.01, self._rebuild)
+        if self._rebuild_timer is None:
+            self._rebuild_timer = asyncio.get_running_loop().call_later(0.01, self._rebuild)
 
     def _rebuild(self) -> None:
-        if self._rebuilding is not None:
-            self._rebuilding.cancel()
-        self._rebuilding = None
+        """Rebuild the routes and certificates from the caches, and queue every Ingress."""
+        if self._rebuild_timer is not None:
+            self._rebuild_timer.cancel()
+        self._rebuild_timer = None
         if self.informers.unsynced():
             return
+
         ours = [ingress for ingress in self.ingresses.list() if self.is_ours(ingress)]
         self._served = {key_of(ingress): self._read(ingress) for ingress in ours}
-        served = list(self._served.values())
-        self._auth_secrets.keep({one.settings.auth.secret for one in served if one.settings.auth})
-        for one in served:
-            self._add_passwords(one)
-        site = Site(self.backends.get, table.tls_hosts(served), *self._ports)
-        self._routes, self._conflicts = table.build(served, site)
-        self.backends.keep({routes.target(i, backend) for i in ours for backend in routes.backends(i)})
-        hosts = certificates.wanted(ours)
-        named = {f"{i['metadata']['namespace']}/{name}" for i in ours for name in _secret_names(i)}
-        self._certificates.update(hosts, {key: self.secrets.get(key) for key in named})
+        all_served = list(self._served.values())
+        self._auth_secrets.keep({served.settings.auth.secret for served in all_served if served.settings.auth})
+        for served in all_served:
+            self._add_passwords(served)
+        site = Site(self.backends.get, table.tls_hosts(all_served), *self._ports)
+        self._routes, self._conflicts = table.build(all_served, site)
+
+        targets: set[routes.Target] = set()
+        secret_keys: set[str] = set()
+        for ingress in ours:
+            targets.update(routes.target(ingress, backend) for backend in routes.backends(ingress))
+            secret_keys.update(f"{ingress['metadata']['namespace']}/{name}" for name in _secret_names(ingress))
+        self.backends.keep(targets)
+        self._certificates.update(certificates.wanted(ours), {key: self.secrets.get(key) for key in secret_keys})
+
         for ingress in self.ingresses.list():
             self.loop.queue.add(key_of(ingress))
 
     # --- one Ingress --------------------------------------------------------------------------------------------
 
     def is_ours(self, ingress: Object) -> bool:
-        found = self.classes.get(_class_name(ingress))
-        if found is None:
+        """Return whether the Ingress's class names this controller, or is a missing class that it stands in for."""
+        ingress_class = self.classes.get(_class_name(ingress))
+        if ingress_class is None:
             return _class_name(ingress) in self._stand_in_classes
-        return bool((found.get("spec") or {}).get("controller") == self._controller)
+        return bool((ingress_class.get("spec") or {}).get("controller") == self._controller)
 
     def _read(self, ingress: Object) -> Served:
         """Parse the annotations of an Ingress of ours, and those that Traefik would read on its Services."""
         stand_in = _class_name(ingress) if self.classes.get(_class_name(ingress)) is None else ""
-        found = settings.read(ingress, nginx_defaults=stand_in == "nginx")
-        for key in sorted(_services(ingress)) if stand_in == "traefik" else ():
-            annotations = _traefik_annotations(self.services.get(key))
-            found.add_unsupported(annotations, sorted(annotations), f" on Service {split_key(key)[1]}")
-        return Served(ingress, found, stand_in)
+        parsed = settings.read(ingress, nginx_defaults=stand_in == "nginx")
+        if stand_in == "traefik":
+            for key in sorted(_services(ingress)):
+                annotations = _traefik_annotations(self.services.get(key))
+                parsed.add_unsupported(annotations, sorted(annotations), f" on Service {split_key(key)[1]}")
+        return Served(ingress, parsed, stand_in)
 
     def _add_passwords(self, served: Served) -> None:
+        """Attach the passwords for basic authentication. An Ingress without any usable one is refused."""
         auth = served.settings.auth
         if auth is None:
             return
@@ -184,54 +194,65 @@ class IngressController:
             served.settings.warnings.append((settings.INVALID, f"{message}; those users cannot log in"))
 
     async def reconcile(self, key: str) -> None:
+        """Record events for an Ingress's problems, and publish or withdraw our address in its status."""
         ingress = self.ingresses.get(key)
-        served = self._served.get(key)
         if ingress is None:
             self._forget(key)
             return
-        if self.is_ours(ingress) != (served is not None) or (
-            served and (served.waiting or served.ingress is not ingress)
-        ):
-            return  # the routes are out of date, and their rebuild queues it again
-        serving = served is not None and not served.settings.refusals
+        served = self._served.get(key)
+        if self._is_outdated(served, ingress):
+            return  # the rebuild of the routes queues it again
+
         self._record_problems(key, ingress, frozenset(self.problems(ingress)))
-        name = _class_name(ingress)
-        if served is not None and serving and served.stand_in and key not in self._announced:
-            self._announced.add(key)
-            message = f"there is no IngressClass {name}, so the built-in controller serves this Ingress until there is"
-            self.events.event(ingress, "Normal", "StandingIn", message)
-        points = ((ingress.get("status") or {}).get("loadBalancer") or {}).get("ingress") or []
-        if served is None and key in self._announced:
-            self._announced.discard(key)
-            if name in self._stand_in_classes:
-                message = (
-                    f"IngressClass {name} exists, so the built-in controller leaves this Ingress to its controller"
-                )
-                self.events.event(ingress, "Normal", "SteppedBack", message)
-        wanted = [self._point] if serving else [point for point in points if point != self._point]
-        if points != wanted:
+        self._announce_stand_in(key, ingress, served)
+
+        published = ((ingress.get("status") or {}).get("loadBalancer") or {}).get("ingress") or []
+        if served is not None and not served.settings.refusals:
+            wanted = [self._status_entry]
+        else:
+            wanted = [entry for entry in published if entry != self._status_entry]
+        if published != wanted:
             namespace, name = split_key(key)
             patch = {"status": {"loadBalancer": {"ingress": wanted or None}}}
             await self._api.patch(name, patch, namespace, subresource="status")
 
+    def _is_outdated(self, served: Served | None, ingress: Object) -> bool:
+        """Return whether the routes do not reflect this version of the Ingress yet."""
+        if served is None:
+            return self.is_ours(ingress)
+        return not self.is_ours(ingress) or served.waiting or served.ingress is not ingress
+
+    def _announce_stand_in(self, key: str, ingress: Object, served: Served | None) -> None:
+        """Record an event when we begin or cease to stand in for the Ingress's class."""
+        name = _class_name(ingress)
+        if served is None:
+            if key in self._announced and name in self._stand_in_classes:
+                message = f"IngressClass {name} exists, so the built-in controller leaves this Ingress"
+                self.events.event(ingress, "Normal", "SteppedBack", f"{message} to its controller")
+            self._announced.discard(key)
+        elif served.stand_in and not served.settings.refusals and key not in self._announced:
+            self._announced.add(key)
+            message = f"there is no IngressClass {name}, so the built-in controller serves this Ingress until there is"
+            self.events.event(ingress, "Normal", "StandingIn", message)
+
     def _record_problems(self, key: str, ingress: Object, problems: frozenset[Problem]) -> None:
         """Record an event for each new problem. One that involves other objects must first last a few seconds."""
-        told = self._reported.get(key, frozenset()) & problems
-        for reason, message in sorted(problems - told):
+        reported = self._reported.get(key, frozenset()) & problems
+        for reason, message in sorted(problems - reported):
             if reason in _ANNOTATION_REASONS:
                 self.events.event(ingress, "Warning", reason, message)
-                told |= {(reason, message)}
+                reported |= {(reason, message)}
         now = asyncio.get_running_loop().time()
-        if problems == told:
-            self._wrong_since.pop(key, None)
-        elif now - self._wrong_since.setdefault(key, now) < _REPORT_DELAY:
+        if problems == reported:
+            self._problems_since.pop(key, None)
+        elif now - self._problems_since.setdefault(key, now) < _REPORT_DELAY:
             self.loop.queue.add_after(key, _REPORT_DELAY + 0.1)
         else:
-            for reason, message in sorted(problems - told):
+            for reason, message in sorted(problems - reported):
                 self.events.event(ingress, "Warning", reason, message)
-            told = problems
-            del self._wrong_since[key]
-        self._reported[key] = told
+            reported = problems
+            del self._problems_since[key]
+        self._reported[key] = reported
 
     def problems(self, ingress: Object) -> Iterable[Problem]:
         """Yield (reason, message) for everything that keeps part or all of the Ingress from being served."""
@@ -239,24 +260,20 @@ class IngressController:
         namespace = ingress["metadata"]["namespace"]
         if not self.is_ours(ingress):
             if name and self.classes.get(name) is None:
-                ours = [
-                    c["metadata"]["name"]
-                    for c in self.classes.list()
-                    if c["spec"].get("controller") == self._controller
-                ]
-                hint = f"; there is {', '.join(sorted(ours))}" if ours else ""
+                ours = [c for c in self.classes.list() if c["spec"].get("controller") == self._controller]
+                hint = f"; there is {', '.join(sorted(map(meta.name, ours)))}" if ours else ""
                 yield "IngressClassNotFound", f"not served: there is no IngressClass {name}{hint}"
             return
         if (served := self._served.get(key_of(ingress))) is not None:
             yield from _annotation_problems(served.settings)
         for backend in routes.backends(ingress):
-            wrong = self.backends.get(routes.target(ingress, backend)).wrong
-            if wrong:
-                yield "BackendNotServed", wrong
+            error = self.backends.get(routes.target(ingress, backend)).error
+            if error:
+                yield "BackendNotServed", error
         for secret in _secret_names(ingress):
-            wrong = self._certificates.wrong(f"{namespace}/{secret}")
-            if wrong:
-                yield "CertificateNotServed", f"Secret {secret}: {wrong}"
+            error = self._certificates.error(f"{namespace}/{secret}")
+            if error:
+                yield "CertificateNotServed", f"Secret {secret}: {error}"
         for conflict in self._conflicts:
             if conflict.ingress == key_of(ingress):
                 # Do not reveal object names from another namespace.
@@ -264,14 +281,17 @@ class IngressController:
                 yield "PathTaken", f"{conflict.what} belongs to an older Ingress, {holder}"
 
 
-def _annotation_problems(found: settings.Settings) -> Iterator[Problem]:
-    if found.refusals:
-        yield "NotServed", f"not served: {'; '.join(dict.fromkeys(found.refusals))}"
+def _annotation_problems(parsed: settings.Settings) -> Iterator[Problem]:
+    """Yield the refusals as one problem, then the warnings. Those beyond the limit are summarized by name."""
+    if parsed.refusals:
+        yield "NotServed", f"not served: {'; '.join(dict.fromkeys(parsed.refusals))}"
     for reason in _ANNOTATION_REASONS:
-        messages = [message for kind, message in found.warnings if kind == reason]
+        messages = [message for kind, message in parsed.warnings if kind == reason]
         yield from ((reason, message) for message in messages[:_MAX_SIMILAR_EVENTS])
-        if rest := [message.split()[0].rstrip(":") for message in messages[_MAX_SIMILAR_EVENTS:]]:
-            yield reason, f"{', '.join(rest).replace(f', {NGINX}', ', ')}: these are ignored too"
+        other_annotations = [message.split()[0].rstrip(":") for message in messages[_MAX_SIMILAR_EVENTS:]]
+        if other_annotations:
+            names = ", ".join(other_annotations).replace(f", {NGINX}", ", ")
+            yield reason, f"{names}: these are ignored too"
 
 
 def _traefik_annotations(service: Object | None) -> dict[str, str]:
@@ -280,8 +300,8 @@ def _traefik_annotations(service: Object | None) -> dict[str, str]:
 
 
 def _class_name(ingress: Object) -> str:
-    old = (ingress["metadata"].get("annotations") or {}).get(_OLD_CLASS)
-    return (ingress.get("spec") or {}).get("ingressClassName") or old or ""
+    annotated = (ingress["metadata"].get("annotations") or {}).get(_CLASS_ANNOTATION)
+    return (ingress.get("spec") or {}).get("ingressClassName") or annotated or ""
 
 
 def _secret_names(ingress: Object) -> set[str]:
@@ -289,11 +309,12 @@ def _secret_names(ingress: Object) -> set[str]:
 
 
 def _services(ingress: Object) -> set[str]:
+    """Return the keys of the Services that an Ingress routes to."""
     targets = (routes.target(ingress, backend) for backend in routes.backends(ingress))
     return {f"{target.namespace}/{target.service}" for target in targets if target.service}
 
 
 def _service_of(endpoint_slice: Object) -> str | None:
-    meta = endpoint_slice["metadata"]
-    name = (meta.get("labels") or {}).get(SERVICE_LABEL)
-    return f"{meta['namespace']}/{name}" if name else None
+    """Return the key of the Service that an EndpointSlice belongs to."""
+    name = meta.labels(endpoint_slice).get(SERVICE_LABEL)
+    return f"{meta.namespace(endpoint_slice)}/{name}" if name else None

@@ -36,7 +36,7 @@ class Kind(IntEnum):
 FORWARDED = ("forwarded", "x-forwarded-for", "x-forwarded-host", "x-forwarded-port", "x-forwarded-proto", "x-real-ip")
 #: Applications also trust these, and all ``x-forwarded-`` headers, for the original scheme or path.
 _CLAIMS = ("x-scheme", "x-original-url", "x-rewrite-url")
-_HOP = (
+_HOP_BY_HOP = (
     "keep-alive",
     "proxy-connection",
     "te",
@@ -46,7 +46,7 @@ _HOP = (
     "proxy-authenticate",
 )
 _KINDS = {
-    **dict.fromkeys((*FORWARDED, *_HOP), Kind.DROP),
+    **dict.fromkeys((*FORWARDED, *_HOP_BY_HOP), Kind.DROP),
     **dict.fromkeys(_CLAIMS, Kind.CLAIM),
     "host": Kind.HOST,
     "content-length": Kind.LENGTH,
@@ -55,26 +55,26 @@ _KINDS = {
     "upgrade": Kind.UPGRADE,
     "expect": Kind.EXPECT,
 }
-_MOST_NAMES = 1024
-_LONGEST_NAME = 64
+_MAX_CACHED_NAMES = 1024
+_MAX_CACHED_NAME_LENGTH = 64
 _HOST = re.compile(rb"[\w.~:\[\]-]+")
 
 
-class _Names(dict[bytes, Kind]):
+class _KindCache(dict[bytes, Kind]):
     """A cache of header kinds by raw name. Clients choose the names, so only short ones are cached."""
 
     def __missing__(self, name: bytes) -> Kind:
-        plain = name.decode("latin-1").lower()
-        dashed = plain.replace("_", "-")
-        kind = _KINDS.get(plain, Kind.CLAIM if dashed.startswith("x-forwarded-") else Kind.PASS)
-        if dashed != plain and dashed in _KINDS:
+        lowered = name.decode("latin-1").lower()
+        dashed = lowered.replace("_", "-")
+        kind = _KINDS.get(lowered, Kind.CLAIM if dashed.startswith("x-forwarded-") else Kind.PASS)
+        if dashed != lowered and dashed in _KINDS:
             kind = Kind.DROP
-        if len(self) < _MOST_NAMES and len(name) <= _LONGEST_NAME:
+        if len(self) < _MAX_CACHED_NAMES and len(name) <= _MAX_CACHED_NAME_LENGTH:
             self[name] = kind
         return kind
 
 
-KINDS = _Names()
+KINDS = _KindCache()
 
 
 class BadHead(ValueError):
@@ -107,6 +107,7 @@ class Head:
         self.secure = False
 
     def add(self, name: bytes, value: bytes) -> None:
+        """Record one incoming header according to its :class:`Kind`. Raises :class:`BadHead` for invalid framing."""
         kind = KINDS[name]
         if kind == Kind.PASS:
             self.lines.append(b"%b: %b" % (name, value))
@@ -140,19 +141,17 @@ class Head:
 
     @property
     def websocket(self) -> bool:
-        """Whether this is a WebSocket upgrade, the only kind allowed: another protocol could tunnel requests past the
-        routing rules.
-        """
+        """Whether this is a WebSocket upgrade. No other is allowed: it could tunnel requests past the routing rules."""
         return self.upgrade.lower() == b"websocket" and b"upgrade" in _tokens(self.connection)
 
     def passed(self) -> list[bytes]:
         """Return the header lines to forward, without those that ``Connection`` marks as hop-by-hop."""
         if not self.connection:
             return self.lines
-        private = _tokens(self.connection) - {b"close", b"keep-alive", b"upgrade"}
-        if not private:
+        hop_by_hop = _tokens(self.connection) - {b"close", b"keep-alive", b"upgrade"}
+        if not hop_by_hop:
             return self.lines
-        return [line for line in self.lines if line.partition(b":")[0].lower() not in private]
+        return [line for line in self.lines if line.partition(b":")[0].lower() not in hop_by_hop]
 
 
 def _tokens(value: bytes) -> set[bytes]:
@@ -208,8 +207,9 @@ def plain(
     body: bool = True,
     headers: Iterable[bytes] = (),
 ) -> bytes:
-    """Build a complete plain-text response from the proxy itself. ``text`` must not contain client input; ``body`` is
-    False for HEAD.
+    """Build a complete plain-text response from the proxy itself.
+
+    ``text`` must not contain client input. ``body`` is False for a HEAD request.
     """
     phrase = HTTPStatus(status).phrase
     content = f"{status} {phrase}: {text}\n".encode()
@@ -219,5 +219,5 @@ def plain(
         content = b""
     if location:
         lines.append(b"location: " + location)
-    last = [b"connection: close"] if close else []
-    return join(f"HTTP/1.1 {status} {phrase}".encode(), lines, headers, last) + (content if body else b"")
+    closing = [b"connection: close"] if close else []
+    return join(f"HTTP/1.1 {status} {phrase}".encode(), lines, headers, closing) + (content if body else b"")

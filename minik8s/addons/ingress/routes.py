@@ -14,10 +14,10 @@ from minik8s.addons.ingress.heads import BadHead
 from minik8s.apimachinery.meta import Object
 
 #: Size of the lookup cache, and the longest URL cached.
-_REMEMBERED = 4096
-_MEMORABLE = 256
+_CACHE_SIZE = 4096
+_MAX_CACHED_URL = 256
 #: Matches paths that need normalization before they are compared.
-_ODD = re.compile(rb"//|/\.|[%\\;#]|^[^/]")
+_NEEDS_CLEANING = re.compile(rb"//|/\.|[%\\;#]|^[^/]")
 _SLASHES = re.compile(rb"/+")
 #: The longest path that patterns are run on; nginx's limit for a request line.
 _MAX_PATTERN_PATH = 8192
@@ -61,19 +61,20 @@ class Paths(Generic[T]):
     final: bool = False
 
     def find(self, path: bytes) -> T | None:
+        """Return what the best rule for a cleaned path leads to, or else the default."""
         if self.ordered:
             if len(path) > _MAX_PATTERN_PATH:
                 raise BadHead("the path is too long", 414)
             return next((leaf for test, leaf in self.ordered if test(path)), self.default)
-        found = self.exact.get(path)
-        if found is not None:
-            return found
+        rule = self.exact.get(path)
+        if rule is not None:
+            return rule
         # Split only as deep as the deepest rule, so that a path with many slashes stays cheap.
         parts = path.split(b"/", self.depth + 1)[: self.depth + 1]
         while parts:
-            found = self.prefixes.get(b"/".join(parts))
-            if found is not None:
-                return found
+            rule = self.prefixes.get(b"/".join(parts))
+            if rule is not None:
+                return rule
             parts.pop()
         return self.default
 
@@ -84,29 +85,30 @@ class Routes(Generic[T]):
     def __init__(self, hosts: dict[bytes, Paths[T]], default: T | None) -> None:
         self._hosts = hosts
         self._default = default
-        self._known: dict[tuple[bytes, bytes], T | None] = {}
+        self._cache: dict[tuple[bytes, bytes], T | None] = {}
 
     def find(self, host: bytes, url: bytes) -> T | None:
-        """Return the Service port for a Host header (which may include a port) and URL, or None. Raises
-        :class:`BadPath`.
-        """
+        """Return the Service port for a Host header, which may have a port, and a URL. Raises :class:`BadPath`."""
         try:
-            return self._known[host, url]
+            return self._cache[host, url]
         except KeyError:
             pass
-        found = self._look_up(host_name(host), clean_path(url.partition(b"?")[0]))
-        if len(host) + len(url) <= _MEMORABLE:
-            if len(self._known) >= _REMEMBERED:
-                self._known.clear()
-            self._known[host, url] = found
-        return found
+        rule = self._look_up(host_name(host), clean_path(url.partition(b"?")[0]))
+        if len(host) + len(url) <= _MAX_CACHED_URL:
+            if len(self._cache) >= _CACHE_SIZE:
+                self._cache.clear()
+            self._cache[host, url] = rule
+        return rule
 
     def _look_up(self, host: bytes, path: bytes) -> T | None:
+        """Try the host's own rules, then its wildcard's, then those without a host."""
         for name in (host, b"*." + host.partition(b".")[2], b""):
             paths = self._hosts.get(name)
-            found = paths.find(path) if paths is not None else None
-            if found is not None or (paths is not None and paths.final):
-                return found
+            if paths is None:
+                continue
+            rule = paths.find(path)
+            if rule is not None or paths.final:
+                return rule
         return self._default
 
 
@@ -122,7 +124,7 @@ def clean_path(path: bytes) -> bytes:
     Raises :class:`BadPath` for dot segments in any encoding, which a backend might resolve to a path that no rule
     exposes.
     """
-    if not _ODD.search(path):
+    if not _NEEDS_CLEANING.search(path):
         return path
     if b"#" in path or not path.startswith(b"/"):
         raise BadPath
@@ -147,6 +149,8 @@ class Conflict(NamedTuple):
 
 
 def by_age(ingresses: Iterable[Object]) -> list[Object]:
+    """Return the objects oldest first, with ties broken by namespace and name."""
+
     def age(ingress: Object) -> tuple[str, str, str]:
         meta = ingress["metadata"]
         return meta.get("creationTimestamp") or "", meta["namespace"], meta["name"]
@@ -173,38 +177,58 @@ def build_table(
     The default backend of an Ingress with rules that ``keeps_to_its_hosts`` serves only those hosts. A host that only
     such Ingresses name is served by nothing else.
     """
-
-    def default(ingress: Object) -> T | None:
-        backend = (ingress.get("spec") or {}).get("defaultBackend")
-        return leaf(ingress, backend, "") if backend else None
-
-    hosts: dict[bytes, Paths[T]] = {host: Paths(ordered=tests) for host, tests in ordered.items()}
-    holders: dict[tuple[int, bytes], str] = {}
-    conflicts = []
+    builder = _TableBuilder(leaf, ordered)
+    shared_hosts: set[bytes] = set()
     for ingress in ingresses:
-        key = f"{ingress['metadata']['namespace']}/{ingress['metadata']['name']}"
-        for host, entry in http_paths(ingress):
-            paths = hosts.setdefault(host.lower().encode(), Paths())
-            if entry is None:
-                paths.default = paths.default or default(ingress)
-                continue
-            if paths.ordered:
-                continue
-            path = (entry.get("path") or "/").encode()
-            table = paths.exact if entry.get("pathType") == "Exact" else paths.prefixes
-            path = path if table is paths.exact else path.rstrip(b"/")
-            holder = holders.setdefault((id(table), path), key)
-            if path not in table:
-                table[path] = leaf(ingress, entry.get("backend") or {}, entry.get("path") or "/")
-                paths.depth = max(paths.depth, path.count(b"/"))
-            elif holder != key:
-                conflicts.append(Conflict(key, holder, f"{host or '*'}{path.decode() or '/'}"))
-    shared = {host.lower().encode() for one in ingresses if not keeps_to_its_hosts(one) for host, _ in http_paths(one)}
-    for name, paths in hosts.items():
-        paths.final = bool(name) and name not in shared
+        builder.add(ingress)
+        if not keeps_to_its_hosts(ingress):
+            shared_hosts.update(host.lower().encode() for host, _ in http_paths(ingress))
+    for host, paths in builder.hosts.items():
+        paths.final = bool(host) and host not in shared_hosts
+
     # The default backend of an Ingress without rules takes precedence over that of one with rules.
     candidates = [ingress for ingress in ingresses if not (_has_rules(ingress) and keeps_to_its_hosts(ingress))]
-    return Routes(hosts, next(filter(None, map(default, sorted(candidates, key=_has_rules))), None)), conflicts
+    defaults = map(builder.default_of, sorted(candidates, key=_has_rules))
+    return Routes(builder.hosts, next(filter(None, defaults), None)), builder.conflicts
+
+
+class _TableBuilder(Generic[T]):
+    """Collects the paths of each host, and the conflicts between Ingresses that define the same one."""
+
+    def __init__(
+        self, leaf: Callable[[Object, Object, str], T], ordered: Mapping[bytes, Sequence[tuple[PathTest, T]]]
+    ) -> None:
+        self.hosts: dict[bytes, Paths[T]] = {host: Paths(ordered=tests) for host, tests in ordered.items()}
+        self.conflicts: list[Conflict] = []
+        self._leaf = leaf
+        #: (host, whether Exact, path) -> the Ingress that defined it first.
+        self._holders: dict[tuple[str, bool, bytes], str] = {}
+
+    def default_of(self, ingress: Object) -> T | None:
+        backend = (ingress.get("spec") or {}).get("defaultBackend")
+        return self._leaf(ingress, backend, "") if backend else None
+
+    def add(self, ingress: Object) -> None:
+        for host, entry in http_paths(ingress):
+            paths = self.hosts.setdefault(host.lower().encode(), Paths())
+            if entry is None:
+                paths.default = paths.default or self.default_of(ingress)
+            elif not paths.ordered:
+                self._add_path(paths, ingress, host, entry)
+
+    def _add_path(self, paths: Paths[T], ingress: Object, host: str, entry: Object) -> None:
+        text = entry.get("path") or "/"
+        is_exact = entry.get("pathType") == "Exact"
+        table = paths.exact if is_exact else paths.prefixes
+        path = text.encode() if is_exact else text.encode().rstrip(b"/")
+
+        key = f"{ingress['metadata']['namespace']}/{ingress['metadata']['name']}"
+        holder = self._holders.setdefault((host.lower(), is_exact, path), key)
+        if path not in table:
+            table[path] = self._leaf(ingress, entry.get("backend") or {}, text)
+            paths.depth = max(paths.depth, path.count(b"/"))
+        elif holder != key:
+            self.conflicts.append(Conflict(key, holder, f"{host or '*'}{path.decode() or '/'}"))
 
 
 def _has_rules(ingress: Object) -> bool:
@@ -226,12 +250,12 @@ def target(ingress: Object, backend: Object) -> Target:
     """Return the Service port of an Ingress backend, always in the Ingress's own namespace."""
     service = backend.get("service") or {}
     port = service.get("port") or {}
-    return Target(
-        ingress["metadata"]["namespace"], service.get("name") or "", port.get("name") or port.get("number") or 0
-    )
+    name_or_number = port.get("name") or port.get("number") or 0
+    return Target(ingress["metadata"]["namespace"], service.get("name") or "", name_or_number)
 
 
 def backends(ingress: Object) -> list[Object]:
     """Return all of the Ingress's backend objects: the default backend and each path's."""
     default = (ingress.get("spec") or {}).get("defaultBackend")
-    return [default] * bool(default) + [e.get("backend") or {} for _, e in http_paths(ingress) if e is not None]
+    of_paths = [entry.get("backend") or {} for _, entry in http_paths(ingress) if entry is not None]
+    return [default, *of_paths] if default else of_paths

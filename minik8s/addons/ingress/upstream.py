@@ -11,7 +11,7 @@ import httptools
 from minik8s.addons.ingress import heads
 from minik8s.addons.ingress.actions import Timeouts, changed
 from minik8s.addons.ingress.backends import Address
-from minik8s.addons.ingress.exchange import ClientConnection, Exchange
+from minik8s.addons.ingress.exchange import LAST_CHUNK, ClientConnection, Exchange
 
 CONNECT_SECONDS = 3.0
 #: Default timeout for a backend to begin its response.
@@ -19,8 +19,11 @@ RESPONSE_TIMEOUT = 60.0
 #: Shorter than most servers' keep-alive timeout, so that the proxy closes first.
 _IDLE_SECONDS = 4.0
 _FAILING_SECONDS = 5.0
-_MOST_IDLE = 64
+_MAX_IDLE_PER_ENDPOINT = 64
 _MAX_HEAD = 1 << 17
+_SWITCHING_PROTOCOLS = 101
+_NO_CONTENT = 204
+_BODILESS_STATUSES = (_SWITCHING_PROTOCOLS, _NO_CONTENT, 304)
 
 
 class Expiring(Protocol):
@@ -32,33 +35,37 @@ class Expiring(Protocol):
 
 
 class BackendProtocol(asyncio.Protocol):
-    """An HTTP/1.1 connection from the proxy to a backend endpoint. It handles one request and its response at a time."""
+    """An HTTP/1.1 connection from the proxy to a backend endpoint. It carries one exchange at a time."""
 
     def __init__(self, pool: "Pool", endpoint: Address, tls: bool = False) -> None:
         self._pool = pool
         self.endpoint = endpoint
         self.tls = tls
-        self._timeouts: Timeouts | None = None
-        self._blocked = False  # the backend does not read what we send
-        self._parser = httptools.HttpResponseParser(self)
+
         self._transport: Any = None
-        self._exchange: Exchange | None = None
-        self._tunnel: ClientConnection | None = None
-        self._out: list[bytes] = []
-        self._head = heads.Head()
-        self._reason = b""
-        self._begun = False
-        self._bodiless = False
-        self._chunking = False
-        self._until_close = False
-        self._complete = False
-        self._poisoned = False
-        self._informational = False
-        self._paused = False
-        self._unparsed = 0
+        self._write_blocked = False  # the backend does not read what we send
+        self._read_paused = False  # the client does not read what the backend sends
         self._timeout = RESPONSE_TIMEOUT
+        self._timeouts: Timeouts | None = None
         self.deadline = 0.0
         self.closed = False
+
+        self._exchange: Exchange | None = None
+        self._tunnel: ClientConnection | None = None
+
+        # The response that is being parsed.
+        self._parser = httptools.HttpResponseParser(self)
+        self._head = heads.Head()
+        self._reason = b""
+        self._head_size = 0  # bytes fed to the parser since it last finished a head or a piece of body
+        self._output: list[bytes] = []  # serialized for the client, and not yet written
+        self._informational = False
+        self._head_sent = False
+        self._bodiless = False
+        self._send_chunked = False
+        self._ends_at_close = False  # the body has neither a length nor chunks
+        self._complete = False
+        self._has_extra_data = False  # more followed the response, so the connection cannot be reused
 
     # --- the transport ------------------------------------------------------------------------------------------
 
@@ -74,47 +81,47 @@ class BackendProtocol(asyncio.Protocol):
         if self._exchange is None:
             self.abort()  # data without a request
             return
-        self._unparsed += len(data)
+        self._head_size += len(data)
         early = b""
         try:
             self._parser.feed_data(data)
         except httptools.HttpParserUpgrade as upgrade:
             early = data[upgrade.args[0] :]
         except (httptools.HttpParserError, heads.BadHead):
-            self._poisoned = True
+            self._has_extra_data = True
             if not self._complete:
                 self._fail("malformed response from the endpoint")
                 return
-        if self._unparsed > _MAX_HEAD:
+        if self._head_size > _MAX_HEAD:
             self._fail("the endpoint's response head is too long")
             return
         self._restart_timeout()
-        self._settle(early)
+        self._flush(early)
 
     def _restart_timeout(self) -> None:
-        """Set the deadline by the route's own timeouts, if it has any. Time spent waiting for the client is not counted."""
+        """Set the deadline by the route's own timeouts, if it has any. Waiting for the client does not count."""
         exchange = self._exchange
-        if self._timeouts is None or self.closed or (exchange is None and self._tunnel is None):
+        is_idle = exchange is None and self._tunnel is None
+        if self._timeouts is None or self.closed or is_idle:
             return
-        if self._blocked:
+        if self._write_blocked:
             self.deadline = self._pool.clock() + self._timeouts.send
-        elif self._paused or (exchange is not None and not exchange.complete):
+        elif self._read_paused or (exchange is not None and not exchange.request_complete):
             self.deadline = 0.0
         else:
             self.deadline = self._pool.clock() + self._timeouts.read
 
-    def _settle(self, early: bytes) -> None:
-        """Write the response data parsed so far to the client. If the response is complete, finish the request; if it
-        accepts a WebSocket upgrade, start tunnelling.
+    def _flush(self, early: bytes) -> None:
+        """Write the response data parsed so far to the client, then finish the exchange or start a tunnel if it is due.
 
         ``early`` is the data that followed the headers of an upgrade response.
         """
         exchange = self._exchange
         assert exchange is not None
-        if self._out:
-            exchange.client.write(self._out[0] if len(self._out) == 1 else b"".join(self._out))
-            self._out.clear()
-        if self._begun and exchange.websocket and self._parser.get_status_code() == 101:
+        if self._output:
+            exchange.client.write(self._output[0] if len(self._output) == 1 else b"".join(self._output))
+            self._output.clear()
+        if self._head_sent and exchange.websocket and self._parser.get_status_code() == _SWITCHING_PROTOCOLS:
             self._exchange = None
             self._tunnel = exchange.client
             exchange.client.tunnel_to(self, early)
@@ -122,9 +129,11 @@ class BackendProtocol(asyncio.Protocol):
             self._finish(exchange)
 
     def _finish(self, exchange: Exchange) -> None:
+        """Complete the exchange, and return the connection to the pool if it can be reused."""
         self._exchange = None
         self.resume_reading()
-        if self._poisoned or self._until_close or not exchange.complete or not self._keeps_alive():
+        is_at_message_boundary = exchange.request_complete and not (self._has_extra_data or self._ends_at_close)
+        if not is_at_message_boundary or not self._keeps_alive():
             self.close()
         else:
             if self._bodiless:
@@ -145,26 +154,26 @@ class BackendProtocol(asyncio.Protocol):
         self._exchange = None
         if exchange is None:
             return
-        if exc is None and self._begun and self._until_close:
-            if self._chunking:
-                exchange.client.write(b"0\r\n\r\n")
+        if exc is None and self._head_sent and self._ends_at_close:
+            if self._send_chunked:
+                exchange.client.write(LAST_CHUNK)
             exchange.finished()
         else:
-            exchange.broken("the endpoint closed the connection")
+            exchange.backend_failed("the endpoint closed the connection")
 
     def pause_writing(self) -> None:
-        self._blocked = True
+        self._write_blocked = True
         self._restart_timeout()
         client = self._client()
         if client is not None:
             client.hold("endpoint")
 
     def resume_writing(self) -> None:
-        self._blocked = False
+        self._write_blocked = False
         self._restart_timeout()
         client = self._client()
         if client is not None:
-            client.let_go("endpoint")
+            client.release("endpoint")
 
     def _client(self) -> ClientConnection | None:
         return self._tunnel or (self._exchange.client if self._exchange is not None else None)
@@ -173,7 +182,7 @@ class BackendProtocol(asyncio.Protocol):
 
     def on_message_begin(self) -> None:
         if self._complete:
-            self._poisoned = True  # an extra response, which would be mistaken for the next request's
+            self._has_extra_data = True  # an extra response, which would be mistaken for the next request's
             return
         self._head = heads.Head()
         self._reason = b""
@@ -182,7 +191,7 @@ class BackendProtocol(asyncio.Protocol):
         self._reason = reason
 
     def on_header(self, name: bytes, value: bytes) -> None:
-        if not self._begun:
+        if not self._head_sent:
             self._head.add(name, value)
 
     def on_headers_complete(self) -> None:
@@ -190,65 +199,66 @@ class BackendProtocol(asyncio.Protocol):
         if self._complete or exchange is None:
             return
         status = self._parser.get_status_code()
-        self._unparsed = 0
-        self._informational = 100 <= status < 200 and status != 101
+        self._head_size = 0
+        self._informational = 100 <= status < 200 and status != _SWITCHING_PROTOCOLS
         if self._informational:
             return
-        if status == 101 and not (exchange.websocket and self._head.upgrade.lower() == b"websocket"):
+        if status == _SWITCHING_PROTOCOLS and not (exchange.websocket and self._head.upgrade.lower() == b"websocket"):
             raise heads.BadHead("the endpoint sent an unrequested protocol upgrade")
-        self._begin(exchange, status)
+        self._send_head(exchange, status)
 
-    def _begin(self, exchange: Exchange, status: int) -> None:
+    def _send_head(self, exchange: Exchange, status: int) -> None:
         """Serialize the response head for the client, with the proxy's own framing headers."""
         head = self._head
         framing = []
         chunked = head.chunked
-        self._bodiless = exchange.method == b"HEAD" or status in (101, 204, 304)
-        self._until_close = not self._bodiless and not chunked and head.length is None
-        self._chunking = not self._bodiless and head.length is None and exchange.modern
-        if status == 101:
+        self._bodiless = exchange.method == b"HEAD" or status in _BODILESS_STATUSES
+        self._ends_at_close = not self._bodiless and not chunked and head.length is None
+        self._send_chunked = not self._bodiless and head.length is None and exchange.is_http11
+        if status == _SWITCHING_PROTOCOLS:
             framing = [b"Connection: Upgrade", b"Upgrade: websocket"]
-        elif head.length is not None and status != 204:
+        elif head.length is not None and status != _NO_CONTENT:
             framing.append(b"Content-Length: " + head.length)
-        elif self._chunking:
+        elif self._send_chunked:
             framing.append(b"Transfer-Encoding: chunked")
-        if not exchange.modern or not exchange.complete:
-            exchange.last = True
-        if exchange.last and status != 101:
+        if not exchange.is_http11 or not exchange.request_complete:
+            exchange.close_after = True
+        if exchange.close_after and status != _SWITCHING_PROTOCOLS:
             framing.append(b"Connection: close")
         lines = changed(head.passed(), exchange.response) if exchange.response else head.passed()
-        self._out.append(heads.join(b"HTTP/1.1 %d %b" % (status, self._reason), lines, framing))
-        self._begun = True
-        exchange.answered = True
+        self._output.append(heads.join(b"HTTP/1.1 %d %b" % (status, self._reason), lines, framing))
+        self._head_sent = True
+        exchange.response_started = True
         self.deadline = 0.0
-        if self._bodiless and status != 101:
+        if self._bodiless and status != _SWITCHING_PROTOCOLS:
             self._complete = True
 
     def on_body(self, body: bytes) -> None:
-        self._unparsed = 0
+        self._head_size = 0
         if self._complete:
-            self._poisoned = True
-        elif self._chunking:
-            self._out.append(b"%x\r\n%b\r\n" % (len(body), body))
+            self._has_extra_data = True
+        elif self._send_chunked:
+            self._output.append(b"%x\r\n%b\r\n" % (len(body), body))
         else:
-            self._out.append(body)
+            self._output.append(body)
 
     def on_message_complete(self) -> None:
-        if self._informational or self._complete or not self._begun:
+        if self._informational or self._complete or not self._head_sent:
             return
-        if self._chunking:
-            self._out.append(b"0\r\n\r\n")
+        if self._send_chunked:
+            self._output.append(LAST_CHUNK)
         self._complete = True
 
     # --- the exchange -------------------------------------------------------------------------------------------
 
-    def carry(self, exchange: Exchange) -> None:
+    def attach(self, exchange: Exchange) -> None:
+        """Assign this connection to an exchange, so that incoming data is parsed as its response."""
         self._exchange = exchange
-        self._begun = False
+        self._head_sent = False
         self._complete = False
-        self._poisoned = False
+        self._has_extra_data = False
         self._informational = False
-        self._unparsed = 0
+        self._head_size = 0
         self._timeout = RESPONSE_TIMEOUT if exchange.timeout is None else exchange.timeout
         self._timeouts = exchange.proxying.timeouts
 
@@ -258,28 +268,29 @@ class BackendProtocol(asyncio.Protocol):
         self._transport.write(data)
         if self._timeouts is not None:
             self._restart_timeout()
-        elif not self._begun:
+        elif not self._head_sent:
             self.deadline = self._pool.clock() + self._timeout if self._timeout else 0.0
 
     def pause_reading(self) -> None:
-        if not self.closed and not self._paused:
-            self._paused = True
+        if not self.closed and not self._read_paused:
+            self._read_paused = True
             self._transport.pause_reading()
             self._restart_timeout()
 
     def resume_reading(self) -> None:
-        if self._paused and not self.closed:
-            self._paused = False
+        if self._read_paused and not self.closed:
+            self._read_paused = False
             self._transport.resume_reading()
             self._restart_timeout()
 
     def _fail(self, why: str, status: int = 502) -> None:
+        """Abort the connection, and let its exchange retry or answer with this status and text."""
         exchange = self._exchange
         self._exchange = None
-        self._out.clear()
+        self._output.clear()
         self.abort()
         if exchange is not None:
-            exchange.broken(why, status)
+            exchange.backend_failed(why, status)
 
     def expire(self) -> None:
         """Abort the connection at its deadline, failing a pending request with 504."""
@@ -288,13 +299,14 @@ class BackendProtocol(asyncio.Protocol):
         else:
             self._fail("the endpoint did not answer in time", 504)
 
-    def rest(self) -> None:
+    def start_idle_timeout(self) -> None:
+        """Start the idle timeout."""
         self.deadline = self._pool.clock() + _IDLE_SECONDS
 
     def close(self) -> None:
         if not self.closed:
             self.closed = True
-            self.rest()
+            self.start_idle_timeout()
             self._transport.close()
 
     def abort(self) -> None:
@@ -320,22 +332,25 @@ class Pool:
         self._connecting: set[asyncio.Task[None]] = set()
 
     def take(self, endpoint: Address, tls: bool = False) -> BackendProtocol | None:
+        """Remove and return an idle connection to the endpoint, or None."""
         idle = self._idle.get((endpoint, tls))
         while idle:
-            found = idle.pop()
-            if not found.closed:
-                return found
+            connection = idle.pop()
+            if not connection.closed:
+                return connection
         return None
 
     def keep(self, connection: BackendProtocol) -> None:
+        """Add an idle connection to the pool, or close it if its endpoint has enough."""
         idle = self._idle.setdefault((connection.endpoint, connection.tls), [])
-        if len(idle) < _MOST_IDLE:
+        if len(idle) < _MAX_IDLE_PER_ENDPOINT:
             idle.append(connection)
-            connection.rest()
+            connection.start_idle_timeout()
         else:
             connection.close()
 
     def forget(self, connection: BackendProtocol) -> None:
+        """Remove a closed connection from the pool."""
         idle = self._idle.get((connection.endpoint, connection.tls))
         if idle is None:
             return
@@ -352,6 +367,7 @@ class Pool:
                 connection.close()
 
     def connect(self, endpoint: Address, exchange: Exchange) -> None:
+        """Open a connection in the background, then call the exchange's ``send_on`` or, on failure, ``unreachable``."""
         task = asyncio.get_running_loop().create_task(self._connect(endpoint, exchange))
         self._connecting.add(task)
         task.add_done_callback(self._connecting.discard)
@@ -362,21 +378,23 @@ class Pool:
         try:
             async with asyncio.timeout(timeouts.connect if timeouts else CONNECT_SECONDS):
                 _, connection = await asyncio.get_running_loop().create_connection(
-                    lambda: BackendProtocol(self, endpoint, tls), *endpoint, ssl=_unverified() if tls else None
+                    lambda: BackendProtocol(self, endpoint, tls),
+                    *endpoint,
+                    ssl=_unverified_tls_context() if tls else None,
                 )
         except OSError as error:
             self.failing[endpoint] = self.clock() + _FAILING_SECONDS
             exchange.unreachable(timed_out=isinstance(error, TimeoutError))
             return
-        if exchange.over:
+        if exchange.ended:
             self.keep(connection)
         else:
-            exchange.use(connection)
+            exchange.send_on(connection)
 
 
 @cache
-def _unverified() -> ssl.SSLContext:
-    """Return the TLS context for HTTPS backends, whose certificates are mostly self-signed and never name a pod's IP."""
+def _unverified_tls_context() -> ssl.SSLContext:
+    """Return the TLS context for HTTPS backends, whose certificates are mostly self-signed and name no pod IP."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE

@@ -64,7 +64,7 @@ def test_service_change_returns_the_removed_endpoints() -> None:
 def test_unresolvable_backend_reports_the_reason(found: Object | None, target: Target, wrong: str) -> None:
     backend = backends(found, endpoint_slice("web", 1, endpoint("10.0.0.1"))).get(target)
     assert backend.endpoints == ()
-    assert wrong in backend.wrong
+    assert wrong in backend.error
 
 
 def test_loopback_and_link_local_endpoints_are_ignored() -> None:

@@ -250,7 +250,7 @@ async def test_newer_ingress_cannot_take_a_host_or_learn_who_owns_it(
     )
     found = controller.find(b"GET", b"c.example", b"/", Head())
     assert found is not None
-    assert found.wrong == "there is no Service shop"
+    assert found.error == "there is no Service shop"
 
 
 async def test_sni_selects_each_hosts_own_certificate(controller: IngressController, admin: Client) -> None:

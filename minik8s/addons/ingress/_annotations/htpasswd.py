@@ -31,6 +31,10 @@ _FORMAT_NAMES = "apr1, bcrypt up to cost 12, SHA-1, or crypt with fewer than 100
 _ALPHABET = b"./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 #: Larger than ``struct crypt_data`` in every C library.
 _CRYPT_DATA_SIZE = 1 << 18
+_SHA1_SIZE = 20
+_MD5CRYPT_ROUNDS = 1000
+#: The order in which md5crypt encodes the bytes of its digest, most significant first.
+_MD5CRYPT_BYTE_ORDER = (11, 4, 10, 5, 3, 9, 15, 2, 8, 14, 1, 7, 13, 0, 6, 12)
 _MAX_CREDENTIALS = 512
 _MAX_REMEMBERED = 256
 
@@ -50,14 +54,15 @@ class Passwords:
         entries: dict[bytes, bytes] = {}
         for line in lines:
             if line.strip() and not line.startswith(b"#"):
-                user, hashed, *_ = *line.split(b":"), b""
-                entries.setdefault(user, hashed)
+                user, _, fields = line.partition(b":")
+                entries.setdefault(user, fields.partition(b":")[0])  # a comment may follow the hash
         self._hashes = {user: hashed for user, hashed in entries.items() if _is_supported(hashed)}
         self.problem = ""
         if not entries:
             self.problem = "it has no users" if as_map else "it has no key auth with the lines of an htpasswd file"
         elif unusable := len(entries) - len(self._hashes):
             self.problem = f"{unusable} of its {len(entries)} passwords are not hashed with {_FORMAT_NAMES}"
+        # Credentials that were accepted are remembered by a keyed digest, so that they are hashed only once.
         self._key = os.urandom(16)
         self._accepted: set[bytes] = set()
 
@@ -65,14 +70,15 @@ class Passwords:
         return len(self._hashes)
 
     def check(self, authorization: bytes) -> bool | Authentication:
-        """Judge an Authorization header. If that takes hashing, return a function that starts it in another thread."""
+        """Check an Authorization header. If that takes hashing, return a function that starts it in another thread."""
         scheme, _, encoded = authorization.strip().partition(b" ")
         try:
             credentials = base64.b64decode(encoded.strip() + b"==")
         except ValueError:
             return False
         user, colon, password = credentials.partition(b":")
-        if scheme.lower() != b"basic" or not colon or len(credentials) > _MAX_CREDENTIALS or user not in self._hashes:
+        is_well_formed = scheme.lower() == b"basic" and colon and len(credentials) <= _MAX_CREDENTIALS
+        if not is_well_formed or user not in self._hashes:
             return False
         digest = hmac.digest(self._key, credentials, "sha256")
         if digest in self._accepted:
@@ -110,21 +116,27 @@ def _matches(password: bytes, hashed: bytes) -> bool:
             stored = base64.b64decode(hashed.partition(b"}")[2])
         except ValueError:
             return False
-        return hmac.compare_digest(hashlib.sha1(password + stored[20:]).digest(), stored[:20])
+        salt = stored[_SHA1_SIZE:]
+        return hmac.compare_digest(hashlib.sha1(password + salt).digest(), stored[:_SHA1_SIZE])
     return b"\0" not in password and hmac.compare_digest(_crypt(password, hashed), hashed)
 
 
 def _apr1(password: bytes, salt: bytes) -> bytes:
     """Hash a password with Apache's variant of md5crypt, the default of ``htpasswd``."""
     size = len(password)
-    text = password + b"$apr1$" + salt + (hashlib.md5(password + salt + password).digest() * size)[:size]
+    alternate = hashlib.md5(password + salt + password).digest()
+    text = password + b"$apr1$" + salt + (alternate * size)[:size]
     text += b"".join(b"\0" if size >> bit & 1 else password[:1] for bit in range(size.bit_length()))
     digest = hashlib.md5(text).digest()
-    for number in range(1000):
-        first, last = (password, digest) if number % 2 else (digest, password)
-        digest = hashlib.md5(first + salt * bool(number % 3) + password * bool(number % 7) + last).digest()
-    value = int.from_bytes(bytes(digest[at] for at in (11, 4, 10, 5, 3, 9, 15, 2, 8, 14, 1, 7, 13, 0, 6, 12)))
-    return b"$apr1$%b$%b" % (salt, bytes(_ALPHABET[value >> shift & 63] for shift in range(0, 128, 6)))
+
+    for number in range(_MD5CRYPT_ROUNDS):
+        middle = (salt if number % 3 else b"") + (password if number % 7 else b"")
+        text = password + middle + digest if number % 2 else digest + middle + password
+        digest = hashlib.md5(text).digest()
+
+    value = int.from_bytes(bytes(digest[index] for index in _MD5CRYPT_BYTE_ORDER))
+    encoded = bytes(_ALPHABET[value >> shift & 0x3F] for shift in range(0, 128, 6))
+    return b"$apr1$%b$%b" % (salt, encoded)
 
 
 @cache
@@ -143,6 +155,7 @@ def _crypt(password: bytes, setting: bytes) -> bytes:
 
 @cache
 def _crypt_r() -> Any:
+    """Load the C library's ``crypt_r``. Return None if there is none."""
     for library in ("libcrypt.so.1", "libcrypt.so.2", None):  # musl has it in the C library itself
         try:
             function = ctypes.CDLL(library).crypt_r

@@ -69,7 +69,7 @@ class Rewrite:
 
         def expand(template: bytes, safe: str) -> bytes:
             values = [quote(group or b"", safe).encode() for group in groups[:9]] + [b""] * 9
-            return _CAPTURE.sub(lambda found: values[int(found[1]) - 1], template)
+            return _CAPTURE.sub(lambda capture: values[int(capture[1]) - 1], template)
 
         path = expand(self._path, _SAFE_IN_PATH)
         if not self.redirects:

@@ -69,6 +69,7 @@ class IngressRule:
         return RouteAction._make((self.site.backend_of(self.target), refusal, host, url, changes, cors, None, proxying))
 
     def _direct_response(self, request: Request, head: Head) -> DirectResponse | None:
+        """Return the redirect or error that the request gets before authentication, if any."""
         if 0 < self.settings.max_body < int(head.length or 0):
             return TOO_LARGE
         if self.rewrite and self.rewrite.redirects:
@@ -92,6 +93,7 @@ class IngressRule:
         return b"https://%b%b%b" % (request.host, port, url)
 
     def _admits(self, client: str) -> bool:
+        """Return whether the source ranges admit a client's address. The deny list takes precedence."""
         allowed = self.settings.allowed
         denied = self.settings.denied
         if not allowed and not denied:
@@ -104,6 +106,7 @@ class IngressRule:
         return not allowed or any(address in network for network in allowed)
 
     def _challenge(self) -> DirectResponse:
+        """Return the 401 response that asks for credentials."""
         assert self.settings.auth is not None
         realm = self.settings.auth.realm.replace("\\", "\\\\").replace('"', '\\"')
         header = f'WWW-Authenticate: Basic realm="{realm}"'.encode()

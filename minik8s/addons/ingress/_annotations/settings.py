@@ -17,6 +17,7 @@ INVALID = "AnnotationInvalid"
 _SIZE = re.compile(r"([0-9]{1,18})([kmg]?)")
 _UNITS = {"": 1, "k": 1 << 10, "m": 1 << 20, "g": 1 << 30}
 _CORS_METHODS = "GET, PUT, POST, DELETE, PATCH, OPTIONS"
+_CORS_MAX_AGE = 20 * 24 * 3600
 _CORS_HEADERS = (
     "DNT,Keep-Alive,User-Agent,X-Requested-With,If-Modified-Since,Cache-Control,Content-Type,Range,Authorization"
 )
@@ -117,21 +118,21 @@ def read(ingress: Object, *, nginx_defaults: bool) -> Settings:
     settings.preserve_trailing_slash = reader.get("preserve-trailing-slash", _boolean, False)
     settings.max_body = reader.get("proxy-body-size", _size, _UNITS["m"] if nginx_defaults else 0)
     settings.backend_protocol = reader.get("backend-protocol", _protocol, "HTTP")
-    given = {name: reader.get(f"proxy-{name}-timeout", _timeout, 0) for name in Timeouts._fields}
-    if nginx_defaults or any(given.values()):
-        settings.timeouts = Timeouts(**{name: seconds for name, seconds in given.items() if seconds})
+    timeouts = {name: reader.get(f"proxy-{name}-timeout", _timeout, 0) for name in Timeouts._fields}
+    if nginx_defaults or any(timeouts.values()):
+        settings.timeouts = Timeouts(**{name: seconds for name, seconds in timeouts.items() if seconds})
     if reader.get("enable-cors", _boolean, False):
         settings.cors_policy = _cors(reader)
     settings.auth = _basic_auth(reader, ingress["metadata"]["namespace"])
-    older = _networks(reader, "whitelist-source-range")
-    settings.allowed = _networks(reader, "allowlist-source-range") or older
+    whitelisted = _networks(reader, "whitelist-source-range")
+    settings.allowed = _networks(reader, "allowlist-source-range") or whitelisted
     settings.denied = _networks(reader, "denylist-source-range")
     settings.add_unsupported(annotations, sorted(reader.unread))
     return settings
 
 
 def _cors(reader: _Reader) -> cors.Cors:
-    origins = [one.strip() for one in (reader.text("cors-allow-origin") or "*").split(",") if one.strip()]
+    origins = [origin.strip() for origin in (reader.text("cors-allow-origin") or "*").split(",") if origin.strip()]
     if invalid := [origin for origin in origins if not cors.is_origin(origin)]:
         reader.warn("cors-allow-origin", ", ".join(invalid), "must be like https://example.com:8443, and is left out")
     headers = {
@@ -139,12 +140,13 @@ def _cors(reader: _Reader) -> cors.Cors:
         "Access-Control-Allow-Methods": reader.get("cors-allow-methods", cors.parse_names, "") or _CORS_METHODS,
         "Access-Control-Allow-Headers": reader.get("cors-allow-headers", cors.parse_names, "") or _CORS_HEADERS,
         "Access-Control-Expose-Headers": reader.get("cors-expose-headers", cors.parse_names, ""),
-        "Access-Control-Max-Age": str(reader.get("cors-max-age", _seconds, 1728000)),
+        "Access-Control-Max-Age": str(reader.get("cors-max-age", _seconds, _CORS_MAX_AGE)),
     }
     return cors.Cors([origin for origin in origins if cors.is_origin(origin)], headers)
 
 
 def _basic_auth(reader: _Reader, namespace: str) -> BasicAuth | None:
+    """Parse the ``auth-`` annotations. The Ingress is refused if they cannot be enforced."""
     kind = reader.text("auth-type")
     if not kind:
         return None
@@ -166,7 +168,7 @@ def _basic_auth(reader: _Reader, namespace: str) -> BasicAuth | None:
 def _networks(reader: _Reader, name: str) -> Networks:
     text = reader.text(name)
     try:
-        return () if text is None else tuple(ip_network(one.strip(), strict=False) for one in text.split(","))
+        return () if text is None else tuple(ip_network(network.strip(), strict=False) for network in text.split(","))
     except ValueError:
         reader.refuse(name, text or "", "must be a list of addresses and CIDRs, separated by commas")
         return ()

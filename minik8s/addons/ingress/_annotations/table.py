@@ -25,8 +25,10 @@ Leaf = Target | IngressRule
 
 @dataclass
 class Served:
-    """An Ingress of ours. ``stand_in`` is the class that we stand in for, if any. ``waiting`` says that the Secret with
-    its ``passwords`` has not been looked up yet.
+    """An Ingress that this controller serves.
+
+    ``stand_in`` is the missing class that we stand in for, if any. ``waiting`` means that the Secret with its
+    ``passwords`` has not been looked up yet.
     """
 
     ingress: Object
@@ -62,6 +64,15 @@ class _Path(NamedTuple):
         return str(self.entry.get("path") or "/")
 
     @property
+    def backend(self) -> Object:
+        return self.entry.get("backend") or {}
+
+    @property
+    def needs_ordering(self) -> bool:
+        """Whether the lookup by whole path segments cannot serve it."""
+        return self.is_pattern or (self.is_string_prefix and self.text != "/")
+
+    @property
     def is_exact(self) -> bool:
         return bool(self.entry.get("pathType") == "Exact")
 
@@ -84,56 +95,69 @@ class _Location(NamedTuple):
     exact: bool = False
 
 
-def tls_hosts(served: Iterable[Served]) -> set[bytes]:
+def tls_hosts(all_served: Iterable[Served]) -> set[bytes]:
     """Return the hosts that have a certificate in ingress-nginx, if only its default one."""
-    return {host for one in served if (one.ingress.get("spec") or {}).get("tls") for host in one.hosts if host}
+    hosts: set[bytes] = set()
+    for served in all_served:
+        if (served.ingress.get("spec") or {}).get("tls"):
+            hosts |= served.hosts
+    return hosts - {b""}
 
 
-def build(served: Sequence[Served], site: Site) -> tuple[Routes[Leaf], list[Conflict]]:
+def build(all_served: Sequence[Served], site: Site) -> tuple[Routes[Leaf], list[Conflict]]:
     """Build the routing table. Further reasons not to serve an Ingress are added to its ``settings.refusals``.
 
     A refused Ingress keeps its paths, which answer 503: otherwise they would fall to a rule without its protection.
     """
-    by_identity = {id(one.ingress): one for one in served}
+    by_identity = {id(served.ingress): served for served in all_served}
 
     def is_nginx(ingress: Object) -> bool:
         return by_identity[id(ingress)].stand_in == "nginx"
 
-    # In ingress-nginx a canary only shares the paths of other Ingresses.
-    with_paths = (one.ingress for one in served if not (is_nginx(one.ingress) and _is_canary(one.ingress)))
-    ingresses = sorted(routes.by_age(with_paths), key=_is_canary)
-    by_host: dict[bytes, list[_Path]] = defaultdict(list)
-    for ingress in ingresses:
-        for host, entry in routes.http_paths(ingress):
-            if entry is not None:
-                by_host[host.lower().encode()].append(_Path(by_identity[id(ingress)], entry))
-    _refuse_bad_patterns(path for paths in by_host.values() for path in paths)
-    _refuse_closed_hosts(served)
-
     def leaf(ingress: Object, backend: Object, path: str) -> Leaf:
-        one = by_identity[id(ingress)]
-        target = routes.target(ingress, backend)
-        if one.settings.is_plain:
-            return target
-        rewrites = path and one.rewrites(path) and not one.settings.refusals
-        rewrite = Rewrite(path, one.settings.rewrite_target) if rewrites else None
-        return IngressRule(target, one.settings, site, rewrite, one.passwords)
+        return _leaf(by_identity[id(ingress)], backend, path, site)
+
+    # In ingress-nginx a canary only shares the paths of other Ingresses.
+    with_paths = (s.ingress for s in all_served if not (is_nginx(s.ingress) and _is_canary(s.ingress)))
+    ingresses = sorted(routes.by_age(with_paths), key=_is_canary)
+    by_host = _paths_by_host(by_identity[id(ingress)] for ingress in ingresses)
+    for paths in by_host.values():
+        _refuse_bad_patterns(paths)
+    _refuse_closed_hosts(all_served)
 
     conflicts: list[Conflict] = []
-    ordered = {
-        host: [
-            (found.test, leaf(found.path.served.ingress, found.path.entry.get("backend") or {}, found.path.text))
-            for found in _locations(host.decode() or "*", paths, conflicts)
-        ]
-        for host, paths in by_host.items()
-        if any(path.is_pattern or (path.is_string_prefix and path.text != "/") for path in paths)
-    }
-    table, others = routes.build_table(ingresses, leaf, ordered, is_nginx)
-    return table, conflicts + others
+    ordered: dict[bytes, list[tuple[PathTest, Leaf]]] = {}
+    for host, paths in by_host.items():
+        if any(path.needs_ordering for path in paths):
+            locations = _locations(host.decode() or "*", paths, conflicts)
+            ordered[host] = [
+                (test, _leaf(path.served, path.backend, path.text, site)) for _, test, path, _ in locations
+            ]
+    table, other_conflicts = routes.build_table(ingresses, leaf, ordered, is_nginx)
+    return table, conflicts + other_conflicts
+
+
+def _paths_by_host(all_served: Iterable[Served]) -> dict[bytes, list[_Path]]:
+    by_host: dict[bytes, list[_Path]] = defaultdict(list)
+    for served in all_served:
+        for host, entry in routes.http_paths(served.ingress):
+            if entry is not None:
+                by_host[host.lower().encode()].append(_Path(served, entry))
+    return by_host
+
+
+def _leaf(served: Served, backend: Object, path: str, site: Site) -> Leaf:
+    """Return what a path leads to: its Service port, or a rule if the Ingress has annotations to apply."""
+    target = routes.target(served.ingress, backend)
+    if served.settings.is_plain:
+        return target
+    rewrites = path and served.rewrites(path) and not served.settings.refusals
+    rewrite = Rewrite(path, served.settings.rewrite_target) if rewrites else None
+    return IngressRule(target, served.settings, site, rewrite, served.passwords)
 
 
 def _is_canary(ingress: Object) -> bool:
-    """A canary is not honoured, and must not take all requests from the main Ingress by being older."""
+    """Return whether an Ingress is a canary. Those are not honoured, and must not win a path by being older."""
     return bool((ingress["metadata"].get("annotations") or {}).get(NGINX + "canary") == "true")
 
 
@@ -146,24 +170,23 @@ def _refuse_bad_patterns(paths: Iterable[_Path]) -> None:
             path.served.settings.refusals.append(str(error))
 
 
-def _refuse_closed_hosts(served: Sequence[Served]) -> None:
-    """Refuse the Ingresses that share a host with one whose access control covers the whole host. Only its own
-    namespace is affected, so that nobody can close another's host.
+def _refuse_closed_hosts(all_served: Sequence[Served]) -> None:
+    """Refuse the Ingresses that share a host with one whose access control covers the whole host.
+
+    Only its own namespace is affected, so that nobody can close another's host.
     """
-    for closing in (one for one in served if one.settings.closes_hosts):
-        for other in served:
+    for closing in (served for served in all_served if served.settings.closes_hosts):
+        problem = f"Ingress {closing.ingress['metadata']['name']} has access control for the whole host"
+        for other in all_served:
             if other.namespace == closing.namespace and not other.settings.refusals and other.hosts & closing.hosts:
-                name = closing.ingress["metadata"]["name"]
-                other.settings.refusals.append(
-                    f"Ingress {name} has access control for the whole host, which the built-in controller cannot enforce"
-                )
+                other.settings.refusals.append(f"{problem}, which the built-in controller cannot enforce")
 
 
 def _locations(host: str, paths: Sequence[_Path], conflicts: list[Conflict]) -> list[_Location]:
     """Return a host's locations in the order in which to try them. ``paths`` are oldest first."""
     has_patterns = any(path.is_pattern for path in paths)
     holders: dict[tuple[bool, str], str] = {}
-    found: list[_Location] = []
+    locations: list[_Location] = []
     for path in paths:
         holder = holders.setdefault((path.is_exact, path.text), path.served.key)
         if holder != path.served.key:
@@ -171,13 +194,18 @@ def _locations(host: str, paths: Sequence[_Path], conflicts: list[Conflict]) -> 
             continue
         # One pattern makes ingress-nginx read all paths of the host as patterns.
         as_pattern = path.is_pattern or (has_patterns and path.served.stand_in == "nginx")
-        for location in _of_path(path, as_pattern=as_pattern):
-            found.append(_behind_older(location, found, host, conflicts) if as_pattern else location)
-    found.sort(key=lambda one: (one.exact, len(one.text), one.text, one.path.is_exact), reverse=True)
-    return found
+        for location in _path_locations(path, as_pattern=as_pattern):
+            locations.append(_yield_to_older(location, locations, host, conflicts) if as_pattern else location)
+    locations.sort(key=_precedence, reverse=True)
+    return locations
 
 
-def _of_path(path: _Path, *, as_pattern: bool) -> Iterator[_Location]:
+def _precedence(location: _Location) -> tuple[bool, int, str, bool]:
+    return location.exact, len(location.text), location.text, location.path.is_exact
+
+
+def _path_locations(path: _Path, *, as_pattern: bool) -> Iterator[_Location]:
+    """Yield the locations of one path. A Prefix has two: itself, and everything below it."""
     text = path.text
     if path.is_pattern or path.is_exact or path.is_string_prefix:
         forms = [(text, path.is_exact)]
@@ -203,17 +231,17 @@ def _pattern_test(text: str) -> PathTest:
     return test
 
 
-def _behind_older(new: _Location, older: Sequence[_Location], host: str, conflicts: list[Conflict]) -> _Location:
+def _yield_to_older(new: _Location, older: Sequence[_Location], host: str, conflicts: list[Conflict]) -> _Location:
     """Keep a pattern from taking over the paths of another namespace's older Ingress merely by being longer."""
     claimed = [
-        one
-        for one in older
-        if one.path.served.namespace != new.path.served.namespace
-        and not one.path.is_pattern
-        and len(one.text) <= len(new.text)
-        and new.test(one.text.encode())
+        old
+        for old in older
+        if old.path.served.namespace != new.path.served.namespace
+        and not old.path.is_pattern
+        and len(old.text) <= len(new.text)
+        and new.test(old.text.encode())
     ]
     if not claimed:
         return new
-    conflicts += [Conflict(new.path.served.key, one.path.served.key, host + one.path.text) for one in claimed]
-    return new._replace(test=lambda path: new.test(path) and not any(one.test(path) for one in claimed))
+    conflicts += [Conflict(new.path.served.key, old.path.served.key, host + old.path.text) for old in claimed]
+    return new._replace(test=lambda path: new.test(path) and not any(old.test(path) for old in claimed))

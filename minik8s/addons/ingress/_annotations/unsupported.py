@@ -56,7 +56,7 @@ def controls_access(name: str, annotations: Mapping[str, str]) -> bool:
     if short in _SNIPPETS:
         return not _is_harmless(value)
     if short in _ENTRY_POINTS:
-        return not _PUBLIC_ENTRY_POINTS & {one.strip().lower() for one in value.split(",")}
+        return not _PUBLIC_ENTRY_POINTS & {entry_point.strip().lower() for entry_point in value.split(",")}
     if short in _CLIENT_CERTIFICATES and annotations.get(NGINX + "auth-tls-verify-client") == "off":
         return False
     return short in _ACCESS_CONTROL
@@ -68,11 +68,11 @@ def _short(name: str) -> str:
 
 def _is_harmless(snippet: str) -> bool:
     """Return whether nginx configuration has no block, and only directives that are known to let everybody in."""
-    starts = True
+    is_directive = True
     for token in _TOKEN.findall(snippet):
         if token.startswith("#"):
             continue
-        if token in ("{", "}") or (starts and not _HARMLESS_DIRECTIVE.fullmatch(token)):
+        if token in ("{", "}") or (is_directive and not _HARMLESS_DIRECTIVE.fullmatch(token)):
             return False
-        starts = token == ";"
+        is_directive = token == ";"
     return True

@@ -21,10 +21,26 @@ _ROUTE = "HTTPRoute"
 
 
 class Condition(NamedTuple):
+    """A status condition, whose status is True if it ``holds``."""
+
     type: str
     holds: bool
     reason: str
     message: str = ""
+
+
+_ACCEPTED = Condition("Accepted", True, "Accepted")
+_RESOLVED = Condition("ResolvedRefs", True, "ResolvedRefs")
+#: A rule that is not yet bound to a listener's scheme and port, with its matches.
+_ParsedRule = tuple[Rule, list[Match]]
+
+
+def _not_accepted(reason: str, message: str) -> Condition:
+    return Condition("Accepted", False, reason, message)
+
+
+def _unresolved(reason: str, message: str) -> Condition:
+    return Condition("ResolvedRefs", False, reason, message)
 
 
 @dataclass
@@ -58,6 +74,7 @@ class ListenerState:
 
     @property
     def open(self) -> bool:
+        """Whether the listener can serve: it has no conflict, and all its other conditions hold."""
         return all(c.holds != (c.type == "Conflicted") for c in self.conditions)
 
 
@@ -67,15 +84,15 @@ class Attached:
 
     - ``ports``: the routing table of each (Gateway, port).
     - ``secrets``: the TLS Secret for each hostname, by (Gateway, port).
-    - ``doors``: the state of each Gateway's listeners.
-    - ``told``: each route's status conditions, as (parentRef, conditions) pairs.
+    - ``listeners``: the state of each Gateway's listeners.
+    - ``route_conditions``: each route's status conditions, as (parentRef, conditions) pairs.
     - ``targets``: the Service ports that the routes refer to.
     """
 
     ports: dict[tuple[str, int], Port] = field(default_factory=dict)
     secrets: dict[tuple[str, int], dict[str, str]] = field(default_factory=dict)
-    doors: dict[str, list[ListenerState]] = field(default_factory=dict)
-    told: dict[str, list[tuple[Object, list[Condition]]]] = field(default_factory=dict)
+    listeners: dict[str, list[ListenerState]] = field(default_factory=dict)
+    route_conditions: dict[str, list[tuple[Object, list[Condition]]]] = field(default_factory=dict)
     targets: set[Target] = field(default_factory=set)
 
 
@@ -86,7 +103,7 @@ def attach(gateways: Iterable[Object], routes: Iterable[Object], world: ClusterS
     """
     result = Attached()
     for gateway in gateways:
-        result.doors[key_of(gateway)] = []
+        result.listeners[key_of(gateway)] = []
         with _skip_if_malformed(gateway):
             _add_listeners(gateway, world, result)
     for age, route in enumerate(by_age(routes)):
@@ -113,245 +130,237 @@ def key_of(obj: Object) -> str:
 # --- listeners ------------------------------------------------------------------------------------------------------
 
 
-def _add_listeners(gateway: Object, world: ClusterState, result: Attached) -> None:
+def _add_listeners(gateway: Object, cluster: ClusterState, result: Attached) -> None:
+    """Record the state of a Gateway's listeners, and give each valid one an empty table and its certificate."""
     key = key_of(gateway)
     listeners = gateway["spec"].get("listeners") or ()
-    doors = [_listener_state(gateway, listener, listeners, world) for listener in listeners]
-    result.doors[key] = doors
-    for door in doors:
-        if not door.open:
-            continue
-        place = key, door.spec["port"]
-        host = (door.spec.get("hostname") or "").lower()
-        result.ports.setdefault(place, Port()).listeners[host.encode()] = Listener()
-        if door.spec["protocol"] == "HTTPS":
-            [secret, *_] = _secrets(gateway, door.spec)
-            result.secrets.setdefault(place, {})[host] = f"{secret['namespace']}/{secret['name']}"
+    result.listeners[key] = [_listener_state(gateway, listener, cluster) for listener in listeners]
+    for listener in (state.spec for state in result.listeners[key] if state.open):
+        gateway_port = (key, listener["port"])
+        host = (listener.get("hostname") or "").lower()
+        result.ports.setdefault(gateway_port, Port()).listeners[host.encode()] = Listener()
+        if listener["protocol"] == "HTTPS":
+            secret = _secrets(gateway, listener)[0]
+            result.secrets.setdefault(gateway_port, {})[host] = f"{secret['namespace']}/{secret['name']}"
 
 
-def _listener_state(
-    gateway: Object, listener: Object, all_of_them: Sequence[Object], world: ClusterState
-) -> ListenerState:
+def _listener_state(gateway: Object, listener: Object, cluster: ClusterState) -> ListenerState:
+    """Compute a listener's conditions, and the route kinds that it supports."""
     protocol = listener["protocol"]
-    port = listener["port"]
-    accepted = Condition("Accepted", True, "Accepted")
+    bind_error = cluster.unavailable.get((key_of(gateway), listener["port"]))
+    accepted = _ACCEPTED
     if protocol not in _SCHEMES:
-        accepted = Condition("Accepted", False, "UnsupportedProtocol", f"{protocol} is not served, HTTP and HTTPS are")
-    elif why := world.unavailable.get((key_of(gateway), port)):
-        accepted = Condition("Accepted", False, "PortUnavailable", why)
-    asked = ((listener.get("allowedRoutes") or {}).get("kinds")) or [{"kind": _ROUTE}]
-    kinds = [{"group": GROUP, "kind": _ROUTE}] if any(_is(kind, GROUP, _ROUTE) for kind in asked) else []
-    resolved = _references(gateway, listener, world)
-    if not all(_is(kind, GROUP, _ROUTE) for kind in asked):
-        resolved = Condition("ResolvedRefs", False, "InvalidRouteKinds", "only HTTPRoute is supported")
+        accepted = _not_accepted("UnsupportedProtocol", f"{protocol} is not served, HTTP and HTTPS are")
+    elif bind_error:
+        accepted = _not_accepted("PortUnavailable", bind_error)
+
+    allowed_kinds = (listener.get("allowedRoutes") or {}).get("kinds") or [{"kind": _ROUTE}]
+    is_supported = [_refers_to(kind, GROUP, _ROUTE) for kind in allowed_kinds]
+    kinds = [{"group": GROUP, "kind": _ROUTE}] if any(is_supported) and protocol in _SCHEMES else []
+    resolved = _certificates_resolved(gateway, listener, cluster)
+    if not all(is_supported):
+        resolved = _unresolved("InvalidRouteKinds", "only HTTPRoute is supported")
+
+    state = ListenerState(listener, [accepted, resolved, _conflicted(gateway, listener)], kinds)
+    state.conditions.append(Condition("Programmed", state.open, "Programmed" if state.open else "Invalid"))
+    return state
+
+
+def _conflicted(gateway: Object, listener: Object) -> Condition:
+    """Return a listener's Conflicted condition, from the Gateway's other listeners on the same port."""
     conflict = Condition("Conflicted", False, "NoConflicts")
-    for other in all_of_them:
-        if other is not listener and other["port"] == port:
-            if other["protocol"] != protocol:
-                conflict = Condition("Conflicted", True, "ProtocolConflict", f"listener {other['name']} has this port")
-            elif (other.get("hostname") or "") == (listener.get("hostname") or ""):
-                conflict = Condition("Conflicted", True, "HostnameConflict", f"listener {other['name']} has this host")
-    door = ListenerState(listener, [accepted, resolved, conflict], kinds if protocol in _SCHEMES else [])
-    programmed = Condition("Programmed", door.open, "Programmed" if door.open else "Invalid")
-    door.conditions.append(programmed)
-    return door
+    for other in gateway["spec"]["listeners"]:
+        if other is listener or other["port"] != listener["port"]:
+            continue
+        if other["protocol"] != listener["protocol"]:
+            conflict = Condition("Conflicted", True, "ProtocolConflict", f"listener {other['name']} has this port")
+        elif (other.get("hostname") or "") == (listener.get("hostname") or ""):
+            conflict = Condition("Conflicted", True, "HostnameConflict", f"listener {other['name']} has this host")
+    return conflict
 
 
 def _secrets(gateway: Object, listener: Object) -> list[Object]:
+    """Return a listener's certificateRefs, each with its namespace filled in."""
     namespace = gateway["metadata"]["namespace"]
     return [{"namespace": namespace, **ref} for ref in (listener.get("tls") or {}).get("certificateRefs") or ()]
 
 
-def _references(gateway: Object, listener: Object, world: ClusterState) -> Condition:
+def _certificates_resolved(gateway: Object, listener: Object, cluster: ClusterState) -> Condition:
+    """Return a listener's ResolvedRefs condition, from its TLS mode and certificates."""
     if listener["protocol"] != "HTTPS":
-        return Condition("ResolvedRefs", True, "ResolvedRefs")
-
-    def wrong(reason: str, message: str) -> Condition:
-        return Condition("ResolvedRefs", False, reason, message)
+        return _RESOLVED
 
     if (listener.get("tls") or {}).get("mode", "Terminate") != "Terminate":
-        return wrong("InvalidCertificateRef", "only the TLS mode Terminate is supported")
+        return _unresolved("InvalidCertificateRef", "only the TLS mode Terminate is supported")
     secrets = _secrets(gateway, listener)
     if not secrets:
-        return wrong("InvalidCertificateRef", "HTTPS needs a certificate")
+        return _unresolved("InvalidCertificateRef", "HTTPS needs a certificate")
     for secret in secrets:
         name = f"{secret['namespace']}/{secret['name']}"
-        if not _is(secret, "", "Secret"):
-            return wrong("InvalidCertificateRef", "certificateRefs must refer to Secrets")
-        if not _granted("Gateway", gateway, secret, world.grants):
-            return wrong("RefNotPermitted", f"no ReferenceGrant lets this Gateway use Secret {name}")
-        if problem := world.certificate_of(name):
-            return wrong("InvalidCertificateRef", f"Secret {name}: {problem}")
-    return Condition("ResolvedRefs", True, "ResolvedRefs")
+        if not _refers_to(secret, "", "Secret"):
+            return _unresolved("InvalidCertificateRef", "certificateRefs must refer to Secrets")
+        if not _is_permitted("Gateway", gateway, secret, cluster.grants):
+            return _unresolved("RefNotPermitted", f"no ReferenceGrant lets this Gateway use Secret {name}")
+        if problem := cluster.certificate_of(name):
+            return _unresolved("InvalidCertificateRef", f"Secret {name}: {problem}")
+    return _RESOLVED
 
 
-def _is(reference: Object, group: str, kind: str) -> bool:
+def _refers_to(reference: Object, group: str, kind: str) -> bool:
     """Return whether the reference has this group and kind; omitted fields default to them."""
     return reference.get("group", group) == group and reference.get("kind", kind) == kind
 
 
-def _granted(kind: str, who: Object, reference: Object, grants: Iterable[Object]) -> bool:
-    """Return whether ``who``, a Gateway or HTTPRoute as given by ``kind``, may use the object that ``reference`` names.
+def _is_permitted(kind: str, referrer: Object, reference: Object, grants: Iterable[Object]) -> bool:
+    """Return whether ``referrer``, a Gateway or HTTPRoute as given by ``kind``, may use what ``reference`` names.
+
     It may if both are in the same namespace, or if one of the ReferenceGrants allows it.
     """
-    namespace = who["metadata"]["namespace"]
+    namespace = referrer["metadata"]["namespace"]
     if reference["namespace"] == namespace:
         return True
-    target = reference.get("kind") or ("Secret" if kind == "Gateway" else "Service")
-    return any(
-        grant["metadata"]["namespace"] == reference["namespace"]
-        and {"group": GROUP, "kind": kind, "namespace": namespace} in (grant["spec"].get("from") or ())
-        and any(
-            (to.get("group") or "", to["kind"]) == ("", target) and to.get("name") in (None, "", reference["name"])
-            for to in grant["spec"].get("to") or ()
-        )
-        for grant in grants
-    )
+
+    source = {"group": GROUP, "kind": kind, "namespace": namespace}
+    target_kind = reference.get("kind") or ("Secret" if kind == "Gateway" else "Service")
+    for grant in grants:
+        if grant["metadata"]["namespace"] != reference["namespace"] or source not in (grant["spec"].get("from") or ()):
+            continue
+        for target in grant["spec"].get("to") or ():
+            is_same_kind = (target.get("group") or "", target["kind"]) == ("", target_kind)
+            if is_same_kind and target.get("name") in (None, "", reference["name"]):
+                return True
+    return False
 
 
 # --- routes ---------------------------------------------------------------------------------------------------------
 
 
-def _attach_route(route: Object, age: int, world: ClusterState, result: Attached) -> None:
+def _attach_route(route: Object, age: int, cluster: ClusterState, result: Attached) -> None:
+    """Attach a route to each of its parents that is ours, and record its conditions for that parent."""
     namespace = route["metadata"]["namespace"]
-    resolved = Condition("ResolvedRefs", True, "ResolvedRefs")
     for parent in route["spec"].get("parentRefs") or ():
         gateway = f"{parent.get('namespace') or namespace}/{parent['name']}"
-        if not _is(parent, GROUP, "Gateway") or gateway not in result.doors:
+        if not _refers_to(parent, GROUP, "Gateway") or gateway not in result.listeners:
             continue
-        accepted = _attach_to(gateway, parent, route, age, world, result)
-        resolved = _backends_resolved(route, world)
-        result.told.setdefault(key_of(route), []).append((parent, [accepted, resolved]))
+        accepted = _attach_to(gateway, parent, route, age, cluster, result)
+        resolved = _backends_resolved(route, cluster)
+        result.route_conditions.setdefault(key_of(route), []).append((parent, [accepted, resolved]))
 
 
 def _attach_to(
-    gateway: str, parent: Object, route: Object, age: int, world: ClusterState, result: Attached
+    gateway: str, parent: Object, route: Object, age: int, cluster: ClusterState, result: Attached
 ) -> Condition:
-    def refused(reason: str, message: str) -> Condition:
-        return Condition("Accepted", False, reason, message)
-
-    named = [
-        door
-        for door in result.doors[gateway]
-        if parent.get("sectionName") in (None, "", door.spec["name"])
-        and parent.get("port") in (None, door.spec["port"])
-    ]
-    if not named:
-        return refused("NoMatchingParent", "the Gateway has no such listener")
-    allowed = [door for door in named if door.kinds and _allows(gateway, door.spec, route, world)]
+    """Add a route to the listeners that one parentRef selects, and return its Accepted condition."""
+    selected = [state for state in result.listeners[gateway] if _selects(parent, state.spec)]
+    if not selected:
+        return _not_accepted("NoMatchingParent", "the Gateway has no such listener")
+    allowed = [state for state in selected if state.kinds and _allows(gateway, state.spec, route, cluster)]
     if not allowed:
-        return refused("NotAllowedByListeners", "no listener takes routes from this namespace")
-    hosts = {
-        id(door): common_hosts(door.spec.get("hostname") or "", route["spec"].get("hostnames") or ())
-        for door in allowed
-    }
-    if not any(hosts.values()):
-        return refused("NoMatchingListenerHostname", "no listener matches a hostname of this route")
+        return _not_accepted("NotAllowedByListeners", "no listener takes routes from this namespace")
+    hostnames = route["spec"].get("hostnames") or ()
+    host_lists = [common_hosts(state.spec.get("hostname") or "", hostnames) for state in allowed]
+    if not any(host_lists):
+        return _not_accepted("NoMatchingListenerHostname", "no listener matches a hostname of this route")
     try:
-        rules = [
-            list(_entries(route, age, number, world, result)) for number in range(len(route["spec"].get("rules") or ()))
-        ]
+        rules = [_parse_rule(route, rule, cluster, result) for rule in route["spec"].get("rules") or ()]
     except Unsupported as error:
-        return refused("UnsupportedValue", f"not served here: {error}")
-    for door in allowed:
-        if not hosts[id(door)]:
-            continue
-        door.attached += 1
-        if door.open:
-            port = result.ports[gateway, door.spec["port"]]
-            listener = port.listeners[(door.spec.get("hostname") or "").lower().encode()]
-            for make in (make for entries in rules for make in entries):
-                entry = make(_SCHEMES[door.spec["protocol"]], door.spec["port"])
-                for host in hosts[id(door)]:
-                    listener.add(host, entry)
-    return Condition("Accepted", True, "Accepted")
+        return _not_accepted("UnsupportedValue", f"not served here: {error}")
+
+    for state, hosts in zip(allowed, host_lists, strict=True):
+        if hosts:
+            state.attached += 1
+            if state.open:
+                _add_entries(result.ports[gateway, state.spec["port"]], state.spec, hosts, rules, age)
+    return _ACCEPTED
 
 
-def _allows(gateway: str, listener: Object, route: Object, world: ClusterState) -> bool:
+def _selects(parent: Object, listener: Object) -> bool:
+    """Return whether a parentRef's section name and port, where it has them, are the listener's."""
+    return parent.get("sectionName") in (None, "", listener["name"]) and parent.get("port") in (None, listener["port"])
+
+
+def _add_entries(port: Port, listener: Object, hosts: list[str], rules: list[_ParsedRule], age: int) -> None:
+    """Add a route's rules to a listener's table. ``age``, the route's rank by creation time, breaks ties."""
+    table = port.listeners[(listener.get("hostname") or "").lower().encode()]
+    for number, (rule, matches) in enumerate(rules):
+        on_listener = replace(rule, scheme=_SCHEMES[listener["protocol"]], port=listener["port"])
+        for match in matches:
+            entry = Entry(match, (age, number), on_listener.action)
+            for host in hosts:
+                table.add(host, entry)
+
+
+def _allows(gateway: str, listener: Object, route: Object, cluster: ClusterState) -> bool:
+    """Return whether a listener's ``allowedRoutes`` admits the route's namespace."""
     namespaces = (listener.get("allowedRoutes") or {}).get("namespaces") or {}
     namespace = route["metadata"]["namespace"]
-    where = namespaces.get("from") or "Same"
-    if where == "Selector":
-        return selectors.from_label_selector(namespaces.get("selector")).matches(world.labels_of(namespace))
-    return where == "All" or (where == "Same" and gateway.startswith(f"{namespace}/"))
+    policy = namespaces.get("from") or "Same"
+    if policy == "Selector":
+        return selectors.from_label_selector(namespaces.get("selector")).matches(cluster.labels_of(namespace))
+    return policy == "All" or (policy == "Same" and gateway.startswith(f"{namespace}/"))
 
 
 def common_hosts(listener: str, hosts: Sequence[str]) -> list[str]:
-    """Return the intersection of a listener's hostname and a route's hostnames. Wildcards match any number of labels."""
+    """Return the intersection of a listener's hostname and a route's. A wildcard matches any number of labels."""
     if not listener:
         return list(hosts) or [""]
     if not hosts:
         return [listener]
-    found = []
+    common = []
     for host in hosts:
         if host == listener or _covers(listener, host):
-            found.append(host)
+            common.append(host)
         elif _covers(host, listener):
-            found.append(listener)
-    return found
+            common.append(listener)
+    return common
 
 
 def _covers(wildcard: str, host: str) -> bool:
     return wildcard.startswith("*.") and host.removeprefix("*").endswith(wildcard[1:]) and host != wildcard
 
 
-def _entries(
-    route: Object, age: int, number: int, world: ClusterState, result: Attached
-) -> Iterable[Callable[[str, int], Entry]]:
-    """Parse the route's rule at index ``number``, and return one function for each of its matches. Each function takes
-    a listener's scheme and port, and builds the routing table entry.
-
-    ``age`` is the route's rank by creation time, which breaks ties. The rule's backends are added to
-    ``result.targets``. Raises :class:`Unsupported` for an unsupported feature.
-    """
-    rule = route["spec"]["rules"][number]
-    choices = [_choice(route, ref, world) for ref in rule.get("backendRefs") or ()]
+def _parse_rule(route: Object, spec: Object, cluster: ClusterState, result: Attached) -> _ParsedRule:
+    """Parse one rule of a route, and add its backends to ``result.targets``. Raises :class:`Unsupported`."""
+    choices = [_parse_backend(route, reference, cluster) for reference in spec.get("backendRefs") or ()]
     result.targets.update(choice.target for choice in choices if choice.target is not None)
-    filtered = Rule("", 0, world.backend_of, choices)
-    filtered.timeout = read_timeout(rule.get("timeouts") or {})
-    read_filters(rule.get("filters") or (), filtered)
-
-    matches: Sequence[Object] = rule.get("matches") or [{}]
-
-    def maker(match: Match) -> Callable[[str, int], Entry]:
-        return lambda scheme, port: Entry(match, (age, number), replace(filtered, scheme=scheme, port=port).way)
-
-    return [maker(Match.read(match)) for match in matches]
+    rule = Rule("", 0, cluster.backend_of, choices)
+    rule.timeout = read_timeout(spec.get("timeouts") or {})
+    read_filters(spec.get("filters") or (), rule)
+    return rule, [Match.read(match) for match in spec.get("matches") or [{}]]
 
 
-def _choice(route: Object, reference: Object, world: ClusterState) -> WeightedBackend:
-    changes = Rule("", 0, world.backend_of)
+def _parse_backend(route: Object, reference: Object, cluster: ClusterState) -> WeightedBackend:
+    """Parse a backendRef. One that cannot be resolved keeps its weight, and gets no target."""
+    changes = Rule("", 0, cluster.backend_of)
     read_filters(reference.get("filters") or (), changes)
     if changes.redirect is not None or changes.rewrite:
         raise Unsupported("a redirect or rewrite filter on a backendRef")
-    target = _target(route, reference) if _backend_problem(route, reference, world) is None else None
+    target = _target(route, reference) if _backend_problem(route, reference, cluster) is None else None
     return WeightedBackend(reference.get("weight", 1), target, changes.request, changes.response)
 
 
 def _target(route: Object, reference: Object) -> Target:
-    return Target(
-        reference.get("namespace") or route["metadata"]["namespace"], reference["name"], reference.get("port") or 0
-    )
+    namespace = reference.get("namespace") or route["metadata"]["namespace"]
+    return Target(namespace, reference["name"], reference.get("port") or 0)
 
 
-def _backends_resolved(route: Object, world: ClusterState) -> Condition:
+def _backends_resolved(route: Object, cluster: ClusterState) -> Condition:
+    """Return a route's ResolvedRefs condition, which names the first backendRef that has a problem."""
     for rule in route["spec"].get("rules") or ():
         for reference in rule.get("backendRefs") or ():
-            problem = _backend_problem(route, reference, world)
+            problem = _backend_problem(route, reference, cluster)
             if problem is not None:
                 return problem
-    return Condition("ResolvedRefs", True, "ResolvedRefs")
+    return _RESOLVED
 
 
-def _backend_problem(route: Object, reference: Object, world: ClusterState) -> Condition | None:
+def _backend_problem(route: Object, reference: Object, cluster: ClusterState) -> Condition | None:
     target = _target(route, reference)
     name = f"{target.namespace}/{target.service}"
-    if not _is(reference, "", "Service"):
-        return Condition("ResolvedRefs", False, "InvalidKind", "only Service backends are supported")
-    if not _granted(_ROUTE, route, {**reference, "namespace": target.namespace}, world.grants):
-        return Condition(
-            "ResolvedRefs", False, "RefNotPermitted", f"no ReferenceGrant lets this route use Service {name}"
-        )
-    if world.service_of(name) is None:
-        return Condition("ResolvedRefs", False, "BackendNotFound", f"there is no Service {name}")
+    if not _refers_to(reference, "", "Service"):
+        return _unresolved("InvalidKind", "only Service backends are supported")
+    if not _is_permitted(_ROUTE, route, {**reference, "namespace": target.namespace}, cluster.grants):
+        return _unresolved("RefNotPermitted", f"no ReferenceGrant lets this route use Service {name}")
+    if cluster.service_of(name) is None:
+        return _unresolved("BackendNotFound", f"there is no Service {name}")
     return None

@@ -1,6 +1,4 @@
-"""The Gateway API controller: opens listening sockets for Gateways, and writes the status of classes, Gateways and
-routes.
-"""
+"""The Gateway API controller: opens listening sockets, and writes the status of classes, Gateways and routes."""
 
 import asyncio
 import logging
@@ -56,7 +54,7 @@ class GatewayController:
         make_default: Callable[[], TlsFiles],
     ) -> None:
         self._client = client
-        self._front = front
+        self._proxy = front
         self._make_default = make_default
         self._backends = backends
         self._services = services
@@ -70,7 +68,7 @@ class GatewayController:
         self._grants = informers.informer(f"{GROUP}/v1beta1", "referencegrants")
         self._namespaces = informers.informer("v1", "namespaces")
         self._attached = Attached()
-        self._servers: dict[Place, tuple[str, asyncio.Server]] = {}  # with the address that it has
+        self._servers: dict[Place, tuple[str, asyncio.Server]] = {}  # each with the address that it listens on
         self._addressed: set[str] = set()
         self._certificates: dict[Place, Certificates] = {}
         self._unavailable: dict[Place, str] = {}
@@ -102,29 +100,32 @@ class GatewayController:
             await asyncio.gather(running, return_exceptions=True)
 
     async def _sync(self) -> None:
+        """Allocate addresses, rebuild the routing tables, update the listening sockets, and write every status."""
         classes = [c for c in self._classes.list() if c["spec"].get("controllerName") == CONTROLLER]
-        names = {one["metadata"]["name"] for one in classes}
-        ours = [g for g in self._gateways.list() if g["spec"].get("gatewayClassName") in names]
+        class_names = set(map(meta.name, classes))
+        ours = [gateway for gateway in self._gateways.list() if gateway["spec"].get("gatewayClassName") in class_names]
         gateways = [gateway for gateway in ours if not _has_parameters(gateway)]
-        gateways.sort(
-            key=lambda gateway: not (gateway.get("status") or {}).get("addresses")
-        )  # Gateways with an address go first, and keep it
+
+        # Gateways that already have an address go first, so that they keep it.
+        gateways.sort(key=lambda gateway: not (gateway.get("status") or {}).get("addresses"))
         for key in self._addressed - {key_of(gateway) for gateway in gateways}:
             self._pool.release(key)
         addresses = {key_of(gateway): self._address(gateway) for gateway in gateways}
         self._addressed = set(addresses)
-        self._unavailable.clear()  # what was taken may be free by now
+
+        self._unavailable.clear()  # a port that was taken may be free by now
         self._attach(gateways)
         if await self._listen({key: address for key, address in addresses.items() if ipv4(address)}):
             self._attach(gateways)  # report the ports that could not be bound
+
         for gateway in filter(_has_parameters, ours):
-            await self._write_status("gateways", gateway, _refused_status(gateway))
+            await self._write_status("gateways", gateway, _invalid_parameters_status(gateway))
         for gateway in gateways:
             await self._write_status("gateways", gateway, self._gateway_status(gateway, addresses[key_of(gateway)]))
         for route in self._routes.list():
             await self._write_status("httproutes", route, self._route_status(route))
-        for one in classes:
-            await self._write_class_status(one)
+        for gateway_class in classes:
+            await self._write_class_status(gateway_class)
 
     async def _write_class_status(self, gateway_class: Object) -> None:
         status = _class_status(gateway_class)
@@ -137,7 +138,7 @@ class GatewayController:
             await self._write_status("gatewayclasses", gateway_class, {"conditions": status["conditions"]})
 
     def _attach(self, gateways: list[Object]) -> None:
-        world = ClusterState(
+        cluster = ClusterState(
             grants=self._grants.list(),
             labels_of=self._labels_of,
             service_of=self._services.get,
@@ -145,28 +146,28 @@ class GatewayController:
             backend_of=self._backends.get,
             unavailable=self._unavailable,
         )
-        self._attached = attach(gateways, self._routes.list(), world)
+        self._attached = attach(gateways, self._routes.list(), cluster)
 
-    def _labels_of(self, namespace: str) -> Mapping[str, str]:
-        found = self._namespaces.get(namespace)
-        return (found["metadata"].get("labels") or {}) if found else {}
+    def _labels_of(self, name: str) -> Mapping[str, str]:
+        namespace = self._namespaces.get(name)
+        return meta.labels(namespace) if namespace else {}
 
     # --- sockets ------------------------------------------------------------------------------------------------
 
     def _address(self, gateway: Object) -> str:
-        """Allocate the Gateway's IP address from the pool, and return it as a string. If no suitable address is
-        available, return the error message in its place.
-        """
-        asked = [a.get("value") or "" for a in gateway["spec"].get("addresses") or () if a.get("type") != "Hostname"]
-        had = ((gateway.get("status") or {}).get("addresses") or [{}])[0].get("value")
+        """Allocate the Gateway's IP address from the pool. If none is available, return the error message instead."""
+        requested = [
+            a.get("value") or "" for a in gateway["spec"].get("addresses") or () if a.get("type") != "Hostname"
+        ]
+        current = ((gateway.get("status") or {}).get("addresses") or [{}])[0].get("value")
         try:
-            return str(self._pool.claim(key_of(gateway), next(iter(asked), ""), ipv4(had)))
+            return str(self._pool.claim(key_of(gateway), next(iter(requested), ""), ipv4(current)))
         except Unavailable as error:
             return str(error)
 
     async def _listen(self, addresses: Mapping[str, str]) -> bool:
         """Open and close listening sockets to match the Gateways. Return True if one could not be opened."""
-        wanted = {place: addresses[place[0]] for place in self._attached.ports if place[0] in addresses}
+        wanted = {(key, port): addresses[key] for key, port in self._attached.ports if key in addresses}
         tls = self._attached.secrets
         for place, (address, server) in list(self._servers.items()):
             if wanted.get(place) != address or (place in self._certificates) != (place in tls):
@@ -182,13 +183,14 @@ class GatewayController:
         return bool(self._unavailable)
 
     async def _open(self, place: Place, address: str) -> None:
+        """Listen on one port of a Gateway, or record why that failed."""
         certificates = self._certificates.get(place)
-        port = place[1]
+        _, port = place
         scheme = "https" if certificates else "http"
         find = self._find_at(place)
         try:
             server = await asyncio.get_running_loop().create_server(
-                lambda: ClientProtocol(self._front, find, scheme, port),
+                lambda: ClientProtocol(self._proxy, find, scheme, port),
                 sock=listen(address, port),
                 backlog=_BACKLOG,
                 ssl=certificates.front if certificates else None,
@@ -199,6 +201,8 @@ class GatewayController:
             self._servers[place] = address, server
 
     def _find_at(self, place: Place) -> Find:
+        """Return a route lookup for one port of a Gateway, which always uses the newest table."""
+
         def find(*request: Any) -> Any:
             port = self._attached.ports.get(place)
             return port.find(*request) if port is not None else None
@@ -208,26 +212,26 @@ class GatewayController:
     # --- status
 
     def _gateway_status(self, gateway: Object, address: str) -> Object:
-        doors = self._attached.doors[key_of(gateway)]
+        states = self._attached.listeners[key_of(gateway)]
         has_address = ipv4(address) is not None
-        sound = all(door.open for door in doors)
-        accepted = Condition("Accepted", True, "Accepted" if sound else "ListenersNotValid")
-        programmed = Condition("Programmed", any(door.open for door in doors), "Programmed")
+        all_valid = all(state.open for state in states)
+        accepted = Condition("Accepted", True, "Accepted" if all_valid else "ListenersNotValid")
+        programmed = Condition("Programmed", any(state.open for state in states), "Programmed")
         if not has_address:
             programmed = Condition("Programmed", False, "AddressNotUsable", address)
         elif not programmed.holds:
             accepted = Condition("Accepted", False, "ListenersNotValid", "no listener can be served")
             programmed = Condition("Programmed", False, "Invalid")
         status = gateway.get("status") or {}
-        before = {one["name"]: one for one in status.get("listeners") or ()}
+        previous = {listener["name"]: listener for listener in status.get("listeners") or ()}
         listeners = [
             {
-                "name": door.spec["name"],
-                "attachedRoutes": door.attached,
-                "supportedKinds": door.kinds,
-                "conditions": _conditions(before.get(door.spec["name"]), door.conditions, gateway),
+                "name": state.spec["name"],
+                "attachedRoutes": state.attached,
+                "supportedKinds": state.kinds,
+                "conditions": _conditions(previous.get(state.spec["name"]), state.conditions, gateway),
             }
-            for door in doors
+            for state in states
         ]
         return {
             "addresses": [{"type": "IPAddress", "value": address}] if has_address else None,
@@ -238,15 +242,18 @@ class GatewayController:
     def _route_status(self, route: Object) -> Object:
         """Return the route's status, keeping the parent entries of other controllers."""
         before = (route.get("status") or {}).get("parents") or []
-        others = [one for one in before if one.get("controllerName") != CONTROLLER]
+        others = [entry for entry in before if entry.get("controllerName") != CONTROLLER]
         ours = []
-        for parent, told in self._attached.told.get(key_of(route), ()):
-            known = next((one for one in before if one.get("parentRef") == parent and one not in others), None)
-            conditions = _conditions(known, told, route)
+        for parent, computed in self._attached.route_conditions.get(key_of(route), ()):
+            previous = next(
+                (entry for entry in before if entry.get("parentRef") == parent and entry not in others), None
+            )
+            conditions = _conditions(previous, computed, route)
             ours.append({"parentRef": parent, "controllerName": CONTROLLER, "conditions": conditions})
         return {"parents": others + ours}
 
     async def _write_status(self, plural: str, obj: Object, status: Object) -> None:
+        """Patch an object's status, unless it already has these values."""
         before = obj.get("status") or {}
         if all((before.get(field) or None) == (value or None) for field, value in status.items()):
             return
@@ -271,17 +278,17 @@ def _class_status(gateway_class: Object) -> Object:
     }
 
 
-def _refused_status(gateway: Object) -> Object:
+def _invalid_parameters_status(gateway: Object) -> Object:
     conditions = [_INVALID_PARAMETERS, Condition("Programmed", False, "Invalid")]
     return {"addresses": None, "conditions": _conditions(gateway.get("status"), conditions, gateway), "listeners": None}
 
 
-def _conditions(before: Object | None, told: Iterable[Condition], obj: Object) -> list[Object]:
+def _conditions(before: Object | None, conditions: Iterable[Condition], obj: Object) -> list[Object]:
     """Return the conditions in API form, keeping ``lastTransitionTime`` where the status is unchanged."""
-    told = list(told)
-    known = {condition.type for condition in told}
-    status: Object = {"conditions": [c for c in (before or {}).get("conditions") or () if c.get("type") in known]}
-    for condition in told:
+    conditions = list(conditions)
+    types = {condition.type for condition in conditions}
+    status: Object = {"conditions": [c for c in (before or {}).get("conditions") or () if c.get("type") in types]}
+    for condition in conditions:
         meta.set_condition(
             status,
             {

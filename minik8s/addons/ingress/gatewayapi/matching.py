@@ -1,9 +1,7 @@
-"""Matches requests to HTTPRoute rules in the Gateway API's order of precedence: host, path, method, headers, query,
-age.
-"""
+"""Matches requests to HTTPRoute rules, in the Gateway API's order: host, path, method, headers, query, age."""
 
 from bisect import insort
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
@@ -16,7 +14,7 @@ from minik8s.apimachinery.meta import Object
 from minik8s.componentbase import optional
 
 #: The maximum length of a DNS name.
-_HOST_LENGTH = 253
+_MAX_HOST_LENGTH = 253
 Test = Callable[[bytes], Any]
 
 
@@ -25,7 +23,7 @@ class Unsupported(ValueError):
 
 
 class Request:
-    """A request parsed for route matching, with a decoded ``path``. Raises :class:`routes.BadPath` for path traversal."""
+    """A request parsed for route matching, with a decoded ``path``. Raises :class:`routes.BadPath`."""
 
     def __init__(self, method: bytes, host: bytes, url: bytes, head: Head) -> None:
         self.method = method
@@ -38,12 +36,13 @@ class Request:
 
     @cached_property
     def headers(self) -> Mapping[bytes, bytes]:
-        found: dict[bytes, bytes] = {}
+        """The headers by lower-case name; the values of duplicates are joined with commas."""
+        headers: dict[bytes, bytes] = {}
         for line in self._head.lines:
             name, _, value = line.partition(b": ")
             name = name.lower()
-            found[name] = b"%b,%b" % (found[name], value) if name in found else value
-        return found
+            headers[name] = b"%b,%b" % (headers[name], value) if name in headers else value
+        return headers
 
     @cached_property
     def parameters(self) -> Mapping[bytes, bytes]:
@@ -76,25 +75,31 @@ class Match:
             exact=kind == "Exact",
             pattern=_pattern(path["value"]) if kind == "RegularExpression" else None,
             method=(match.get("method") or "").encode(),
-            headers=_tests(match.get("headers") or (), str.lower),
-            parameters=_tests(match.get("queryParams") or (), str),
+            headers=_parse_tests(match.get("headers") or (), str.lower),
+            parameters=_parse_tests(match.get("queryParams") or (), str),
         )
 
     @property
     def rank(self) -> tuple[Any, ...]:
         """The sort key for match precedence; the smallest wins."""
-        kind = 0 if self.exact else 1 if self.pattern else 2
-        return kind, -len(self.path), not self.method, -len(self.headers), -len(self.parameters)
+        if self.exact:
+            path_type = 0
+        else:
+            path_type = 1 if self.pattern else 2
+        return path_type, -len(self.path), not self.method, -len(self.headers), -len(self.parameters)
 
-    def meets(self, asked: Request) -> bool:
+    def matches(self, request: Request) -> bool:
+        """Return whether the request satisfies every part of this match."""
         return (
-            self._meets_path(asked.path)
-            and self.method in (b"", asked.method)
-            and all(_holds(asked.headers.get(name), test) for name, test in self.headers)
-            and all(_holds(asked.parameters.get(name), test) for name, test in self.parameters)
+            self._matches_path(request.path)
+            and self.method in (b"", request.method)
+            and all(_passes(request.headers.get(name), test) for name, test in self.headers)
+            and all(_passes(request.parameters.get(name), test) for name, test in self.parameters)
         )
 
-    def _meets_path(self, path: bytes) -> bool:
+    meets = matches  # the released name, which minik8s.compat wraps so that requests do not pay for that
+
+    def _matches_path(self, path: bytes) -> bool:
         if self.pattern is not None:
             return bool(self.pattern(path))
         if self.exact:
@@ -102,21 +107,21 @@ class Match:
         return path.startswith(self.path) and path[len(self.path) : len(self.path) + 1] in (b"", b"/")
 
 
-def _holds(value: bytes | None, test: Test) -> bool:
+def _passes(value: bytes | None, test: Test) -> bool:
     return value is not None and bool(test(value))
 
 
-def _tests(wanted: Any, fold: Callable[[str], str]) -> tuple[tuple[bytes, Test], ...]:
+def _parse_tests(matches: Iterable[Object], normalize_name: Callable[[str], str]) -> tuple[tuple[bytes, Test], ...]:
     """Build (name, predicate) pairs from header or query matches; of duplicate names, the first wins."""
-    found: dict[bytes, Test] = {}
-    for one in wanted:
-        kind = one.get("type") or "Exact"
-        value = one.get("value") or ""
+    tests: dict[bytes, Test] = {}
+    for match in matches:
+        kind = match.get("type") or "Exact"
+        value = match.get("value") or ""
         if kind not in ("Exact", "RegularExpression"):
             raise Unsupported(f"match type {kind}")
         test = _pattern(value) if kind == "RegularExpression" else value.encode().__eq__
-        found.setdefault(fold(one["name"]).encode(), test)
-    return tuple(found.items())
+        tests.setdefault(normalize_name(match["name"]).encode(), test)
+    return tuple(tests.items())
 
 
 def _pattern(text: str) -> Test:
@@ -138,13 +143,13 @@ def _pattern(text: str) -> Test:
 class Entry:
     """A routing table entry for one match of an HTTPRoute rule.
 
-    ``way`` returns the action for a request that satisfies ``match``. ``order`` breaks ties between equally specific
+    ``action`` returns the action for a request that satisfies ``match``. ``order`` breaks ties between equally specific
     matches: by the route's age and name, then by the rule's position.
     """
 
     match: Match
     order: tuple[Any, ...]
-    way: Callable[[Request, Match], RouteAction]
+    action: Callable[[Request, Match], RouteAction]
 
 
 @dataclass
@@ -154,6 +159,7 @@ class Listener:
     entries: dict[bytes, list[Entry]] = field(default_factory=dict)
 
     def add(self, host: str, entry: Entry) -> None:
+        """Insert an entry among those of a hostname, in order of precedence."""
         insort(self.entries.setdefault(host.lower().encode(), []), entry, key=lambda e: (e.match.rank, e.order))
 
 
@@ -165,16 +171,16 @@ class Port:
 
     def find(self, method: bytes, host: bytes, url: bytes, head: Head) -> RouteAction | None:
         """Return the action of the first rule that matches the request, or None. Raises :class:`routes.BadPath`."""
-        asked = Request(method, host, url, head)
-        if len(asked.host) > _HOST_LENGTH:
+        request = Request(method, host, url, head)
+        if len(request.host) > _MAX_HOST_LENGTH:
             return None
-        listener = next((self.listeners[name] for name in names_for(asked.host) if name in self.listeners), None)
+        listener = next((self.listeners[name] for name in names_for(request.host) if name in self.listeners), None)
         if listener is None:
             return None
-        for name in names_for(asked.host):
+        for name in names_for(request.host):
             for entry in listener.entries.get(name, ()):
-                if entry.match.meets(asked):
-                    return entry.way(asked, entry.match)
+                if entry.match.matches(request):
+                    return entry.action(request, entry.match)
         return None
 
 

@@ -15,7 +15,7 @@ from minik8s.componentbase.flags import duration
 from minik8s.componentbase.world import current_world
 
 _TOKEN = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")
-_USUAL_PORTS = {"http": 80, "https": 443}
+_DEFAULT_PORTS = {"http": 80, "https": 443}
 _NO_BACKEND = DirectResponse(500, "the route has no valid backend")
 
 
@@ -29,6 +29,9 @@ class WeightedBackend:
     target: Target | None
     request: tuple[HeaderChanges, ...] = ()
     response: tuple[HeaderChanges, ...] = ()
+
+
+_NO_CHOICE = WeightedBackend(0, None)
 
 
 @dataclass
@@ -47,69 +50,76 @@ class Rule:
     response: tuple[HeaderChanges, ...] = ()
     timeout: float | None = None
 
-    def way(self, asked: Request, match: Match) -> RouteAction:
+    def action(self, request: Request, match: Match) -> RouteAction:
+        """Return how to handle a request that satisfied ``match``, one of this rule's matches."""
         if self.redirect is not None:
-            refusal = DirectResponse(self.redirect.get("statusCode") or 302, "redirect", self._location(asked, match))
-            return RouteAction(None, refusal, asked.authority, asked.url)
-        choice = self._choose()
-        backend = self.backend_of(choice.target) if choice is not None and choice.target is not None else None
-        host = self.rewrite.get("hostname", "").encode() or asked.authority
-        url = _with_query(_new_path(self.rewrite.get("path"), asked, match), asked) or asked.url
-        own = choice or WeightedBackend(0, None)
-        request = self.request + own.request
-        response = self.response + own.response
+            redirect = DirectResponse(
+                self.redirect.get("statusCode") or 302, "redirect", self._location(request, match)
+            )
+            return RouteAction(None, redirect, request.authority, request.url)
+
+        choice = self._choose() or _NO_CHOICE
+        backend = self.backend_of(choice.target) if choice.target is not None else None
+        host = self.rewrite.get("hostname", "").encode() or request.authority
+        url = _with_query(_new_path(self.rewrite.get("path"), request, match), request) or request.url
+        changes = (self.request + choice.request, self.response + choice.response)
         # _make bypasses the constructor, which minik8s.compat wraps; this runs for every request.
-        return RouteAction._make((backend, _NO_BACKEND, host, url, request, response, self.timeout, DEFAULT_PROXYING))
+        return RouteAction._make((backend, _NO_BACKEND, host, url, *changes, self.timeout, DEFAULT_PROXYING))
+
+    way = action  # the released name, which minik8s.compat wraps so that requests do not pay for that
 
     def _choose(self) -> WeightedBackend | None:
+        """Pick a backend at random by weight. Return None if all weights are zero."""
         if len(self.choices) == 1 and self.choices[0].weight:
             return self.choices[0]
         weights = [choice.weight for choice in self.choices]
         return current_world().random.choices(self.choices, weights)[0] if any(weights) else None
 
-    def _location(self, asked: Request, match: Match) -> bytes:
+    def _location(self, request: Request, match: Match) -> bytes:
+        """Return the Location header of the rule's redirect."""
         assert self.redirect is not None
         scheme = self.redirect.get("scheme") or self.scheme
-        # A port that is not said is the new scheme's, or the listener's.
-        port = self.redirect.get("port") or (_USUAL_PORTS.get(scheme) if self.redirect.get("scheme") else self.port)
-        host = self.redirect.get("hostname") or asked.host.decode("latin-1")
-        where = "" if port == _USUAL_PORTS.get(scheme) else f":{port}"
-        path = _with_query(_new_path(self.redirect.get("path"), asked, match), asked) or asked.url
-        return f"{scheme}://{host}{where}".encode("latin-1") + path
+        # The port defaults to that of the new scheme if the filter sets one, and otherwise to the listener's.
+        port = self.redirect.get("port") or (_DEFAULT_PORTS.get(scheme) if self.redirect.get("scheme") else self.port)
+        host = self.redirect.get("hostname") or request.host.decode("latin-1")
+        port_suffix = "" if port == _DEFAULT_PORTS.get(scheme) else f":{port}"
+        path = _with_query(_new_path(self.redirect.get("path"), request, match), request) or request.url
+        return f"{scheme}://{host}{port_suffix}".encode("latin-1") + path
 
 
-def _new_path(change: Object | None, asked: Request, match: Match) -> bytes:
+def _new_path(modifier: Object | None, request: Request, match: Match) -> bytes:
     """Return the request path after applying a path modifier, or empty bytes if there is none."""
-    if not change:
+    if not modifier:
         return b""
-    if change.get("type") == "ReplaceFullPath":
-        return quote(change.get("replaceFullPath") or "/").encode()
-    rest = asked.path[len(match.path) :]
-    new = quote((change.get("replacePrefixMatch") or "").rstrip("/")).encode() + quote(rest).encode()
-    return new if new.startswith(b"/") else b"/" + new
+    if modifier.get("type") == "ReplaceFullPath":
+        return quote(modifier.get("replaceFullPath") or "/").encode()
+    rest = request.path[len(match.path) :]
+    path = quote((modifier.get("replacePrefixMatch") or "").rstrip("/")).encode() + quote(rest).encode()
+    return path if path.startswith(b"/") else b"/" + path
 
 
-def _with_query(path: bytes, asked: Request) -> bytes:
-    return b"%b?%b" % (path, asked.query) if path and asked.query else path
+def _with_query(path: bytes, request: Request) -> bytes:
+    return b"%b?%b" % (path, request.query) if path and request.query else path
 
 
 # --- from objects ---------------------------------------------------------------------------------------------------
 
 
 def read_filters(filters: Sequence[Object], rule: Rule) -> None:
-    """Parse HTTPRoute filters, and store their effects in ``rule``. Raises :class:`Unsupported` for an unknown filter
-    type, because ignoring it would let requests bypass it.
+    """Parse HTTPRoute filters, and store their effects in ``rule``.
+
+    Raises :class:`Unsupported` for an unknown filter type, because ignoring it would let requests bypass it.
     """
-    for one in filters:
-        kind = one.get("type")
+    for route_filter in filters:
+        kind = route_filter.get("type")
         if kind == "RequestHeaderModifier":
-            rule.request += (read_changes(one["requestHeaderModifier"]),)
+            rule.request += (read_changes(route_filter["requestHeaderModifier"]),)
         elif kind == "ResponseHeaderModifier":
-            rule.response += (read_changes(one["responseHeaderModifier"]),)
+            rule.response += (read_changes(route_filter["responseHeaderModifier"]),)
         elif kind == "RequestRedirect":
-            rule.redirect = one["requestRedirect"]
+            rule.redirect = route_filter["requestRedirect"]
         elif kind == "URLRewrite":
-            rule.rewrite = one["urlRewrite"]
+            rule.rewrite = route_filter["urlRewrite"]
         else:
             raise Unsupported(f"filter {kind}")
 

@@ -38,7 +38,7 @@ def served(annotations=None, *paths, name="web", stand_in="nginx", **more) -> ta
 
 
 class Table:
-    """The routes of some Ingresses. Each backend has ``endpoints``, and its Service's name in ``wrong``."""
+    """The routes of some Ingresses. Each backend has ``endpoints``, and its Service's name in ``error``."""
 
     def __init__(self, *ingresses: table.Served, endpoints=(), ports=(80, 443)) -> None:
         self._endpoints = endpoints
@@ -46,7 +46,7 @@ class Table:
 
     def _backend(self, target) -> Backend:
         made = Backend()
-        made.wrong = target.service
+        made.error = target.service
         made.endpoints = self._endpoints
         return made
 
@@ -63,5 +63,5 @@ class Table:
         head.secure = secure
         action = self.find(b"GET", host.encode(), url.encode(), head)
         if action.backend is not None:
-            return f"{action.backend.wrong} {action.url.decode()}"
+            return f"{action.backend.error} {action.url.decode()}"
         return f"{action.refusal.status} {action.refusal.location.decode()}".strip()

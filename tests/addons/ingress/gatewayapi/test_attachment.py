@@ -63,7 +63,7 @@ def answer(found: Attached, url: str, host: str = "x.example", method: str = "GE
 
 def told(found: Attached, key: str = "default/r") -> dict[str, str]:
     """Return the route's condition reasons by type, prefixed with a minus if the condition is false."""
-    [(_, conditions)] = found.told[key]
+    [(_, conditions)] = found.route_conditions[key]
     return {c.type: c.reason if c.holds else f"-{c.reason}" for c in conditions}
 
 
@@ -114,7 +114,7 @@ def test_a_route_gets_the_hosts_that_it_has_in_common_with_a_listener(host: str,
     ]
     found = attach([gateway({"hostname": "very.specific.com"}, {"hostname": "*.wild.io"})], routes, world())
     assert answer(found, "/", host) == service
-    assert [door.attached for door in found.doors["default/web"]] == [1, 2]
+    assert [door.attached for door in found.listeners["default/web"]] == [1, 2]
 
 
 def test_redirects_and_rewrites() -> None:
@@ -229,7 +229,7 @@ def test_invalid_listeners_report_the_reason() -> None:
         {"port": 81},
         {"port": 81},
     )
-    doors = attach([gateway(*listeners)], [], world()).doors["default/web"]
+    doors = attach([gateway(*listeners)], [], world()).listeners["default/web"]
     expected = [
         "UnsupportedProtocol",
         "InvalidCertificateRef",
