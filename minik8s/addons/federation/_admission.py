@@ -1,7 +1,7 @@
-"""Asks whether the hub would run a workload's pods, so that what it refuses does not run in a member.
+"""Checks whether the hub would admit a workload's pods, so that what it refuses does not run in a member.
 
-The hub admits a workload and judges its pods, which it never creates for a template. So one pod is created as a dry
-run, for Pod Security, admission policies and webhooks, and all of them are charged to the quotas by :mod:`._quota`.
+The hub's admission checks pods when they are created, and it never creates any for a template. So one pod is created
+as a dry run, for Pod Security, admission policies and webhooks, and :mod:`._quota` charges all of them to the quotas.
 """
 
 import copy
@@ -17,7 +17,7 @@ from minik8s.apimachinery.selectors import from_label_selector
 from minik8s.componentbase.world import current_world
 from minik8s.kubeclient import ApiError
 
-#: Seconds after which the hub is asked again about what it refused.
+#: Seconds after which a refused workload is checked again.
 RETRY_DELAY = 2.0
 #: The quota plugin runs last, so all others have agreed. It knows neither the members' pods nor which ones are new.
 _OVER_QUOTA = re.compile(r'\S+ "[^"]*" is forbidden: exceeded quota: ')
@@ -27,7 +27,7 @@ _SUBJECT = re.compile(r'^\S+ "[^"]*" is (forbidden|invalid): ')
 
 
 class Allowance(NamedTuple):
-    """What the quotas allow: the new ``charge``, and if that is not all that was wanted, the ``message``.
+    """The result of a quota check: the new ``charge``, with a ``message`` if it covers fewer pods than wanted.
 
     If ``refused``, the charge is the old one, and the template must not reach any member as it is.
     """
@@ -38,9 +38,14 @@ class Allowance(NamedTuple):
 
 
 class _Verdict(NamedTuple):
+    """The cached result of a dry run, valid while its ``inputs`` are unchanged. A refusal also expires with time."""
+
     inputs: tuple[object, ...]
     refusal: str
     time: float
+
+    def is_valid(self, inputs: tuple[object, ...], now: float) -> bool:
+        return self.inputs == inputs and (not self.refusal or now < self.time + RETRY_DELAY)
 
 
 class Admission:
@@ -55,12 +60,13 @@ class Admission:
     def forget(self, ref: Ref) -> None:
         """Release a template's charge, and drop the verdicts on it."""
         self._verdicts.pop(ref, None)
-        if self._charges.get(ref.namespace, {}).pop(ref, None) and not self._charges[ref.namespace]:
+        released = self._charges.get(ref.namespace, {}).pop(ref, None)
+        if released and not self._charges[ref.namespace]:
             del self._charges[ref.namespace]
 
     async def allow(self, template: Object, binding: Object | None, *, has_hub_pods: bool) -> Allowance:
         """Charge a workload to its namespace's quotas. Replicas are admitted as far as they fit, other kinds whole."""
-        ref = Ref.of(template)
+        ref = Ref.from_object(template)
         defaulted = copy.deepcopy(template)
         _quota.apply_limit_ranges(defaulted, self._hub.limit_ranges.by_index("namespace", ref.namespace))
         wanted = _quota.charge(defaulted)
@@ -71,11 +77,11 @@ class Admission:
         if binding and held is None and binding["spec"].get("clusters"):  # it ran before charges were recorded
             held = {**wanted, "pods": binding["spec"].get("replicas", wanted["pods"])}
         pods, message = _quota.fit(wanted, held, list(charges.values()), quotas, replaced)
-        kept = min(wanted["pods"], held["pods"] if held else 0)
-        if pods >= (kept if ref.kind in SCALABLE else wanted["pods"]):
+        retained_pods = min(wanted["pods"], held["pods"] if held else 0)
+        if pods >= (retained_pods if ref.kind in SCALABLE else wanted["pods"]):
             allowance = Allowance({**wanted, "pods": pods}, message)
         else:
-            allowance = Allowance({**(held or wanted), "pods": kept}, message, refused=True)
+            allowance = Allowance({**(held or wanted), "pods": retained_pods}, message, refused=True)
         self._charges.setdefault(ref.namespace, {})[ref] = allowance.charge
         if message:
             self._hub.queue.add_after(str(ref), RETRY_DELAY)
@@ -83,10 +89,11 @@ class Admission:
 
     def _namespace_charges(self, namespace: str) -> dict[Ref, Object]:
         bindings = self._hub.bindings.by_index("namespace", namespace)
-        stored = {Ref.bound_by(one): one["spec"]["admitted"] for one in bindings if "admitted" in one["spec"]}
+        stored = {Ref.bound_by(b): b["spec"]["admitted"] for b in bindings if "admitted" in b["spec"]}
         return stored | self._charges.get(namespace, {})
 
     async def _hub_pods(self, template: Object) -> list[Object]:
+        """Return the pods that the hub itself still runs for a workload."""
         pods = (await self._hub.client.resource("v1", "pods").list(meta.namespace(template)))["items"]
         selector = from_label_selector(template["spec"].get("selector"))
         prefix = f"{meta.name(template)}-"
@@ -94,7 +101,7 @@ class Admission:
 
     async def refusal(self, template: Object, manifest: Object, member: str) -> str:
         """Return why the hub would refuse the pods of a member's ``manifest``, or an empty string if it would not."""
-        ref = Ref.of(template)
+        ref = Ref.from_object(template)
         now = current_world().monotonic()
         try:
             samples = {"pods": [_quota.sample_pod(manifest, meta.uid(template))]}
@@ -104,7 +111,7 @@ class Admission:
         labels = meta.labels(self._hub.namespaces.get(ref.namespace) or {"metadata": {}})
         inputs = (samples, labels, template["metadata"].get("generation"))
         verdicts = self._verdicts.setdefault(ref, {})
-        valid = (v for v in verdicts.values() if v.inputs == inputs and (not v.refusal or now < v.time + RETRY_DELAY))
+        valid = (verdict for verdict in verdicts.values() if verdict.is_valid(inputs, now))
         verdict = next(valid, None) or _Verdict(inputs, await self._dry_run(ref, samples), now)
         verdicts[member] = verdict
         if verdict.refusal:
@@ -112,6 +119,7 @@ class Admission:
         return verdict.refusal
 
     async def _dry_run(self, ref: Ref, samples: dict[str, list[Object]]) -> str:
+        """Create the sample objects as dry runs, and return the first refusal other than a quota's."""
         for plural, objects in samples.items():
             path = self._hub.client.resource("v1", plural).path(ref.namespace)
             for obj in objects:

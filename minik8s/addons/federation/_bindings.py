@@ -1,10 +1,11 @@
-"""The binding controller: for each template, finds its policy, schedules it, tells the members, and sums the status.
+"""The binding controller: finds each template's policy, schedules it, submits it to members, and sums its status.
 
 Upstream: Karmada's detector, scheduler, and binding and binding status controllers, in one loop. The ResourceBinding
-holds all that must survive a restart, and a change is stored there before any member is told.
+holds all that must survive a restart, and a change is stored there before it reaches any member.
 """
 
 from collections.abc import Mapping
+from functools import partial
 
 from minik8s.addons.federation import _dependencies, _pinning, _placement, _report, _status, _volumes
 from minik8s.addons.federation._admission import Admission
@@ -36,6 +37,9 @@ from minik8s.kubeclient.federation import API_VERSION
 _FROM_POLICY = ("placement", "propagateDeps", "conflictResolution", "statefulReplicas", "failover")
 #: Seconds for which dependencies outlive a deleted binding, in case it is recreated at once.
 _DEPENDENCY_GRACE = 1.0
+#: Requeue delays while the cache lacks our last write, and while a member's first list is pending.
+_STALE_CACHE_DELAY = 0.5
+_FIRST_LIST_DELAY = 0.05
 #: The reasons for which the members run fewer replicas than the template has.
 _INCOMPLETE = ("ExceededQuota", "ClusterUnjoined", "WaitingForVolumes")
 
@@ -52,7 +56,7 @@ class BindingController:
         #: The resourceVersion of our last write to each binding, until the cache has it.
         self._written: dict[Ref, int] = {}
         hub.on_template.append(self._template_changed)
-        hub.bindings.on(lambda binding: self._binding_changed({"spec": {}}, binding), self._binding_changed, self._gone)
+        hub.bindings.on(partial(self._binding_changed, {"spec": {}}), self._binding_changed, self._binding_deleted)
         hub.namespaces.on(update=lambda _, namespace: hub.enqueue_bindings(meta.name(namespace)))
         hub.limit_ranges.on_any(lambda limits: hub.enqueue_bindings(meta.namespace(limits)))
 
@@ -61,8 +65,8 @@ class BindingController:
         await Controller("binding", self._reconcile, queue=self._hub.queue).run()
 
     def _template_changed(self, template: Object) -> None:
-        self._hub.enqueue(Ref.of(template))
-        if Kind.of(template) == SERVICE:  # it may have begun or ceased to select a workload's pods
+        self._hub.enqueue(Ref.from_object(template))
+        if Kind.from_object(template) == SERVICE:  # it may have begun or ceased to select a workload's pods
             for binding in self._hub.bindings.by_index("namespace", meta.namespace(template)):
                 if binding["spec"].get("propagateDeps"):
                     self._hub.enqueue(Ref.bound_by(binding))
@@ -72,16 +76,17 @@ class BindingController:
         if old["spec"] != new["spec"]:
             for ref in (*dependencies_of(old), *dependencies_of(new)):
                 self._hub.enqueue(ref)
-        if Ref.bound_by(new).kind in DEPENDENCIES and _failure(new) and not _failure(old):
+        if Ref.bound_by(new).kind in DEPENDENCIES and _has_apply_failed(new) and not _has_apply_failed(old):
             self._hub.enqueue_bindings(meta.namespace(new))  # any workload may need it
 
-    def _gone(self, binding: Object) -> None:
+    def _binding_deleted(self, binding: Object) -> None:
         self._written.pop(Ref.bound_by(binding), None)
         self._hub.enqueue(Ref.bound_by(binding))
         for ref in dependencies_of(binding):
             self._hub.queue.add_after(str(ref), _DEPENDENCY_GRACE)
 
     async def _reconcile(self, key: str) -> None:
+        """Propagate a template, or withdraw its copies if it is gone or no longer selected."""
         ref = Ref.parse(key)
         templates = await self._hub.templates(ref.kind)
         resource = await self._hub.resource(ref.kind)
@@ -91,17 +96,18 @@ class BindingController:
         template = templates.get(ref.key)
         binding = self._hub.binding(ref)
         if self._is_stale(ref, binding) or (template and self._handover.is_stale(template)):
-            self._hub.queue.add_after(key, 0.5)  # normally the watch event for our write comes first
+            self._hub.queue.add_after(key, _STALE_CACHE_DELAY)  # normally the watch event for our write comes first
             return
-        if (template is None or meta.is_deleting(template)) and binding and _is_orphaned(template, binding):
+        is_deleted = template is None or meta.is_deleting(template)
+        if is_deleted and binding and _is_orphaned(template, binding):
             self._admission.forget(ref)  # as with --cascade=orphan in one cluster, the pods stay
             for member in self._members.values():
                 member.leave(ref)
         elif template is None or not will_propagate(template):
-            await self._withdraw(ref, binding, deleted=template is None or meta.is_deleting(template))
+            await self._withdraw(ref, binding, deleted=is_deleted)
         elif binding and binding["spec"]["resource"].get("uid") != meta.uid(template):
             await self._delete(binding)
-        elif (spec := await self._spec(template, binding)) is None:
+        elif (spec := await self._binding_spec(template, binding)) is None:
             await self._withdraw(ref, binding)
             await self._handover.release(templates.resource, template)
         else:
@@ -122,6 +128,7 @@ class BindingController:
             self._hub.queue.add_after(str(ref), MAX_RETRY_DELAY)
 
     async def _withdraw(self, ref: Ref, binding: Object | None, *, deleted: bool = False) -> None:
+        """Delete a template's binding and its copies. ``deleted`` means that the user deleted the template."""
         self._handover.forget(ref)
         self._admission.forget(ref)
         if binding:
@@ -137,11 +144,9 @@ class BindingController:
             if not error.not_found:
                 raise
 
-    async def _spec(self, template: Object, binding: Object | None) -> Object | None:
-        """Return the spec of a template's binding, without its clusters; None if no policy or dependent workload
-        selects the template.
-        """
-        ref = Ref.of(template)
+    async def _binding_spec(self, template: Object, binding: Object | None) -> Object | None:
+        """Return a binding's new spec, without its clusters; None if no policy or workload selects the template."""
+        ref = Ref.from_object(template)
         policy = best_policy(self._hub.policies.by_index("namespace", ref.namespace), template)
         source = (policy or binding or {"spec": {}})["spec"]
         spec = {field: source[field] for field in _FROM_POLICY if field in source} if "placement" in source else {}
@@ -160,21 +165,24 @@ class BindingController:
             spec["replicas"] = template["spec"].get("replicas", 1)
         if spec.get("propagateDeps") and ref.kind in WORKLOADS:
             services = await self._hub.templates(SERVICE)
-            found = sorted(_dependencies.find(template, services.list(ref.namespace) if services else ()))
-            spec["dependencies"] = [{"apiVersion": "v1", "kind": kind.name, "name": name} for kind, name in found]
-            for kind, _ in found:
+            needed = sorted(_dependencies.find(template, services.list(ref.namespace) if services else ()))
+            spec["dependencies"] = [{"apiVersion": "v1", "kind": kind.name, "name": name} for kind, name in needed]
+            for kind, _ in needed:
                 await self._hub.templates(kind)
         return spec
 
     def _parents(self, ref: Ref) -> list[Object]:
+        """Return the bindings of the workloads that depend on this object."""
         return self._hub.bindings.by_index("dependency", str(ref))
 
     async def _propagate(self, resource: ApiResource, template: Object, binding: Object | None, spec: Object) -> None:
-        ref = Ref.of(template)
+        """Schedule a template, store its binding, submit it to the members, and write both statuses."""
+        ref = Ref.from_object(template)
         api = self._hub.client.resource(resource.api_version, resource.plural)
         members = dict(self._members)  # those that the decision is made for: one that returns meanwhile must not get it
-        if [member for member in members.values() if not member.watch(resource)]:
-            self._hub.queue.add_after(str(ref), 0.05)
+        has_listed = [member.watch(resource) for member in members.values()]
+        if not all(has_listed):
+            self._hub.queue.add_after(str(ref), _FIRST_LIST_DELAY)
             return
         refusal = ""
         if ref.kind in WORKLOADS:
@@ -183,21 +191,23 @@ class BindingController:
                 template = await self._handover.claim(api, template)
         else:
             decision = await self._schedule(resource, template, binding, spec, members)
-        self._record(decision, template, binding, spec)
+        self._record_decision(decision, template, binding, spec)
         binding = await self._store(template, binding, spec)
         if decision.deferred:
-            seen = dict.fromkeys(targets_of(binding), Observation())
+            observations = dict.fromkeys(targets_of(binding), Observation())
         else:
-            seen = await Dispatch(self._hub, self._admission, template, binding, refusal).run(members)
-        await self._store_status(template, binding, _report.binding_status(binding, decision, seen))
+            observations = await Dispatch(self._hub, self._admission, template, binding, refusal).run(members)
+        await self._store_status(template, binding, _report.binding_status(binding, decision, observations))
         if ref.kind in WORKLOADS and decision.reason != "RunsInHub":
-            await self._sum_status(api, template, binding, decision, seen)
+            await self._sum_status(api, template, binding, decision, observations)
 
     async def _schedule(
         self, resource: ApiResource, template: Object, binding: Object | None, spec: Object, members: dict[str, Member]
     ) -> Decision:
         """Place a template that has no pods by its own policy, and add the members of the workloads that need it."""
-        inherited: Targets = {name: None for parent in self._parents(Ref.of(template)) for name in targets_of(parent)}
+        inherited: Targets = {
+            name: None for parent in self._parents(Ref.from_object(template)) for name in targets_of(parent)
+        }
         if "placement" not in spec:
             return Decision(inherited)
         own = await Scheduling(self._hub, members, template, spec, binding).decide(resource, has_hub_pods=False)
@@ -210,7 +220,7 @@ class BindingController:
 
         Return the decision and, if the quotas refuse the template as it is, why.
         """
-        ref = Ref.of(template)
+        ref = Ref.from_object(template)
         pinned = binding["spec"].get("pinned") if binding else None
         if obstacle := await self._handover.obstacle(template):
             self._admission.forget(ref)
@@ -234,7 +244,7 @@ class BindingController:
             decision = decision._replace(message="the hub's own pods run until as many are ready in the members")
         return decision, allowance.message if allowance.refused else ""
 
-    def _record(self, decision: Decision, template: Object, binding: Object | None, spec: Object) -> None:
+    def _record_decision(self, decision: Decision, template: Object, binding: Object | None, spec: Object) -> None:
         """Write a decision into a binding's new ``spec``."""
         scaled_from = {}
         if binding and _volumes.deletes_claims(template, "whenScaled"):
@@ -250,21 +260,30 @@ class BindingController:
             spec["pinned"] = decision.pinned
 
     async def _sum_status(
-        self, api: ResourceClient, template: Object, binding: Object, decision: Decision, seen: dict[str, Observation]
+        self,
+        api: ResourceClient,
+        template: Object,
+        binding: Object,
+        decision: Decision,
+        observations: dict[str, Observation],
     ) -> None:
         """Write a workload's summed status, and stop the hub's own pods once the members can replace them."""
-        counted = _report.expected(binding, seen).values()
-        observed = [one.copy for one in counted if one.applied and one.copy and _status.is_observed(one.copy)]
-        current = bool(counted) and len(observed) == len(counted) and decision.reason not in _INCOMPLETE
-        copies = {name: one.copy for name, one in seen.items() if one.copy}
+        expected = _report.expected(binding, observations).values()
+        applied = [observation.copy for observation in expected if observation.applied and observation.copy]
+        up_to_date = list(filter(_status.is_observed, applied))
+        current = bool(expected) and len(up_to_date) == len(expected) and decision.reason not in _INCOMPLETE
+        copies = {name: observation.copy for name, observation in observations.items() if observation.copy}
         await self._handover.write_status(api, template, _status.aggregate(template, copies, current=current))
-        wanted = 1 if Kind.of(template) == DAEMON_SET else _placement.replicas_of(template) or 0
-        needed = min(wanted, max(1, binding["spec"].get("admitted", {}).get("pods", wanted)))
-        if observed and sum(map(_status.serving, observed)) >= needed:
+
+        wanted = 1 if Kind.from_object(template) == DAEMON_SET else _placement.replicas_of(template) or 0
+        admitted = binding["spec"].get("admitted", {}).get("pods", wanted)
+        needed = min(wanted, max(1, admitted))
+        if up_to_date and sum(map(_status.serving, up_to_date)) >= needed:
             await self._handover.stop_in_hub(template)
 
     async def _store(self, template: Object, binding: Object | None, spec: Object) -> Object:
-        ref = Ref.of(template)
+        """Create or update a binding, record events about what changed, and return it as stored."""
+        ref = Ref.from_object(template)
         if binding is None:
             owner = {**spec["resource"], "controller": True}
             metadata = {"name": ref.binding_name, "namespace": ref.namespace, "ownerReferences": [owner]}
@@ -286,21 +305,25 @@ class BindingController:
         return stored
 
     async def _store_status(self, template: Object, binding: Object, status: Object) -> None:
+        """Write a binding's status if it has changed, with an event for each new message of a condition."""
         if binding.get("status") == status:
             return
         stored = await self._api.update_status({**binding, "status": status})
-        self._written[Ref.of(template)] = int(stored["metadata"]["resourceVersion"])
-        for new in status["conditions"]:
-            failed = new["reason"] == "ApplyFailed" or (new["type"], new["status"]) == ("Scheduled", "False")
-            if new["message"] in ("", (meta.get_condition(binding, new["type"]) or {}).get("message")):
+        self._written[Ref.from_object(template)] = int(stored["metadata"]["resourceVersion"])
+        for condition in status["conditions"]:
+            failed = condition["reason"] == "ApplyFailed" or (condition["type"], condition["status"]) == (
+                "Scheduled",
+                "False",
+            )
+            if condition["message"] in ("", (meta.get_condition(binding, condition["type"]) or {}).get("message")):
                 continue
             if failed:
-                self._hub.events.event(template, "Warning", new["reason"], new["message"])
-            elif new["type"] == "Scheduled":
-                self._hub.events.event(template, "Normal", "Scheduled", new["message"])
+                self._hub.events.event(template, "Warning", condition["reason"], condition["message"])
+            elif condition["type"] == "Scheduled":
+                self._hub.events.event(template, "Normal", "Scheduled", condition["message"])
 
 
-def _failure(binding: Object) -> bool:
+def _has_apply_failed(binding: Object) -> bool:
     return (meta.get_condition(binding, "FullyApplied") or {}).get("reason") == "ApplyFailed"
 
 

@@ -36,6 +36,7 @@ from minik8s.kubeclient.federation import (
 log = logging.getLogger(__name__)
 
 _PROBE_TIMEOUT = 5.0
+_MIN_PAUSE = 0.05
 #: The most workloads that a condition's message names.
 _MAX_LISTED = 10
 
@@ -132,6 +133,7 @@ class ClusterController:
         self._hub.enqueue_bindings()
 
     async def _monitor(self, name: str) -> None:
+        """Check a member periodically, until its Cluster is deleted."""
         streak = Streak(self._options.cluster_failure_threshold, self._options.cluster_success_threshold)
         connection = _Connection()
         try:
@@ -143,49 +145,55 @@ class ClusterController:
                     log.info("cluster %s: %s", name, str(error) or type(error).__name__)
                 except Exception:
                     log.exception("cluster %s: check failed", name)
-                await asyncio.sleep(
-                    max(0.05, began + self._options.cluster_status_update_frequency - current_world().monotonic())
-                )
+                next_check = began + self._options.cluster_status_update_frequency
+                await asyncio.sleep(max(_MIN_PAUSE, next_check - current_world().monotonic()))
         finally:
             await connection.close()
 
     async def _check(self, cluster: Object, connection: "_Connection", streak: Streak, now: float) -> None:
-        api = self._hub.clusters.resource
+        """Probe a member once. Unjoin it if that is due, follow it to a new port, and update its status."""
         name = meta.name(cluster)
         if not meta.is_deleting(cluster) and not meta.has_finalizer(cluster, FINALIZER):
             await self._set_finalizers(cluster, [*meta.finalizers(cluster), FINALIZER])
-        found, version = await self._probe(cluster, connection)
-        healthy = found["status"] == "True"
-        old = meta.get_condition(cluster, "Ready")
+        ready, version = await self._probe(cluster, connection)
+        healthy = ready["status"] == "True"
+
         remaining = []
         if meta.is_deleting(cluster) and healthy and meta.has_finalizer(cluster, FINALIZER):
             client = await connection.to(self._config(cluster))
             if FORCE_UNJOIN not in meta.annotations(cluster):
-                remaining = [_describe(one) for _, one in await self._copies(cluster, client) if _is_running(one)]
+                remaining = [_describe(obj) for _, obj in await self._copies(cluster, client) if _is_running(obj)]
             if not remaining:
                 await self._unjoin(cluster, client)
                 return
-        if found["reason"] == "ClusterNotReachable" and (
-            endpoint := new_endpoint(self._config(cluster), self._options.local_clusters_dir)
-        ):
-            log.info("cluster %s: moved to %s", name, endpoint)
-            await api.patch(name, {"spec": {"apiEndpoint": endpoint}})
-        generation = cluster["metadata"]["generation"]
-        ready = old["status"] == "True" if old else None
-        if not streak.settles(ready, healthy, now):
+
+        if ready["reason"] == "ClusterNotReachable":
+            endpoint = new_endpoint(self._config(cluster), self._options.local_clusters_dir)
+            if endpoint:
+                log.info("cluster %s: moved to %s", name, endpoint)
+                await self._hub.clusters.resource.patch(name, {"spec": {"apiEndpoint": endpoint}})
+
+        previous = meta.get_condition(cluster, "Ready")
+        was_healthy = previous["status"] == "True" if previous else None
+        if not streak.settles(was_healthy, healthy, now):
             return
+        await self._write_status(cluster, ready, version, remaining)
+        if was_healthy != healthy:
+            log.info("cluster %s: %s: %s", name, ready["reason"], ready["message"])
+            self._hub.events.event(cluster, "Normal" if healthy else "Warning", ready["reason"], ready["message"])
+
+    async def _write_status(self, cluster: Object, ready: Object, version: str, remaining: list[str]) -> None:
+        """Patch a Cluster's status if it changes. ``remaining`` names the workloads that hold up its unjoining."""
         before = cluster.get("status") or {}
         status = {"conditions": copy.deepcopy(before.get("conditions", []))}
-        changed = meta.set_condition(status, {**found, "observedGeneration": generation})
+        changed = meta.set_condition(status, {**ready, "observedGeneration": cluster["metadata"]["generation"]})
         if remaining:
-            message = f"it still runs {', '.join(remaining[:_MAX_LISTED])}{', ...' * (len(remaining) > _MAX_LISTED)}"
+            ellipsis = ", ..." if len(remaining) > _MAX_LISTED else ""
+            message = f"it still runs {', '.join(remaining[:_MAX_LISTED])}{ellipsis}"
             changed |= meta.set_condition(status, condition("Drained", False, "WorkloadsRemain", message))
         if changed or version not in ("", before.get("kubernetesVersion")):
             patch = status | ({"kubernetesVersion": version} if version else {})
-            await api.patch(name, {"status": patch}, subresource="status")
-        if ready != healthy:
-            log.info("cluster %s: %s: %s", name, found["reason"], found["message"])
-            self._hub.events.event(cluster, "Normal" if healthy else "Warning", found["reason"], found["message"])
+            await self._hub.clusters.resource.patch(meta.name(cluster), {"status": patch}, subresource="status")
 
     async def _probe(self, cluster: Object, connection: "_Connection") -> tuple[Object, str]:
         """Return a member's Ready condition as of now, and its version if it answered."""
@@ -194,7 +202,8 @@ class ClusterController:
             client = await connection.to(self._config(cluster))
             async with asyncio.timeout(_PROBE_TIMEOUT):
                 await client.request("GET", "/readyz")
-                found, version = await cluster_id(client), (await client.json("GET", "/version"))["gitVersion"]
+                member_id = await cluster_id(client)
+                version = (await client.json("GET", "/version"))["gitVersion"]
         except ConfigError as error:
             return condition("Ready", False, "InvalidCredentials", f"{error}; {rejoin}"), ""
         except ApiError as error:
@@ -206,22 +215,25 @@ class ClusterController:
             return condition("Ready", False, "ClusterNotReachable", why), ""
         except (ValueError, KeyError, TypeError):
             return condition("Ready", False, "ClusterNotReady", "the endpoint is not a Kubernetes API server"), ""
-        if why := self._wrong_identity(cluster, found):
+        if why := self._identity_problem(cluster, member_id):
             return condition("Ready", False, "WrongCluster", why), version
         return condition("Ready", True, "ClusterReady", "the API server is ready"), version
 
-    def _wrong_identity(self, cluster: Object, found: str) -> str:
-        if found == self._hub.id:
+    def _identity_problem(self, cluster: Object, member_id: str) -> str:
+        """Return why the cluster that answered with ``member_id`` is not this member, or an empty string."""
+        if member_id == self._hub.id:
             return "the hub cannot be its own member"
-        if found != cluster["spec"]["id"]:
+        if member_id != cluster["spec"]["id"]:
             return "another cluster answers at this address"
-        same = [other for other in self._hub.clusters.list() if other["spec"]["id"] == found]
-        first = min(same, key=lambda other: (other["metadata"]["creationTimestamp"], meta.name(other)), default=cluster)
+        duplicates = [other for other in self._hub.clusters.list() if other["spec"]["id"] == member_id]
+        first = min(
+            duplicates, key=lambda other: (other["metadata"]["creationTimestamp"], meta.name(other)), default=cluster
+        )
         return f"this cluster is already the member {meta.name(first)}" if meta.uid(first) != meta.uid(cluster) else ""
 
     async def _copies(self, cluster: Object, client: Client) -> list[tuple[ResourceClient, Object]]:
         """List all copies in a member, each with the client of its kind."""
-        found = []
+        copies = []
         for kind in (cluster.get("status") or {}).get("propagatedKinds", ()):
             api = client.resource(kind["apiVersion"], kind["resource"])
             try:
@@ -230,9 +242,9 @@ class ClusterController:
                 if error.not_found:
                     continue
                 raise
-            typed = {"apiVersion": kind["apiVersion"], "kind": kind["kind"]}
-            found += [(api, one | typed) for one in items if is_copy(one, self._hub.id)]
-        return found
+            type_meta = {"apiVersion": kind["apiVersion"], "kind": kind["kind"]}
+            copies += [(api, obj | type_meta) for obj in items if is_copy(obj, self._hub.id)]
+        return copies
 
     async def _unjoin(self, cluster: Object, client: Client) -> None:
         """Delete the member's remaining copies, revoke the hub's access to it, and let the Cluster go."""
@@ -240,7 +252,7 @@ class ClusterController:
         self._connect(meta.name(cluster))
         if closing := self._closing.pop(meta.name(cluster), None):
             await asyncio.wait([closing])  # so that no write follows the clean-up
-        while not all([await delete_copy(api, one) for api, one in await self._copies(cluster, client)]):
+        while not all([await delete_copy(api, item) for api, item in await self._copies(cluster, client)]):
             await asyncio.sleep(0.2)
         try:
             # It owns the ServiceAccount and its token, which the member's garbage collector then deletes.
@@ -251,8 +263,8 @@ class ClusterController:
             if not error.not_found:
                 raise
         # Not guarded by a resourceVersion: with the access gone, there can be no second attempt.
-        left = [one for one in meta.finalizers(cluster) if one != FINALIZER]
-        await self._hub.clusters.resource.patch(meta.name(cluster), {"metadata": {"finalizers": left}})
+        other_finalizers = [item for item in meta.finalizers(cluster) if item != FINALIZER]
+        await self._hub.clusters.resource.patch(meta.name(cluster), {"metadata": {"finalizers": other_finalizers}})
 
     async def _set_finalizers(self, cluster: Object, finalizers: list[str]) -> None:
         metadata = {"finalizers": finalizers, "resourceVersion": cluster["metadata"]["resourceVersion"]}
@@ -261,9 +273,9 @@ class ClusterController:
 
 def _is_running(copy: Object) -> bool:
     """Return whether a copy must be moved before its member is unjoined: it has pods, or volumes to return to."""
-    if not may_run_pods(*Kind.of(copy)) or meta.is_deleting(copy) or is_finished(copy):
+    if not may_run_pods(*Kind.from_object(copy)) or meta.is_deleting(copy) or is_finished(copy):
         return False
-    return Kind.of(copy) not in SCALABLE or copy["spec"].get("replicas") != 0 or has_volumes(copy)
+    return Kind.from_object(copy) not in SCALABLE or copy["spec"].get("replicas") != 0 or has_volumes(copy)
 
 
 def _describe(copy: Object) -> str:

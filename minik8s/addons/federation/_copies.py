@@ -35,14 +35,15 @@ _ALLOCATED = {
 
 def prune(template: Object, replicas: int | None) -> Object:
     """Return a deep copy of a template without what is specific to the hub, and with ``replicas`` unless None."""
-    kind = Kind.of(template)
+    kind = Kind.from_object(template)
     manifest = copy.deepcopy({key: value for key, value in template.items() if key not in ("metadata", "status")})
     manifest["metadata"] = {"name": meta.name(template), "namespace": meta.namespace(template)}
     for field in _MANAGED_KEYS:
-        given = template["metadata"].get(field) or {}
-        manifest["metadata"][field] = {key: value for key, value in given.items() if not key.startswith(_LOCAL_KEYS)}
+        values = template["metadata"].get(field) or {}
+        manifest["metadata"][field] = {key: value for key, value in values.items() if not key.startswith(_LOCAL_KEYS)}
     for field in _ALLOCATED.get(kind, ()):
-        if (field, manifest["spec"].get(field)) != ("clusterIP", "None"):
+        marks_headless = field == "clusterIP" and manifest["spec"].get(field) == "None"
+        if not marks_headless:
             manifest["spec"].pop(field, None)
     if replicas is not None:
         manifest["spec"]["replicas"] = replicas
@@ -62,15 +63,17 @@ def prune(template: Object, replicas: int | None) -> Object:
 def stamp(manifest: Object, template: Object, hub_id: str) -> None:
     """Mark ``manifest``, in place, as this hub's copy of ``template``."""
     metadata = manifest["metadata"]
-    notes = {note: ",".join(sorted(metadata.setdefault(field, {}))) for field, note in _MANAGED_KEYS.items()}
+    key_lists = {
+        annotation: ",".join(sorted(metadata.setdefault(field, {}))) for field, annotation in _MANAGED_KEYS.items()
+    }
     metadata["labels"][HUB_LABEL] = hub_id
-    metadata["annotations"] |= {**notes, TEMPLATE_UID: meta.uid(template)}
+    metadata["annotations"] |= {**key_lists, TEMPLATE_UID: meta.uid(template)}
 
 
 def is_copy(obj: Object, hub_id: str) -> bool:
     """Return whether a member's object is a copy that this hub may delete.
 
-    The label is not enough: controllers pass an object's labels, and some its annotations, on to what they create for it.
+    The label is not enough: controllers pass an object's labels, and some its annotations, on to its children.
     An adopted copy has no template yet, which must not be mistaken for a deleted one.
     """
     marked = meta.labels(obj).get(HUB_LABEL) == hub_id and meta.annotations(obj).get(TEMPLATE_UID, ADOPTED) != ADOPTED
@@ -89,16 +92,20 @@ def merge(manifest: Object, live: Object) -> Object:
 
     A Service's addresses and node ports need no care here, because the API server keeps them on update.
     """
-    kind = Kind.of(manifest)
+    kind = Kind.from_object(manifest)
     merged = copy.deepcopy(manifest)
     merged["metadata"] = {**live["metadata"], **merged["metadata"]}
     merged["metadata"].pop("managedFields", None)
-    for field, note in _MANAGED_KEYS.items():
-        ours = meta.annotations(live).get(note, "").split(",")
-        theirs = {key: value for key, value in (live["metadata"].get(field) or {}).items() if key not in ours}
-        merged["metadata"][field] = theirs | manifest["metadata"][field]
-    _retain(merged, live, "status", *(("secrets", "imagePullSecrets") if kind == SERVICE_ACCOUNT else ()))
-    if kind == CLAIM:
+    for field, annotation in _MANAGED_KEYS.items():
+        hub_keys = meta.annotations(live).get(annotation, "").split(",")
+        member_values = {
+            key: value for key, value in (live["metadata"].get(field) or {}).items() if key not in hub_keys
+        }
+        merged["metadata"][field] = member_values | manifest["metadata"][field]
+    _retain(merged, live, "status")
+    if kind == SERVICE_ACCOUNT:
+        _retain(merged, live, "secrets", "imagePullSecrets")
+    elif kind == CLAIM:
         _retain(merged["spec"], live["spec"], "volumeName", "storageClassName")
     elif kind == JOB and not manifest["spec"].get("manualSelector"):
         _retain(merged["spec"], live["spec"], "selector")
@@ -108,6 +115,7 @@ def merge(manifest: Object, live: Object) -> Object:
 
 
 def _retain(wanted: Object, live: Object, *fields: str) -> None:
+    """Copy these fields from ``live`` into ``wanted``, unless it sets them itself."""
     wanted.update({field: live[field] for field in fields if field in live and field not in wanted})
 
 

@@ -1,6 +1,6 @@
 """Finds the objects that a workload needs beside it. Pure. Upstream: Karmada's ``pkg/dependenciesdistributor``."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 
 from minik8s.addons.federation._kinds import CLAIM, CONFIG_MAP, SECRET, SERVICE, SERVICE_ACCOUNT, Kind, pod_template
 from minik8s.apimachinery import meta
@@ -25,6 +25,7 @@ _IN_CONTAINER = {
 
 
 def _follow(value: object, path: list[str]) -> Iterator[str]:
+    """Yield the non-empty strings at a path, descending into every item of the lists on the way."""
     if isinstance(value, list):
         for item in value:
             yield from _follow(item, path)
@@ -35,24 +36,27 @@ def _follow(value: object, path: list[str]) -> Iterator[str]:
 
 
 def find(workload: Object, services: Iterable[Object]) -> set[tuple[Kind, str]]:
-    """Return the kind and name of each object that a workload's pods refer to, whether or not it exists, and of those
-    ``services`` that select its pods.
+    """Return the kind and name of each object that a workload's pods refer to, whether or not it exists.
+
+    Those of the ``services`` that select its pods are included.
     """
     template = pod_template(workload)
     if template is None:
         return set()
     spec = template["spec"]
-    labels = (template.get("metadata") or {}).get("labels") or {}
     containers = [spec.get("initContainers"), spec.get("containers")]
-    found = {
-        (kind, name)
-        for root, table in ((spec, _IN_POD), (containers, _IN_CONTAINER))
-        for kind, paths in table.items()
-        for path in paths
-        for name in _follow(root, path.split("."))
-    }
-    found |= {(SERVICE, name) for name in _follow(workload, ["spec", "serviceName"])}
+    dependencies = {*_references(spec, _IN_POD), *_references(containers, _IN_CONTAINER)}
+    dependencies.update(_references(workload, {SERVICE: ("spec.serviceName",)}))
+
+    labels = (template.get("metadata") or {}).get("labels") or {}
     for service in services:
-        if (selector := service["spec"].get("selector")) and selector.items() <= labels.items():
-            found.add((SERVICE, meta.name(service)))
-    return found
+        selector = service["spec"].get("selector")
+        if selector and selector.items() <= labels.items():
+            dependencies.add((SERVICE, meta.name(service)))
+    return dependencies
+
+
+def _references(root: object, paths_by_kind: Mapping[Kind, Iterable[str]]) -> Iterator[tuple[Kind, str]]:
+    for kind, paths in paths_by_kind.items():
+        for path in paths:
+            yield from ((kind, name) for name in _follow(root, path.split(".")))

@@ -1,4 +1,4 @@
-"""Tells each member what it should have for a template, unless the hub would refuse it or a dependency is not there."""
+"""Submits a template's copy to each member, unless the hub would refuse it or a dependency is missing there."""
 
 from collections.abc import Mapping
 
@@ -13,13 +13,13 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.kubeclient.federation import ADOPTED, TEMPLATE_UID
 
-#: Seconds between looks at a dependency that is on its way.
+#: Seconds between checks for a dependency that is still being copied.
 _POLL = 0.1
 _POD_SECURITY = "pod-security.kubernetes.io/"
 
 
 class Dispatch:
-    """One round of submitting a template to the members. ``refusal`` is why none may get it as it is now, if so."""
+    """One round of submitting a template to the members. A non-empty ``refusal`` says why none may get it now."""
 
     def __init__(self, hub: Hub, admission: Admission, template: Object, binding: Object, refusal: str) -> None:
         self._hub = hub
@@ -27,13 +27,13 @@ class Dispatch:
         self._template = template
         self._binding = binding
         self._refusal = refusal
-        self._ref = Ref.of(template)
+        self._ref = Ref.from_object(template)
 
     async def run(self, members: Mapping[str, Member]) -> dict[str, Observation]:
         """Submit the desired copy to each ready member, and return the state in each member that the binding names."""
         ref = self._ref
-        targets = {one["name"]: one for one in self._binding["spec"]["clusters"]}
-        seen = dict.fromkeys(targets, Observation(reachable=False))
+        targets = {target["name"]: target for target in self._binding["spec"]["clusters"]}
+        observations = dict.fromkeys(targets, Observation(reachable=False))
         for name, member in members.items():
             if (cluster := self._hub.clusters.get(name)) is None:
                 continue
@@ -41,20 +41,21 @@ class Dispatch:
                 member.submit(ref, Work(None))
             elif is_finished(self._template):
                 member.leave(ref)  # a deleted copy must not run again
-                seen[name] = Observation(copy=member.copy(ref), applied=True)
+                observations[name] = Observation(copy=member.copy(ref), applied=True)
             elif ref.kind in WORKLOADS and not member.has_listed(ref.kind):
-                seen[name] = Observation()  # it was scheduled as if it had no ready pods
+                observations[name] = Observation()  # it was scheduled as if it had no ready pods
             else:
-                seen[name] = await self._submit(member, cluster, targets[name])
-        return seen
+                observations[name] = await self._submit(member, cluster, targets[name])
+        return observations
 
     async def _submit(self, member: Member, cluster: Object, target: Object) -> Observation:
+        """Submit the copy to one member, or hold it back if an override, admission or a dependency is in the way."""
         ref = self._ref
         copy = member.copy(self._ref)
         if copy and meta.annotations(copy).get(TEMPLATE_UID) not in (meta.uid(self._template), ADOPTED):
             copy = None  # of an earlier template with this name
         try:
-            work = self._work(cluster, target, copy)
+            work = self._build_work(cluster, target, copy)
         except _overrides.OverrideError as error:
             is_divided = _placement.is_divided(self._binding["spec"].get("placement"))
             return self._hold(member, target if is_divided else {}, copy, str(error))
@@ -67,16 +68,20 @@ class Dispatch:
             missing = await self._missing_dependencies(member, work.manifest)
             if missing:
                 self._hub.queue.add_after(str(ref), RETRY_DELAY if all(missing.values()) else _POLL)
-            warning = "; ".join(f"it needs {one.kind.name} {one.name}: {why}" for one, why in missing.items() if why)
+            warning = "; ".join(
+                f"it needs {needed.kind.name} {needed.name}: {why}" for needed, why in missing.items() if why
+            )
             # Pods read nothing from a Service, so they may run beside the member's own.
-            if any(one.kind != SERVICE or not why for one, why in missing.items()):
+            if any(needed.kind != SERVICE or not why for needed, why in missing.items()):
                 return self._hold(member, target, copy, warning)
-            work = work._replace(dependencies=tuple(one for one in self._named(work.manifest) if member.copy(one)))
+            work = work._replace(
+                dependencies=tuple(needed for needed in self._referenced_by(work.manifest) if member.copy(needed))
+            )
         member.submit(ref, work)
         outcome = member.outcome(ref)
         return Observation(copy=copy, applied=member.in_sync(ref), error=(outcome.error if outcome else "") or warning)
 
-    def _work(self, cluster: Object, target: Object, copy: Object | None) -> Work:
+    def _build_work(self, cluster: Object, target: Object, copy: Object | None) -> Work:
         """Build what a member should have. Raises OverrideError."""
         ref = self._ref
         spec = self._binding["spec"]
@@ -114,24 +119,28 @@ class Dispatch:
             member.leave(self._ref)
         return Observation(copy=copy, error=error)
 
-    def _named(self, manifest: Object) -> list[Ref]:
+    def _referenced_by(self, manifest: Object) -> list[Ref]:
         return sorted(Ref(kind, self._ref.namespace, name) for kind, name in _dependencies.find(manifest, ()))
 
     async def _missing_dependencies(self, member: Member, manifest: Object) -> dict[Ref, str]:
-        """Return the propagated objects that the pods need and the member has no copy of, each with the reason if it
-        failed. Without them, pods would start with the member's own object of that name, or without an optional one.
+        """Return the propagated objects that the pods need and the member lacks, each with its error if it failed.
+
+        Without them, pods would start with the member's own object of that name, or without an optional one.
         """
         declared = set(dependencies_of(self._binding))
         policies = self._hub.policies.by_index("namespace", self._ref.namespace)
-        selected = {Kind.of(selector) for policy in policies for selector in policy["spec"]["resourceSelectors"]}
+        selected = {
+            Kind.from_object(selector) for policy in policies for selector in policy["spec"]["resourceSelectors"]
+        }
         missing = {}
-        for ref in sorted(declared.union(self._named(manifest))):
+        for ref in sorted(declared.union(self._referenced_by(manifest))):
             if ref.kind in selected or self._hub.binding(ref):
                 await self._hub.templates(ref.kind)
             template = self._hub.cached_template(ref)
             binding = self._hub.binding(ref)
             copy = member.copy(ref)
-            if template is None or not will_propagate(template) or (copy and meta.controller_of(copy) is None):
+            has_arrived = copy and meta.controller_of(copy) is None
+            if template is None or not will_propagate(template) or has_arrived:
                 continue
             is_coming = member.name in targets_of(binding) if binding else best_policy(policies, template) is not None
             if is_coming or ref in declared:

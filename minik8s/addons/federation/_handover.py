@@ -38,9 +38,7 @@ class _Record:
 
 
 class Handover:
-    """Keeps the hub's own controllers from running federated workloads. Methods take the template and the client of its
-    kind.
-    """
+    """Keeps the hub's own controllers from running federated workloads. ``api`` is the client of a template's kind."""
 
     def __init__(self, hub: Hub) -> None:
         self._hub = hub
@@ -49,7 +47,7 @@ class Handover:
 
     async def claim(self, api: ResourceClient, template: Object) -> Object:
         """Mark a workload as federated, and return it as it is then."""
-        ref = Ref.of(template)
+        ref = Ref.from_object(template)
         labelled = meta.labels(template).get(MANAGED_BY_LABEL) == MANAGED_BY
         if ref.kind == JOB or (labelled and _BINDING in meta.annotations(template)):
             return template
@@ -58,7 +56,7 @@ class Handover:
 
     async def leave_in_hub(self, api: ResourceClient, template: Object) -> None:
         """Let the hub's controllers run a workload although a policy selects it."""
-        self.forget(Ref.of(template))
+        self.forget(Ref.from_object(template))
         if meta.labels(template).get(MANAGED_BY_LABEL) == MANAGED_BY:
             await _mark(api, template, None, {_BINDING: None, RUNS_IN_HUB: "true"})
 
@@ -77,12 +75,12 @@ class Handover:
 
     def is_stale(self, template: Object) -> bool:
         """Return whether a cached template is older than our last status write."""
-        record = self._records.get(Ref.of(template))
+        record = self._records.get(Ref.from_object(template))
         return record is not None and int(template["metadata"]["resourceVersion"]) < record.version
 
     async def obstacle(self, template: Object) -> str:
-        """Return the reason if the hub's own controllers run this workload and cannot be stopped, else an empty string."""
-        ref = Ref.of(template)
+        """Return why the hub's own controllers cannot be stopped from running this workload, or an empty string."""
+        ref = Ref.from_object(template)
         if ref.kind == JOB:
             if template["spec"].get("managedBy") == JOB_MANAGER:
                 return ""
@@ -95,7 +93,7 @@ class Handover:
 
     async def write_status(self, api: ResourceClient, template: Object, status: Object) -> None:
         """Write a template's summed status if it has changed, and note if someone else replaced the last one."""
-        ref = Ref.of(template)
+        ref = Ref.from_object(template)
         now = current_world().monotonic()
         if _status.differs(template.get("status"), status):
             stored = await api.update_status({**template, "status": status})
@@ -112,7 +110,7 @@ class Handover:
 
     async def stop_in_hub(self, template: Object) -> None:
         """Delete what the hub's controllers created for a workload before it was claimed."""
-        ref = Ref.of(template)
+        ref = Ref.from_object(template)
         children = await self._children_of(template)
         record = self._records.get(ref)
         if not children or record is None:
@@ -129,7 +127,8 @@ class Handover:
                     raise
 
     async def _children_of(self, template: Object) -> list[Object]:
-        resource = _CHILDREN.get(Kind.of(template))
+        """Return the ReplicaSets or pods that a workload controls in the hub. Their cache starts on first use."""
+        resource = _CHILDREN.get(Kind.from_object(template))
         if resource is None:
             return []
         if resource not in self._children:
@@ -142,23 +141,24 @@ class Handover:
         async with asyncio.timeout(5):
             await self._children[resource].wait_synced()
         owned = self._children[resource].by_index("owner", meta.uid(template))
-        return [one for one in owned if meta.namespace(one) == meta.namespace(template) and not meta.is_deleting(one)]
+        return [obj for obj in owned if meta.namespace(obj) == meta.namespace(template) and not meta.is_deleting(obj)]
 
     def _child_changed(self, child: Object) -> None:
         if owner := meta.controller_of(child):
-            ref = Ref(Kind.of(dict(owner)), meta.namespace(child), owner["name"])
+            ref = Ref(Kind.from_object(dict(owner)), meta.namespace(child), owner["name"])
             if ref in self._records:
                 self._hub.enqueue(ref)
 
 
 def _identity_only(obj: Object) -> Object:
-    kept = ("name", "namespace", "uid", "resourceVersion", "ownerReferences", "deletionTimestamp")
-    return {"metadata": {field: value for field, value in obj["metadata"].items() if field in kept}}
+    fields = ("name", "namespace", "uid", "resourceVersion", "ownerReferences", "deletionTimestamp")
+    return {"metadata": {field: value for field, value in obj["metadata"].items() if field in fields}}
 
 
 async def _mark(
     api: ResourceClient, template: Object, manager: str | None, annotations: dict[str, str | None]
 ) -> Object:
+    """Patch a template's managed-by label and its annotations. None removes a key."""
     version = template["metadata"]["resourceVersion"]  # the caller has decided on this version
     metadata = {"resourceVersion": version, "labels": {MANAGED_BY_LABEL: manager}, "annotations": annotations}
     return await api.patch(meta.name(template), {"metadata": metadata}, meta.namespace(template))

@@ -50,12 +50,15 @@ class Tasks:
 
 def dependencies_of(binding: Object) -> list[Ref]:
     """Return the dependencies that a ResourceBinding lists."""
-    return [Ref(Kind.of(one), meta.namespace(binding), one["name"]) for one in binding["spec"].get("dependencies", ())]
+    return [
+        Ref(Kind.from_object(entry), meta.namespace(binding), entry["name"])
+        for entry in binding["spec"].get("dependencies", ())
+    ]
 
 
 def targets_of(binding: Object | None) -> dict[str, int | None]:
     """Return the members that a ResourceBinding names, each with its replicas."""
-    return {one["name"]: one.get("replicas") for one in binding["spec"].get("clusters", ())} if binding else {}
+    return {target["name"]: target.get("replicas") for target in binding["spec"].get("clusters", ())} if binding else {}
 
 
 class Hub:
@@ -70,15 +73,18 @@ class Hub:
         self.events = EventRecorder(client, "federation")
         self.queue: WorkQueue[str] = WorkQueue("binding", max_delay=MAX_RETRY_DELAY)
         self._tasks = Tasks()
-        self.clusters, self.policies, self.overrides, self.bindings = (
-            Informer(client.resource(API_VERSION, plural), transform=without_managed_fields)
-            for plural in ("clusters", "propagationpolicies", "overridepolicies", "resourcebindings")
-        )
+
+        def cache(api_version: str, plural: str) -> Informer:
+            return Informer(client.resource(api_version, plural), transform=without_managed_fields)
+
+        self.clusters = cache(API_VERSION, "clusters")
+        self.policies = cache(API_VERSION, "propagationpolicies")
+        self.overrides = cache(API_VERSION, "overridepolicies")
+        self.bindings = cache(API_VERSION, "resourcebindings")
         self.credentials = Informer(client.resource("v1", "secrets"), namespace=NAMESPACE)
-        self.namespaces, self.quotas, self.limit_ranges = (
-            Informer(client.resource("v1", plural), transform=without_managed_fields)
-            for plural in ("namespaces", "resourcequotas", "limitranges")
-        )
+        self.namespaces = cache("v1", "namespaces")
+        self.quotas = cache("v1", "resourcequotas")
+        self.limit_ranges = cache("v1", "limitranges")
         for informer in (self.policies, self.overrides, self.bindings, self.quotas, self.limit_ranges):
             informer.add_index("namespace", lambda obj: [meta.namespace(obj)])
         self.bindings.add_index("dependency", lambda binding: map(str, dependencies_of(binding)))
@@ -124,12 +130,10 @@ class Hub:
         """Return the hub's preferred version of a kind, or None if it is not served."""
         if kind not in self._resources:
             async with self._discovering:
-                if (
-                    kind not in self._resources
-                    and current_world().monotonic() >= self._discovered_at + _DISCOVERY_INTERVAL
-                ):
-                    for found in await discovery.preferred(self.client):
-                        self._resources.setdefault(Kind(found.group, found.kind), found)
+                is_due = current_world().monotonic() >= self._discovered_at + _DISCOVERY_INTERVAL
+                if kind not in self._resources and is_due:
+                    for resource in await discovery.preferred(self.client):
+                        self._resources.setdefault(Kind(resource.group, resource.kind), resource)
                     self._discovered_at = current_world().monotonic()
         return self._resources.get(kind)
 
@@ -164,16 +168,16 @@ class Hub:
         return self.bindings.get(f"{ref.namespace}/{ref.binding_name}")
 
     def enqueue(self, ref: Ref) -> None:
-        """Have a template reconciled."""
+        """Queue a template for reconciliation."""
         self.queue.add(str(ref))
 
     def enqueue_namespace(self, namespace: str) -> None:
-        """Have all watched objects of a namespace reconciled, since a policy may now select any of them."""
+        """Queue all watched objects of a namespace, since a policy may now select any of them."""
         for informer in self._templates.values():
             for template in informer.list(namespace):
-                self.enqueue(Ref.of(template))
+                self.enqueue(Ref.from_object(template))
 
     def enqueue_bindings(self, namespace: str = "") -> None:
-        """Have all templates that have a binding reconciled, or those of one namespace."""
+        """Queue all templates that have a binding, or those of one namespace."""
         for binding in self.bindings.by_index("namespace", namespace) if namespace else self.bindings.list():
             self.enqueue(Ref.bound_by(binding))

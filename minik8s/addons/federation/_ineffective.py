@@ -16,7 +16,7 @@ def unmatched_selectors(selectors: Sequence[Object], objects: Sequence[Object]) 
     A selector of a whole kind is meant for future objects too, so it is reported only if the others select nothing.
     """
     templates = list(filter(is_propagatable, objects))
-    unmatched = [one for one in selectors if not any(precision([one], template) for template in templates)]
+    unmatched = [s for s in selectors if not any(precision([s], template) for template in templates)]
     for selector in unmatched:
         is_whole_kind = not selector.get("name") and "labelSelector" not in selector
         if is_whole_kind and len(unmatched) < len(selectors):
@@ -83,6 +83,7 @@ def of_override(
 
 
 def _idle_overriders(overriders: Object, templates: Sequence[Object], policies: Sequence[Object]) -> Iterator[str]:
+    """Yield a message for each overrider of a rule that changes none of the ``templates``."""
     if overriders.get("imageOverrider") and not any(map(pod_template, templates)):
         yield "imageOverrider changes only built-in workloads, and none is selected: use plaintext"
     rules = [rule["overriders"] for policy in policies for rule in policy["spec"]["overrideRules"]]
@@ -94,6 +95,9 @@ def _idle_overriders(overriders: Object, templates: Sequence[Object], policies: 
 
 
 def _keys(overriders: Object, field: str, operator: str) -> set[str]:
-    return {
-        key for one in overriders.get(f"{field}Overrider", ()) if one["operator"] == operator for key in one["value"]
-    }
+    """Return the keys of the labels or annotations to which a rule applies this operator."""
+    keys: set[str] = set()
+    for overrider in overriders.get(f"{field}Overrider", ()):
+        if overrider["operator"] == operator:
+            keys.update(overrider["value"])
+    return keys

@@ -15,7 +15,7 @@ class Kind(NamedTuple):
     name: str
 
     @classmethod
-    def of(cls, typed: Object) -> "Kind":
+    def from_object(cls, typed: Object) -> "Kind":
         """Return the kind of anything with ``apiVersion`` and ``kind``: an object, a reference or a selector."""
         return cls(typed["apiVersion"].rpartition("/")[0], typed["kind"])
 
@@ -28,19 +28,19 @@ class Ref(NamedTuple):
     name: str
 
     @classmethod
-    def of(cls, obj: Object) -> "Ref":
+    def from_object(cls, obj: Object) -> "Ref":
         """Return the reference to an object."""
-        return cls(Kind.of(obj), meta.namespace(obj), meta.name(obj))
+        return cls(Kind.from_object(obj), meta.namespace(obj), meta.name(obj))
 
     @classmethod
     def bound_by(cls, binding: Object) -> "Ref":
         """Return the reference to a ResourceBinding's template."""
         resource = binding["spec"]["resource"]
-        return cls(Kind.of(resource), meta.namespace(binding), resource["name"])
+        return cls(Kind.from_object(resource), meta.namespace(binding), resource["name"])
 
     @classmethod
     def parse(cls, text: str) -> "Ref":
-        """Convert the result of ``str()`` back."""
+        """Parse the string form of a reference."""
         group, kind, namespace, name = text.split("/", 3)
         return cls(Kind(group, kind), namespace, name)
 
@@ -99,16 +99,15 @@ def is_reserved_namespace(namespace: str) -> bool:
 
 def is_propagatable(obj: Object) -> bool:
     """Return whether an object may be propagated. Objects that every cluster creates for itself may not."""
-    ref = Ref.of(obj)
+    ref = Ref.from_object(obj)
     if not ref.namespace or is_reserved_namespace(ref.namespace) or unsupported_kind(ref.kind):
         return False
     if ref.kind in WORKLOADS and meta.controller_of(obj):
         return False  # such as the Job of a CronJob
-    return not (
-        (ref.kind, ref.name) in ((CONFIG_MAP, "kube-root-ca.crt"), (SERVICE_ACCOUNT, "default"))
-        or ref == (SERVICE, "default", "kubernetes")
-        or (ref.kind == SECRET and obj.get("type") == "kubernetes.io/service-account-token")
-    )
+    is_in_every_namespace = (ref.kind, ref.name) in ((CONFIG_MAP, "kube-root-ca.crt"), (SERVICE_ACCOUNT, "default"))
+    is_api_server = ref == (SERVICE, "default", "kubernetes")
+    is_token = ref.kind == SECRET and obj.get("type") == "kubernetes.io/service-account-token"
+    return not (is_in_every_namespace or is_api_server or is_token)
 
 
 def will_propagate(template: Object | None) -> bool:
@@ -118,7 +117,7 @@ def will_propagate(template: Object | None) -> bool:
 
 def pod_template(obj: Object) -> Object | None:
     """Return the pod template of a workload, or None for other kinds."""
-    kind = Kind.of(obj)
+    kind = Kind.from_object(obj)
     if kind not in WORKLOADS:
         return None
     return (obj["spec"]["jobTemplate"] if kind == CRON_JOB else obj)["spec"]["template"]
@@ -126,4 +125,4 @@ def pod_template(obj: Object) -> Object | None:
 
 def is_finished(obj: Object) -> bool:
     """Return whether an object is a Job that has completed or failed."""
-    return Kind.of(obj) == JOB and any(meta.condition_is_true(obj, end) for end in ("Complete", "Failed"))
+    return Kind.from_object(obj) == JOB and any(meta.condition_is_true(obj, end) for end in ("Complete", "Failed"))

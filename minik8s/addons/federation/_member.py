@@ -56,6 +56,13 @@ class Outcome(NamedTuple):
     error: str = ""
 
 
+class _Cache(NamedTuple):
+    """The copies of one kind, and the time until which scheduling waits for their first list."""
+
+    informer: Informer
+    deadline: float
+
+
 class _Refused(Exception):
     """The copy cannot be written for now; the message says why."""
 
@@ -69,17 +76,17 @@ class Member:
         self._hub = hub
         self._tasks = Tasks()
         self._client = Client(config, user_agent="federation", timeout=10.0)
-        self._copies: dict[Kind, tuple[Informer, float]] = {}
+        self._copies: dict[Kind, _Cache] = {}
         self._work: dict[Ref, Work] = {}
         self._outcomes: dict[Ref, Outcome] = {}
-        self._recorded: list[Object] = list((cluster.get("status") or {}).get("propagatedKinds", ()))
-        self._claims: set[str] = set((cluster.get("status") or {}).get("volumeClaims", ()))
+        self._recorded_kinds: list[Object] = list((cluster.get("status") or {}).get("propagatedKinds", ()))
+        self._recorded_claims: set[str] = set((cluster.get("status") or {}).get("volumeClaims", ()))
         self._recording = asyncio.Lock()
         #: The Pod Security labels with which each namespace was last checked.
         self._namespaces: dict[str, Mapping[str, str]] = {}
         self._queue: WorkQueue[str] = WorkQueue(self.name, base_delay=0.02, max_delay=MAX_RETRY_DELAY)
         self._tasks.start(Controller(self.name, self._reconcile, queue=self._queue).run())
-        for kind in self._recorded:  # to find the copies of templates that were deleted during an outage
+        for kind in self._recorded_kinds:  # to find the copies of templates that were deleted during an outage
             self._watch(kind["apiVersion"], kind["kind"], kind["resource"])
 
     async def close(self) -> None:
@@ -88,18 +95,18 @@ class Member:
         await self._client.close()
 
     def _watch(self, api_version: str, name: str, plural: str) -> None:
-        kind = Kind.of({"apiVersion": api_version, "kind": name})
+        kind = Kind.from_object({"apiVersion": api_version, "kind": name})
         if kind not in self._copies:
             api = self._client.resource(api_version, plural)
-            ours = f"{HUB_LABEL}={self._hub.id}"
-            informer = Informer(api, label_selector=ours, transform=without_managed_fields)
-            informer.on_any(lambda copy: self._hub.enqueue(Ref.of(copy)))
-            self._copies[kind] = informer, current_world().monotonic() + _SYNC_TIMEOUT
+            selector = f"{HUB_LABEL}={self._hub.id}"
+            informer = Informer(api, label_selector=selector, transform=without_managed_fields)
+            informer.on_any(lambda copy: self._hub.enqueue(Ref.from_object(copy)))
+            self._copies[kind] = _Cache(informer, current_world().monotonic() + _SYNC_TIMEOUT)
             self._tasks.start(informer.run())
-            self._tasks.start(self._announce(informer))
+            self._tasks.start(self._requeue_if_late(informer))
 
-    async def _announce(self, informer: Informer) -> None:
-        """Reconcile what went ahead without a first list that came late."""
+    async def _requeue_if_late(self, informer: Informer) -> None:
+        """Requeue all bindings if the first list comes so late that they may have been scheduled without it."""
         began = current_world().monotonic()
         await informer.wait_synced()
         if current_world().monotonic() > began + _SYNC_TIMEOUT / 2:
@@ -113,7 +120,7 @@ class Member:
 
     def has_listed(self, kind: Kind) -> bool:
         """Return whether :meth:`copy` knows all copies of a kind."""
-        return kind in self._copies and self._copies[kind][0].has_synced
+        return kind in self._copies and self._copies[kind].informer.has_synced
 
     async def survey(self, ref: Ref, resource: ApiResource) -> tuple[Object | None, list[Object]]:
         """Read the object that has a template's name, whoever owns it, and the claims of its namespace."""
@@ -123,12 +130,12 @@ class Member:
 
     def copy(self, ref: Ref) -> Object | None:
         """Return the cached copy of a template."""
-        return self._copies[ref.kind][0].get(ref.key) if ref.kind in self._copies else None
+        return self._copies[ref.kind].informer.get(ref.key) if ref.kind in self._copies else None
 
     def outcome(self, ref: Ref) -> Outcome | None:
         """Return the outcome of the Work last submitted for a template, or None while it is pending."""
-        found = self._outcomes.get(ref)
-        return found if found and found.work == self._work.get(ref) else None
+        outcome = self._outcomes.get(ref)
+        return outcome if outcome and outcome.work == self._work.get(ref) else None
 
     def in_sync(self, ref: Ref) -> bool:
         """Return whether the cached copy is what the last submitted Work made it."""
@@ -158,7 +165,8 @@ class Member:
             last = self._work.get(ref)
             is_gone = copy is None or ref.kind == CLAIM or not _copies.is_copy(copy, self._hub.id)
             # A removal is remembered until the cache shows it, so that the copy's pods are not counted on.
-            if is_gone and (last is None or (last.manifest is None and self.outcome(ref))):
+            is_settled = last is None or (last.manifest is None and self.outcome(ref))
+            if is_gone and is_settled:
                 self.leave(ref)
                 return
         if self._work.get(ref) != work:
@@ -174,15 +182,16 @@ class Member:
         self._outcomes.pop(ref, None)
 
     async def _reconcile(self, key: str) -> None:
+        """Write or delete one copy according to its Work, and report the outcome."""
         ref = Ref.parse(key)
         work = self._work.get(ref)
         if work is None:
             return
-        api = self._copies[ref.kind][0].resource
+        api = self._copies[ref.kind].informer.resource
         if work.manifest is None and not work.deleted and self._is_needed(ref):
             self._queue.add_after(key, _RETRY_DELAY)
             return
-        if any(self.copy(one) is None for one in work.dependencies):  # lost since the Work was submitted
+        if any(self.copy(dependency) is None for dependency in work.dependencies):  # lost since the Work was submitted
             self._hub.enqueue(ref)
             self._queue.add_after(key, _RETRY_DELAY)
             return
@@ -192,21 +201,23 @@ class Member:
                 return
             if work.manifest is not None:
                 self._report(ref, Outcome(work, _copies.content(await self._write(api, work, live))))
-            elif (
-                live is None
-                or not _copies.is_copy(live, self._hub.id)
-                or await delete_copy(api, live, keep_claims=not work.deleted)
-            ):
+            elif await self._remove(api, work, live):
                 self._report(ref, Outcome(work))
             else:
                 self._queue.add_after(key, _REPAIR_DELAY)
         except (ApiError, TransportError, _Refused) as error:
             if not (isinstance(error, ApiError) and (error.conflict or error.already_exists)):
-                self._report(ref, Outcome(work, error=_explain(error, work)))
+                self._report(ref, Outcome(work, error=_describe_error(error, work)))
             if isinstance(error, _Refused):
                 self._queue.add_after(key, _RETRY_DELAY)
                 return
             raise
+
+    async def _remove(self, api: ResourceClient, work: Work, live: Object | None) -> bool:
+        """Delete the member's object if it is our copy. Return False if the call must be repeated."""
+        if live is None or not _copies.is_copy(live, self._hub.id):
+            return True
+        return await delete_copy(api, live, keep_claims=not work.deleted)
 
     def _report(self, ref: Ref, outcome: Outcome) -> None:
         if ref in self._work and self._outcomes.get(ref) != outcome:
@@ -214,14 +225,14 @@ class Member:
             self._hub.enqueue(ref)
 
     def _is_needed(self, ref: Ref) -> bool:
-        """Return whether a workload here refers to a copy. One that stays with its volumes must keep the rest too."""
+        """Return whether a workload here refers to a copy. A workload that stays with its volumes still needs it."""
         if ref.kind not in DEPENDENCIES or (copy := self.copy(ref)) is None:
             return False
         services = [copy] if ref.kind == SERVICE else []
         for kind, (informer, _) in self._copies.items():
             if kind in WORKLOADS:
-                found = (_dependencies.find(workload, services) for workload in informer.list(ref.namespace))
-                if not informer.has_synced or any((ref.kind, ref.name) in one for one in found):
+                needs = (_dependencies.find(workload, services) for workload in informer.list(ref.namespace))
+                if not informer.has_synced or any((ref.kind, ref.name) in dependencies for dependencies in needs):
                     return True
         return False
 
@@ -229,7 +240,7 @@ class Member:
         """Create or update the copy, and return what the member stored."""
         assert work.manifest is not None
         manifest = work.manifest
-        kind = Kind.of(work.manifest)
+        kind = Kind.from_object(work.manifest)
         await self._record_kind(api, kind)
         await self._record_claims(manifest)
         await self._secure_namespace(meta.namespace(manifest), work.pod_security)
@@ -239,7 +250,8 @@ class Member:
         if owner not in (None, self._hub.id):
             remedy = f"if that is gone, run 'mk8s federation join {self.name} --adopt {owner[:8]}'"
             raise _Refused(f"a {kind.name} of this name already exists, and belongs to another hub: {remedy}")
-        made_from, uid = (meta.annotations(obj).get(TEMPLATE_UID) for obj in (live, manifest))
+        made_from = meta.annotations(live).get(TEMPLATE_UID)
+        uid = meta.annotations(manifest).get(TEMPLATE_UID)
         inherited = made_from != uid and meta.controller_of(live) is not None  # it has the label from its owner
         if (owner is None or inherited) and not work.overwrite:
             remedy = "delete it there, or set conflictResolution: Overwrite in the policy"
@@ -250,7 +262,7 @@ class Member:
             if not await delete_copy(api, live):  # the template was recreated, and its immutable fields may differ
                 raise _Refused(f"the previous {kind.name} is still releasing its volumes")
             return await self._create(api, work)
-        last = self._outcomes.get(Ref.of(manifest))
+        last = self._outcomes.get(Ref.from_object(manifest))
         if last and last.work == work and last.content == _copies.content(live):
             return live
         try:
@@ -263,6 +275,7 @@ class Member:
         return await self._client.json("PUT", path, body=merged, params=_validation(work))
 
     async def _create(self, api: ResourceClient, work: Work) -> Object:
+        """Create the copy, and first its namespace if the member lacks that."""
         assert work.manifest is not None
         manifest = work.manifest
         namespace = meta.namespace(work.manifest)
@@ -285,10 +298,10 @@ class Member:
         api = self._client.resource("v1", "namespaces")
         namespace = await _get(api, Ref(Kind("", "Namespace"), "", name))
         if namespace and (keys := meta.annotations(namespace).get(_NAMESPACE_LABELS)) is not None:
-            ours = {key: meta.labels(namespace).get(key) for key in keys.split(",") if key}
-            if ours != labels:
+            current = {key: meta.labels(namespace).get(key) for key in keys.split(",") if key}
+            if current != labels:
                 annotations = {_NAMESPACE_LABELS: ",".join(sorted(labels))}
-                metadata = {"labels": {**dict.fromkeys(ours), **labels}, "annotations": annotations}
+                metadata = {"labels": {**dict.fromkeys(current), **labels}, "annotations": annotations}
                 await api.patch(name, {"metadata": metadata})
         self._namespaces[name] = labels
 
@@ -297,26 +310,26 @@ class Member:
 
         Entries whose claims are gone are dropped on the way.
         """
-        if _volumes.patterns(manifest) <= self._claims:
+        if _volumes.patterns(manifest) <= self._recorded_claims:
             return
         async with self._recording:
             listed = await self._client.resource("v1", "persistentvolumeclaims", metadata_only=True).list()
             existing = {name for key in map(meta.key, listed["items"]) for name in (key, _volumes.pattern_of(key))}
             wanted = [work.manifest for work in self._work.values() if work.manifest]
-            kept = self._claims & existing.union(*map(_volumes.patterns, wanted))
-            claims = kept | _volumes.patterns(manifest)
+            still_used = self._recorded_claims & existing.union(*map(_volumes.patterns, wanted))
+            claims = still_used | _volumes.patterns(manifest)
             patch = {"status": {"volumeClaims": sorted(claims)}}
             await self._hub.clusters.resource.patch(self.name, patch, subresource="status")
-            self._claims = claims
+            self._recorded_claims = claims
 
     async def _record_kind(self, api: ResourceClient, kind: Kind) -> None:
         """Note in the Cluster's status that the member has copies of a kind, before the first one is written."""
         entry = {"apiVersion": api.api_version, "kind": kind.name, "resource": api.plural}
         async with self._recording:
-            if entry not in self._recorded:
-                patch = {"status": {"propagatedKinds": [*self._recorded, entry]}}
+            if entry not in self._recorded_kinds:
+                patch = {"status": {"propagatedKinds": [*self._recorded_kinds, entry]}}
                 await self._hub.clusters.resource.patch(self.name, patch, subresource="status")
-                self._recorded.append(entry)
+                self._recorded_kinds.append(entry)
 
 
 async def _get(api: ResourceClient, ref: Ref) -> Object | None:
@@ -333,7 +346,7 @@ def _validation(work: Work) -> dict[str, str]:
     return {"fieldValidation": "Strict"} if work.patched_by else {}
 
 
-def _explain(error: Exception, work: Work) -> str:
+def _describe_error(error: Exception, work: Work) -> str:
     message = str(error) or type(error).__name__
     if work.patched_by and isinstance(error, ApiError) and "unknown field" in message:
         return f"{message} (check the paths in OverridePolicy {', '.join(work.patched_by)})"

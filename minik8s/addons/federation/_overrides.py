@@ -34,8 +34,8 @@ def _rules(manifest: Object, policies: Iterable[Object], cluster: Object) -> Ite
     matching = []
     for policy in policies:
         selectors = policy["spec"].get("resourceSelectors")
-        if (found := precision(selectors or (), manifest)) or not selectors:
-            matching.append((found, meta.name(policy), policy["spec"]["overrideRules"]))
+        if (rank := precision(selectors or (), manifest)) or not selectors:
+            matching.append((rank, meta.name(policy), policy["spec"]["overrideRules"]))
     for _, name, rules in sorted(matching, key=lambda entry: entry[:2]):
         for rule in rules:
             if selects_cluster(rule.get("targetCluster"), cluster):
@@ -72,6 +72,7 @@ def mistakes(overriders: Object) -> Iterator[str]:
 
 
 def _apply_rule(original: Object, overriders: Object) -> Object:
+    """Return a copy of a manifest with one rule applied: images, then labels and annotations, then plaintext."""
     if mistake := next(mistakes(overriders), ""):
         raise OverrideError(mistake)
     manifest = copy.deepcopy(original)
@@ -95,8 +96,8 @@ def _apply_rule(original: Object, overriders: Object) -> Object:
 def _containers(manifest: Object) -> list[Object]:
     try:
         spec = (pod_template(manifest) or {"spec": {}})["spec"]
-        found = [*spec.get("initContainers", ()), *spec.get("containers", ())]
-        return [container for container in found if isinstance(container.get("image"), str)]
+        containers = [*spec.get("initContainers", ()), *spec.get("containers", ())]
+        return [container for container in containers if isinstance(container.get("image"), str)]
     except (KeyError, TypeError, AttributeError):
         raise OverrideError("an earlier override left no valid pod template") from None
 
@@ -112,14 +113,14 @@ def _check_images(original: Object, manifest: Object, overriders: Object) -> Non
             )
 
 
+def _identity(obj: Object) -> tuple[object, ...]:
+    return obj.get("apiVersion"), obj.get("kind"), obj["metadata"].get("name"), obj["metadata"].get("namespace")
+
+
 def _check(original: Object, manifest: Object) -> None:
     """Raise OverrideError if the overrides made ``manifest`` another object, or one whose metadata we cannot extend."""
     metadata = manifest.get("metadata")
-    if (
-        not isinstance(metadata, dict)
-        or any(manifest.get(field) != original[field] for field in ("apiVersion", "kind"))
-        or any(metadata.get(field) != original["metadata"][field] for field in ("name", "namespace"))
-    ):
+    if not isinstance(metadata, dict) or _identity(manifest) != _identity(original):
         raise OverrideError("apiVersion, kind, name and namespace cannot be overridden")
     if not all(isinstance(metadata.get(field, {}), dict) for field in ("labels", "annotations")):
         raise OverrideError("labels and annotations must remain maps")
@@ -141,12 +142,23 @@ def _override_map(values: dict[str, str], overrider: Object) -> None:
 
 def override_image(image: str, overrider: Object) -> str:
     """Change one component of ``[registry/]repository[:tag][@digest]``. ``add`` appends to the component."""
-    first, slash, rest = image.partition("/")
-    registry, name = (first, rest) if slash and ("." in first or ":" in first or first == "localhost") else ("", image)
-    end = min((name.index(separator) for separator in ":@" if separator in name), default=len(name))
-    parts = {"Registry": registry, "Repository": name[:end], "Tag": name[end:].removeprefix(":")}
+    parts = _split_image(image)
     component = overrider["component"]
     value = overrider.get("value", "")
     parts[component] = {"add": parts[component] + value, "replace": value, "remove": ""}[overrider["operator"]]
+
     registry, repository, tag = parts.values()
-    return (registry and f"{registry}/") + repository + (f":{tag}" if tag and not tag.startswith("@") else tag)
+    prefix = f"{registry}/" if registry else ""
+    separator = ":" if tag and not tag.startswith("@") else ""
+    return prefix + repository + separator + tag
+
+
+def _split_image(image: str) -> dict[str, str]:
+    """Return an image's components by their names in an imageOverrider. A digest counts as part of the Tag."""
+    registry, slash, name = image.partition("/")
+    is_host = "." in registry or ":" in registry or registry == "localhost"
+    if not (slash and is_host):
+        registry = ""
+        name = image
+    end = min((name.index(separator) for separator in ":@" if separator in name), default=len(name))
+    return {"Registry": registry, "Repository": name[:end], "Tag": name[end:].removeprefix(":")}

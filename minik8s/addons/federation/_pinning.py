@@ -7,7 +7,6 @@ where a replica goes that has never existed, and what a rebalance aims for.
 
 from collections import Counter
 from collections.abc import Collection, Mapping
-from fractions import Fraction
 from typing import NamedTuple
 
 from minik8s.addons.federation import _volumes
@@ -16,7 +15,7 @@ from minik8s.addons.federation._placement import (
     Candidates,
     Decision,
     Targets,
-    draw,
+    bid,
     duplicate,
     hold_surplus,
     is_divided,
@@ -29,6 +28,8 @@ from minik8s.apimachinery.meta import Object
 Order = tuple[tuple[str, int], ...]
 #: Replicas are handed out singly up to twice this many, and beyond that in runs, which bounds the order's length.
 _STEPS = 100
+CLAIM_EXISTS = 1
+CLAIM_BOUND = 2
 
 
 class Pins(NamedTuple):
@@ -58,7 +59,7 @@ class Pins(NamedTuple):
 class Holding(NamedTuple):
     """What one member has of a workload: the replicas of its copy, and how many replicas have their own claims there.
 
-    ``shared`` is 2 if a claim that all pods mount is bound there, and 1 if it merely exists.
+    ``shared`` is the state there of a claim that all pods mount: 0 for none, CLAIM_EXISTS or CLAIM_BOUND.
     """
 
     running: int = 0
@@ -88,10 +89,10 @@ def _extend(order: Order, size: int, weights: Mapping[str, int], seed: str, limi
     counts = _counts(order)
     while (missing := size - counts.total()) > 0:
         room = {name: missing if limits is None else limits[name] - counts[name] for name in weights}
-        claims = [(Fraction(2 * counts[n] + 1, weights[n]), draw(seed, n), n) for n in weights if room[n] > 0]
-        if not claims:
+        bids = [bid(name, counts[name], weights[name], seed) for name in weights if room[name] > 0]
+        if not bids:
             break
-        name = min(claims)[2]
+        name = min(bids).member
         step = min(room[name], max(1, missing // _STEPS))
         counts[name] += step
         if runs and runs[-1][0] == name:
@@ -103,7 +104,7 @@ def _extend(order: Order, size: int, weights: Mapping[str, int], seed: str, limi
 def _seed(template: Object) -> str:
     """Return what breaks ties: a shared claim if there is one, so that the workloads that mount it go to one member."""
     shared = _volumes.shared_claims(template)
-    return f"{meta.namespace(template)}/{shared[0]}" if shared else str(Ref.of(template))
+    return f"{meta.namespace(template)}/{shared[0]}" if shared else str(Ref.from_object(template))
 
 
 def _size(template: Object) -> int:
@@ -112,10 +113,10 @@ def _size(template: Object) -> int:
 
 
 def recover(template: Object, holdings: Mapping[str, Holding], members: Candidates, replicas: int) -> Pins:
-    """Derive pins from what the members have, for a binding without any. ``replicas`` is what the copies add up to if
-    there is no surplus.
+    """Derive pins from what the members have, for a binding without any.
 
-    Running replicas come first, then those of which only the claims are left, in members that the policy selects.
+    ``replicas`` is what the copies add up to if there is no surplus. Running replicas come first, then those of which
+    only the claims are left, in members that the policy selects.
     """
     seed = _seed(template)
     running = {name: held.running for name, held in holdings.items() if held.running}
@@ -145,8 +146,8 @@ def schedule(
     *,
     divided: bool,
 ) -> Decision:
-    """Place a template by its pins, and pin its new replicas. The other arguments are as for ``_placement.schedule``."""
-    if divided and Kind.of(template) in SCALABLE | INDIVISIBLE:
+    """Place a template by its pins, and pin its new replicas. Other arguments are as for ``_placement.schedule``."""
+    if divided and Kind.from_object(template) in SCALABLE | INDIVISIBLE:
         pins = _resize(template, members, pins)
         shares = _counts(_first(pins.order, pins.total(_size(template))))
         targets = _divide(template, members, shares, previous, serving, unsettled)
@@ -161,9 +162,9 @@ def schedule(
         unplaced = not shares
     targets = {name: count for name, count in targets.items() if name in members.known}
     command = f"'mk8s federation rebalance {template['kind'].lower()}/{meta.name(template)}'"
-    if gone := sorted(name for name, count in shares.items() if count and name not in members.known):
+    if unjoined := sorted(name for name, count in shares.items() if count and name not in members.known):
         remedy = f"join it again, or run {command} to start them elsewhere on empty volumes"
-        message = f"replicas have their volumes in {', '.join(gone)}, which is no member any more: {remedy}"
+        message = f"replicas have their volumes in {', '.join(unjoined)}, which is no member any more: {remedy}"
         return Decision(targets, "ClusterUnjoined", message, pins.dump())
     if not members.weights or unplaced:
         return Decision(targets, members.reason, members.message, pins.dump())
@@ -193,6 +194,7 @@ def _divide(
     serving: Mapping[str, int],
     unsettled: Collection[str],
 ) -> Targets:
+    """Return the targets for Divided shares. Lost members keep their place, with no replicas."""
     if replicas_of(template) is None:
         return {name: None for name, count in shares.items() if count}
     idle = [name for name in previous if name not in members.ready] + ([] if shares else list(members.weights))
@@ -203,8 +205,8 @@ def _spread(template: Object, members: Candidates, pins: Pins) -> Pins:
     """Pin a whole copy to each member that has volumes of it, or is about to."""
     homes = {name for name, count in _counts(pins.order).items() if count}
     homes |= members.ready.intersection(members.selected)
-    each = max(1, _size(template))
-    return Pins(tuple((name, each) for name in sorted(homes)), each * max(0, len(homes) - 1))
+    per_member = max(1, _size(template))
+    return Pins(tuple((name, per_member) for name in sorted(homes)), per_member * max(0, len(homes) - 1))
 
 
 def scaled_from(old: Object, new: Object, targets: Targets) -> dict[str, int]:
@@ -213,14 +215,16 @@ def scaled_from(old: Object, new: Object, targets: Targets) -> dict[str, int]:
     ``old`` and ``new`` are the binding's spec before and after the decision for ``targets``. Once anything moves, the
     result is empty.
     """
-    before = {one["name"]: one.get("replicas") or 0 for one in old.get("clusters", ())}
+    old_targets = old.get("clusters", ())
+    before = {target["name"]: target.get("replicas") or 0 for target in old_targets}
     gains = any((count or 0) > before.get(name, 0) for name, count in targets.items())
     if gains or "rescheduleTriggeredAt" in old or old.get("placement") != new.get("placement"):
         return {}
-    marks = {one["name"]: one["scaledFrom"] for one in old.get("clusters", ()) if "scaledFrom" in one}
+
+    marks = {target["name"]: target["scaledFrom"] for target in old_targets if "scaledFrom" in target}
     divided = is_divided(new.get("placement"))
-    was = old.get("replicas", 0)
-    is_moving = divided and sum(before.values()) > was + old.get("pinned", {}).get("surplus", 0)
-    if new["replicas"] < was and not is_moving:
+    old_replicas = old.get("replicas", 0)
+    is_moving = divided and sum(before.values()) > old_replicas + old.get("pinned", {}).get("surplus", 0)
+    if new["replicas"] < old_replicas and not is_moving:
         marks = {name: max(count, marks.get(name, 0)) for name, count in before.items()}
     return {name: mark for name, mark in marks.items() if mark and (divided or targets.get(name) == new["replicas"])}

@@ -23,7 +23,7 @@ Targets = dict[str, int | None]
 class Decision(NamedTuple):
     """The result of scheduling, with the ``reason`` and ``message`` of the binding's Scheduled condition.
 
-    ``pinned`` is the binding's field of that name. While the decision is ``deferred``, no member is told anything.
+    ``pinned`` is the binding's field of that name. While the decision is ``deferred``, nothing is submitted to members.
     """
 
     targets: Targets
@@ -49,7 +49,21 @@ class Candidates(NamedTuple):
 
 def draw(seed: str, member: str) -> float:
     """Return a number in (0, 1) that is fixed for a template and a member."""
-    return (int.from_bytes(hashlib.sha256(f"{seed}/{member}".encode()).digest()[:6]) + 0.5) / (1 << 48)
+    digest = hashlib.sha256(f"{seed}/{member}".encode()).digest()
+    return (int.from_bytes(digest[:6]) + 0.5) / (1 << 48)
+
+
+class Bid(NamedTuple):
+    """A member's rank for the next replica under Webster's method. The lowest gets it."""
+
+    quotient: Fraction
+    tie_breaker: float
+    member: str
+
+
+def bid(member: str, replicas: int, weight: int, seed: str) -> Bid:
+    """Return the bid of a member that already has this many replicas."""
+    return Bid(Fraction(2 * replicas + 1, weight), draw(seed, member), member)
 
 
 def divide(replicas: int, weights: Mapping[str, int], seed: str) -> dict[str, int]:
@@ -61,21 +75,16 @@ def divide(replicas: int, weights: Mapping[str, int], seed: str) -> dict[str, in
     # No member ends with less than this, so the loop's length depends on the number of members, not of replicas.
     shares = {name: max(0, replicas - len(weights)) * weight // total for name, weight in weights.items()}
 
-    def claim(name: str) -> tuple[Fraction, float, str]:
-        return Fraction(2 * shares[name] + 1, weights[name]), draw(seed, name), name
-
-    claims = sorted(map(claim, weights))
+    bids = sorted(bid(name, shares[name], weight, seed) for name, weight in weights.items())
     for _ in range(replicas - sum(shares.values())):
-        name = claims[0][2]
+        name = bids[0].member
         shares[name] += 1
-        heapq.heapreplace(claims, claim(name))
+        heapq.heapreplace(bids, bid(name, shares[name], weights[name], seed))
     return shares
 
 
 def choose(weights: Mapping[str, int], seed: str) -> str:
-    """Choose one member by weighted rendezvous hashing. Across many values of ``seed``, each is chosen in proportion to
-    its weight.
-    """
+    """Choose one member by weighted rendezvous hashing: over many seeds, in proportion to the weights."""
     return min(weights, key=lambda name: -math.log(draw(seed, name)) / weights[name])
 
 
@@ -92,9 +101,9 @@ def hold_surplus(
     missing = sum(max(0, share - reliable.get(name, 0)) for name, share in shares.items())
     held = dict(shares)
     for name in sorted(serving):
-        if (kept := min(missing, serving[name] - shares.get(name, 0))) > 0:
-            held[name] = shares.get(name, 0) + kept
-            missing -= kept
+        if (surplus := min(missing, serving[name] - shares.get(name, 0))) > 0:
+            held[name] = shares.get(name, 0) + surplus
+            missing -= surplus
     return held
 
 
@@ -113,7 +122,7 @@ def duplicate(
 
 def replicas_of(template: Object) -> int | None:
     """Return the replicas of a template, or None if its kind has none."""
-    return template["spec"].get("replicas", 1) if Kind.of(template) in SCALABLE else None
+    return template["spec"].get("replicas", 1) if Kind.from_object(template) in SCALABLE else None
 
 
 def is_divided(placement: Object | None) -> bool:
@@ -128,14 +137,12 @@ def _weight_list(placement: Object) -> list[Object]:
 
 def _weights(placement: Object, clusters: Sequence[Object]) -> dict[str, int]:
     """Return the static weight of each cluster that has one. If several entries select it, the highest counts."""
-    entries = _weight_list(placement)
-    found = {
-        meta.name(cluster): max(
-            (entry["weight"] for entry in entries if selects_cluster(entry["targetCluster"], cluster)), default=0
-        )
-        for cluster in clusters
-    }
-    return {name: weight for name, weight in found.items() if weight}
+    weights = {}
+    for cluster in clusters:
+        matching = [entry for entry in _weight_list(placement) if selects_cluster(entry["targetCluster"], cluster)]
+        if weight := max((entry["weight"] for entry in matching), default=0):
+            weights[meta.name(cluster)] = weight
+    return weights
 
 
 def candidates(placement: Object, clusters: Sequence[Object]) -> Candidates:
@@ -162,6 +169,19 @@ def candidates(placement: Object, clusters: Sequence[Object]) -> Candidates:
     return Candidates(known, names, ready, equal, message=message)
 
 
+def _lost_shares(members: Candidates, previous: Targets, limit: int) -> dict[str, int]:
+    """Return the replicas that stay in members that are not ready, up to ``limit`` in all.
+
+    Such a member keeps its place even with no replicas, so that its Services and ConfigMaps survive the outage.
+    """
+    shares = {}
+    for name in members.selected:
+        if name in previous and name not in members.ready:
+            shares[name] = min(previous[name] or 0, limit)
+            limit -= shares[name]
+    return shares
+
+
 def schedule(
     template: Object,
     placement: Object,
@@ -178,7 +198,7 @@ def schedule(
     ``failover``, a member that is not ready keeps what it has. If no member can take the template, it stays where it
     is: neither an outage nor a mistyped name deletes anything.
     """
-    ref = Ref.of(template)
+    ref = Ref.from_object(template)
     members = candidates(placement, clusters)
     replicas = replicas_of(template)
     unchanged = {name: count for name, count in previous.items() if name in members.known}
@@ -195,12 +215,6 @@ def schedule(
         usable = (name for name in members.selected if name in members.ready or not failover)
         current = next((name for name in usable if name in previous), None)
         return Decision({current or choose(members.weights, str(ref)): None}, message=members.message)
-    # A lost member keeps its place, if with no replicas, so that its Services and ConfigMaps survive the outage.
-    lost = {}
-    for name in members.selected:
-        if name in previous and name not in members.ready:
-            kept = 0 if failover else min(previous[name] or 0, replicas)
-            lost[name] = kept
-            replicas -= kept
-    shares = lost | divide(replicas, members.weights, str(ref))
+    lost = _lost_shares(members, previous, 0 if failover else replicas)
+    shares = lost | divide(replicas - sum(lost.values()), members.weights, str(ref))
     return Decision({**hold_surplus(shares, serving, unsettled)}, message=members.message)

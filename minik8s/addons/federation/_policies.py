@@ -57,6 +57,7 @@ class PolicyController:
                 self._controller.queue.add(f"{kind}/{meta.key(policy)}")
 
     async def _reconcile(self, key: str) -> None:
+        """Write a policy's Accepted condition, with a Warning event if it reports a new problem."""
         kind, _, name = key.partition("/")
         policy = self._informers[kind].get(name)
         if policy is None:
@@ -92,26 +93,24 @@ class PolicyController:
         if kind == "PropagationPolicy":
             messages += _ineffective.of_propagation(policy, selected, policies, clusters)
         else:
-            propagated = [template for template in selected if self._hub.binding(Ref.of(template))]
+            propagated = [template for template in selected if self._hub.binding(Ref.from_object(template))]
             messages += _ineffective.of_override(policy, propagated, policies, clusters)
         return condition("Accepted", True, "NoEffect" if messages else "Accepted", "; ".join(messages))
 
     async def _objects(self, selectors: list[Object], namespace: str) -> list[Object]:
         """Return a namespace's objects of the kinds that ``selectors`` name or, without any, that have bindings."""
         bindings = self._hub.bindings.by_index("namespace", namespace)
-        kinds = set(map(Kind.of, selectors)) or {Ref.bound_by(binding).kind for binding in bindings}
+        kinds = set(map(Kind.from_object, selectors)) or {Ref.bound_by(binding).kind for binding in bindings}
         informers = [await self._hub.templates(kind) for kind in sorted(kinds)]
         return [obj for informer in informers if informer for obj in informer.list(namespace)]
 
     async def _problems(self, policy: Object) -> list[str]:
-        """Return a message for each of a policy's selectors that cannot match anything, and start watching the kinds of
-        the valid ones.
-        """
+        """Return a message for each selector that cannot match anything, and start watching the other kinds."""
         if is_reserved_namespace(meta.namespace(policy)):
             return [f"nothing is propagated from the namespace {meta.namespace(policy)}"]
         problems = []
         for selector in policy["spec"].get("resourceSelectors", ()):
-            kind = Kind.of(selector)
+            kind = Kind.from_object(selector)
             resource = await self._hub.resource(kind)
             if resource is None or "watch" not in resource.verbs:
                 problems.append(f"the hub stores no kind {kind.name} in {selector['apiVersion']}")
@@ -125,6 +124,7 @@ class PolicyController:
 
 
 def _affinities(spec: Object) -> list[Object]:
+    """Return every selector of members in a policy's spec."""
     placement = spec.get("placement", {})
     weights = placement.get("replicaScheduling", {}).get("weightPreference", {}).get("staticWeightList", ())
     targets = [entry.get("targetCluster", {}) for entry in (*weights, *spec.get("overrideRules", ()))]
@@ -133,8 +133,8 @@ def _affinities(spec: Object) -> list[Object]:
 
 def _mistakes(spec: Object) -> Iterator[str]:
     """Yield a message for each malformed label selector and overrider of a policy."""
-    for one in (*spec.get("resourceSelectors", ()), *_affinities(spec)):
-        yield from map(str, validate_label_selector(one.get("labelSelector"), "labelSelector"))
+    for selector in (*spec.get("resourceSelectors", ()), *_affinities(spec)):
+        yield from map(str, validate_label_selector(selector.get("labelSelector"), "labelSelector"))
     for rule in spec.get("overrideRules", ()):
         yield from _overrides.mistakes(rule["overriders"])
 
@@ -143,10 +143,12 @@ def _unknown_clusters(spec: Object, clusters: list[Object]) -> list[str]:
     """Return messages about the names, and the label selectors, with which a policy refers to no member."""
     affinities = _affinities(spec)
     messages = []
-    names = {name for one in affinities for field in ("clusterNames", "exclude") for name in one.get(field, ())}
+    names = {
+        name for affinity in affinities for field in ("clusterNames", "exclude") for name in affinity.get(field, ())
+    }
     if unknown := sorted(names - set(map(meta.name, clusters))):
         messages.append(f"not a member: {', '.join(unknown)}")
-    for selector in (one["labelSelector"] for one in affinities if "labelSelector" in one):
+    for selector in (affinity["labelSelector"] for affinity in affinities if "labelSelector" in affinity):
         if not any(selects_cluster({"labelSelector": selector}, cluster) for cluster in clusters):
             messages.append(f"no member has the labels {from_label_selector(selector)}")
     return messages

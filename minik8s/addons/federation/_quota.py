@@ -29,15 +29,20 @@ def containers(workload: Object) -> list[Object]:
 
 def apply_limit_ranges(workload: Object, limit_ranges: Iterable[Object]) -> None:
     """Give a workload's containers, in place, the default resources that the hub would give its pods."""
-    items = [item for one in sorted(limit_ranges, key=meta.name) for item in one.get("spec", {}).get("limits") or ()]
-    for item in (item for item in items if item["type"] == "Container"):
-        for container in containers(workload):
-            resources = container.setdefault("resources", {})
-            given = {"limits": resources.get("limits") or {}, "requests": resources.get("requests") or {}}
-            given["requests"] = given["limits"] | given["requests"]  # as the API server does before admission
-            for field, default in (("limits", "default"), ("requests", "defaultRequest")):
-                if merged := (item.get(default) or {}) | given[field]:
-                    resources[field] = merged
+    for limit_range in sorted(limit_ranges, key=meta.name):
+        for item in limit_range.get("spec", {}).get("limits") or ():
+            if item["type"] == "Container":
+                for container in containers(workload):
+                    _apply_defaults(container.setdefault("resources", {}), item)
+
+
+def _apply_defaults(resources: Object, item: Object) -> None:
+    limits = resources.get("limits") or {}
+    requests = limits | (resources.get("requests") or {})  # as the API server does before admission
+    if merged := (item.get("default") or {}) | limits:
+        resources["limits"] = merged
+    if merged := (item.get("defaultRequest") or {}) | requests:
+        resources["requests"] = merged
 
 
 def sample_pod(workload: Object, uid: str) -> Object:
@@ -45,16 +50,16 @@ def sample_pod(workload: Object, uid: str) -> Object:
     template = copy.deepcopy(pod_template(workload))
     name = meta.name(workload)
     assert template is not None
-    kind = _POD_OWNERS.get(Kind.of(workload), workload["kind"])
+    kind = _POD_OWNERS.get(Kind.from_object(workload), workload["kind"])
     owner = {"apiVersion": workload["apiVersion"], "kind": kind, "name": name, "uid": uid, "controller": True}
-    given = template.get("metadata") or {}
-    metadata = {field: given[field] for field in ("labels", "annotations") if field in given}
+    template_metadata = template.get("metadata") or {}
+    metadata = {field: template_metadata[field] for field in ("labels", "annotations") if field in template_metadata}
     metadata |= {"generateName": f"{name}-", "namespace": meta.namespace(workload), "ownerReferences": [owner]}
     names = map(meta.name, _volumes.claim_templates(workload))
-    own = {name: f"{prefix}0" for name, prefix in zip(names, _volumes.claim_prefixes(workload), strict=True)}
-    if own:
-        others = [volume for volume in template["spec"].get("volumes") or () if volume["name"] not in own]
-        mounted = [{"name": name, "persistentVolumeClaim": {"claimName": claim}} for name, claim in own.items()]
+    own_claims = {name: f"{prefix}0" for name, prefix in zip(names, _volumes.claim_prefixes(workload), strict=True)}
+    if own_claims:
+        others = [volume for volume in template["spec"].get("volumes") or () if volume["name"] not in own_claims]
+        mounted = [{"name": name, "persistentVolumeClaim": {"claimName": claim}} for name, claim in own_claims.items()]
         template["spec"]["volumes"] = mounted + others
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": template["spec"]}
 
@@ -65,16 +70,23 @@ def sample_claims(workload: Object) -> list[Object]:
     ephemeral = [volume["ephemeral"]["volumeClaimTemplate"] for volume in volumes if volume.get("ephemeral")]
     metadata = {"generateName": f"{meta.name(workload)}-", "namespace": meta.namespace(workload)}
     claims = []
-    for one in (*_volumes.claim_templates(workload), *ephemeral):
-        given = {key: value for key, value in (one.get("metadata") or {}).items() if key in ("labels", "annotations")}
-        claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": given | metadata, "spec": one["spec"]}
+    for template in (*_volumes.claim_templates(workload), *ephemeral):
+        inherited = {
+            key: value for key, value in (template.get("metadata") or {}).items() if key in ("labels", "annotations")
+        }
+        claim = {
+            "apiVersion": "v1",
+            "kind": "PersistentVolumeClaim",
+            "metadata": inherited | metadata,
+            "spec": template["spec"],
+        }
         claims.append(claim)
     return claims
 
 
-def _pods(workload: Object) -> int:
+def _pod_count(workload: Object) -> int:
     """Return how many pods of a workload run at once in one cluster. A DaemonSet counts as one."""
-    kind = Kind.of(workload)
+    kind = Kind.from_object(workload)
     spec = workload["spec"]
     if kind in SCALABLE:
         return int(spec.get("replicas", 1))
@@ -98,15 +110,15 @@ def charge(workload: Object) -> Object:
         add(usage, _CLAIMS.usage(claim))
     spec = {field: pod["spec"][field] for field in _SCOPE_FIELDS if field in pod["spec"]}
     return {
-        "pods": _pods(workload),
+        "pods": _pod_count(workload),
         "usage": {name: str(amount) for name, amount in sorted(usage.items())},
         "scopes": {"spec": spec, "status": {"qosClass": qos_class(pod["spec"])}},
     }
 
 
-def _each(quota: Object, charged: Object) -> dict[str, int]:
+def _usage_per_pod(quota: Object, charged: Object) -> dict[str, int]:
     """Return what one pod of a charge takes from a quota, in thousandths."""
-    counted = {one: in_all_scopes(quota, one, charged["scopes"]) for one in (_PODS, _CLAIMS)}
+    counted = {evaluator: in_all_scopes(quota, evaluator, charged["scopes"]) for evaluator in (_PODS, _CLAIMS)}
     return {
         name: quantity.milli(amount)
         for name, amount in charged["usage"].items()
@@ -132,14 +144,15 @@ def fit(
     message = ""
     for quota in sorted(quotas, key=meta.name):
         in_hub = _used_in_hub(quota, replaced)
-        for name, each in _each(quota, wanted).items():
+        for name, per_pod in _usage_per_pod(quota, wanted).items():
             hard = quantity.parse(quota["spec"]["hard"][name])
             used = in_hub[name].milli_value if name in in_hub else 0
-            used += sum(other["pods"] * _each(quota, other).get(name, 0) for other in others)
-            own = held["pods"] * _each(quota, held).get(name, 0) if held else 0
-            if each and (room := max(own, hard.milli_value - used) // each) < pods:
+            used += sum(other["pods"] * _usage_per_pod(quota, other).get(name, 0) for other in others)
+            already_held = held["pods"] * _usage_per_pod(quota, held).get(name, 0) if held else 0
+            room = max(already_held, hard.milli_value - used) // per_pod if per_pod else pods
+            if room < pods:
                 pods = room
-                requested, taken = (quantity.from_milli(n, hard.format) for n in (each * wanted["pods"], used))
+                requested, taken = (quantity.from_milli(n, hard.format) for n in (per_pod * wanted["pods"], used))
                 figures = f"requested: {name}={requested}, used: {name}={taken}, limited: {name}={hard}"
                 message = f"exceeded quota: {meta.name(quota)}, {figures}"
     return pods, message

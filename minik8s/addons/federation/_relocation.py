@@ -13,12 +13,14 @@ def new_endpoint(member: Config, directory: str) -> str:
 
     The member is recognized by its CA. Only the files' server entries are read, never their credentials.
     """
+    if not directory or not member.ca:
+        return ""
     servers = set()
-    for file in Path(directory).glob("*/kubeconfig") if directory and member.ca else ():
+    for file in Path(directory).glob("*/kubeconfig"):
         with contextlib.suppress(ConfigError, OSError, ValueError):
             for entry in merged([str(file)])["clusters"]:
-                found = entry.get("cluster") or {}
-                same_host = urlsplit(found.get("server") or "").hostname == urlsplit(member.server).hostname
-                if same_host and base64.b64decode(found.get("certificate-authority-data") or "") == member.ca:
-                    servers.add(found["server"])
+                cluster = entry.get("cluster") or {}
+                same_host = urlsplit(cluster.get("server") or "").hostname == urlsplit(member.server).hostname
+                if same_host and base64.b64decode(cluster.get("certificate-authority-data") or "") == member.ca:
+                    servers.add(cluster["server"])
     return "" if member.server in servers else min(servers, default="")

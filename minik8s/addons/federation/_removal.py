@@ -13,7 +13,7 @@ async def delete_copy(api: ResourceClient, copy: Object, *, keep_claims: bool = 
     A PersistentVolumeClaim is left, because its data exists nowhere else. A StatefulSet's ``whenDeleted: Delete`` is
     obeyed only without ``keep_claims``, which is for when the user has deleted the template.
     """
-    if Kind.of(copy) == CLAIM or meta.is_deleting(copy):
+    if Kind.from_object(copy) == CLAIM or meta.is_deleting(copy):
         return True
     try:
         if keep_claims and _volumes.claim_templates(copy) and not await _release_claims(api, copy):
@@ -37,7 +37,7 @@ async def _release_claims(api: ResourceClient, owner: Object) -> bool:
         return False
     claims = api.client.resource("v1", "persistentvolumeclaims", metadata_only=True)
     for claim in (await claims.list(namespace))["items"]:  # the controller releases only those that have a pod
-        others = [one for one in meta.owner_references(claim) if one["uid"] != meta.uid(owner)]
+        others = [ref for ref in meta.owner_references(claim) if ref["uid"] != meta.uid(owner)]
         if others != list(meta.owner_references(claim)):
             metadata = {"ownerReferences": others, "resourceVersion": claim["metadata"]["resourceVersion"]}
             try:

@@ -36,7 +36,7 @@ class Scheduling:
         self._template = template
         self._spec = spec
         self._stored: Object = binding["spec"] if binding else {}
-        self._ref = Ref.of(template)
+        self._ref = Ref.from_object(template)
         self._previous = targets_of(binding)
         self._divided = _placement.is_divided(spec["placement"]) and self._ref.kind in SCALABLE | INDIVISIBLE
         self._rebalance = "rescheduleTriggeredAt" in self._stored
@@ -46,23 +46,23 @@ class Scheduling:
         """Place the template. The reason RunsInHub means that its data is there."""
         template = self._template
         placement = self._spec["placement"]
-        mounting = self._mounting() if self._spec.get("statefulReplicas") != "Movable" else None
-        if mounting is None or is_finished(template):
+        workload = self._with_volumes() if self._spec.get("statefulReplicas") != "Movable" else None
+        if workload is None or is_finished(template):
             failover = self._rebalance or self._spec.get("failover", {}).get("enabled", True)
             clusters = self._hub.clusters.list()
             previous = self._previous if self._stored else self._existing()
             return _placement.schedule(template, placement, clusters, previous, *self._serving(), failover=failover)
         members = _placement.candidates(placement, self._hub.clusters.list())
         if self._rebalance and members.weights:
-            pins = _pinning.rebalance(mounting, members, divided=self._divided)
+            pins = _pinning.rebalance(workload, members, divided=self._divided)
         elif "pinned" in self._stored:
             pins = Pins.load(self._stored["pinned"])
         else:
-            found = await self._recover(mounting, resource, members, has_hub_pods)
-            if isinstance(found, Decision):
-                return found
-            pins = found
-        return _pinning.schedule(mounting, members, pins, self._previous, *self._serving(), divided=self._divided)
+            recovered = await self._recover(workload, resource, members, has_hub_pods)
+            if isinstance(recovered, Decision):
+                return recovered
+            pins = recovered
+        return _pinning.schedule(workload, members, pins, self._previous, *self._serving(), divided=self._divided)
 
     def _existing(self) -> Targets:
         """Return where the template's copies are, which stands for the last decision if its binding was deleted."""
@@ -73,7 +73,7 @@ class Scheduling:
             if copy and meta.annotations(copy).get(TEMPLATE_UID) == meta.uid(self._template)
         }
 
-    def _mounting(self) -> Object | None:
+    def _with_volumes(self) -> Object | None:
         """Return the template if it has volumes, else the copy to which an override adds some, else None."""
         if _volumes.has_volumes(self._template):
             return self._template
@@ -82,7 +82,7 @@ class Scheduling:
             try:
                 manifest = _overrides.apply(_copies.prune(self._template, None), policies, cluster)
             except _overrides.OverrideError:
-                if "pinned" in self._stored:  # a mistake must not set it free
+                if "pinned" in self._stored:  # a broken override must not unpin it
                     return self._template
                 continue
             if _volumes.has_volumes(manifest):
@@ -103,37 +103,54 @@ class Scheduling:
         return serving, unsettled
 
     async def _recover(
-        self, mounting: Object, resource: ApiResource, members: Candidates, has_hub_pods: bool
+        self, workload: Object, resource: ApiResource, members: Candidates, has_hub_pods: bool
     ) -> Pins | Decision:
         """Return the pins that keep a workload with the data that it has, or why it cannot be placed now."""
-        surveys = await asyncio.gather(*(self._survey(one, mounting, resource) for one in self._members.values()))
-        holdings = {name: held for name, held in zip(self._members, surveys, strict=True) if held is not None}
+        holdings = await self._survey_all(workload, resource)
         size = _placement.replicas_of(self._template) or 1
         placed = {name: 1 if count is None else count for name, count in self._previous.items()}
         if any(placed.values()):
             for name in placed.keys() | holdings.keys():
                 holdings[name] = holdings.get(name, Holding())._replace(running=placed.get(name, 0))
-            return _pinning.recover(mounting, holdings, members, self._stored.get("replicas", size))
-        listed = [meta.name(one) for one in self._hub.clusters.list() if _may_hold(one, mounting)]
-        if silent := [
-            name for name in listed if name not in holdings and (self._divided or name not in members.selected)
-        ]:
+            return _pinning.recover(workload, holdings, members, self._stored.get("replicas", size))
+
+        may_hold = [meta.name(cluster) for cluster in self._hub.clusters.list() if _may_hold(cluster, workload)]
+        silent = [name for name in may_hold if name not in holdings and (self._divided or name not in members.selected)]
+        if silent:
             self._hub.queue.add_after(str(self._ref), _SURVEY_TIMEOUT)
             return self._defer(f"{', '.join(sorted(silent))} may have its volumes, but does not answer: bring it back")
-        pins = _pinning.recover(mounting, holdings, members, size)
+
+        pins = _pinning.recover(workload, holdings, members, size)
         if any(held.running for held in holdings.values()):
-            recreated = any(self._is_of_another_template(member) for member in self._members.values())
+            recreated = any(map(self._is_of_another_template, self._members.values()))
             return pins._replace(surplus=0) if recreated else pins
-        with_data = {name for name, held in holdings.items() if held.claimed or held.shared > 1}
-        is_found = not with_data.isdisjoint(members.selected)
-        if (has_hub_pods or not is_found) and (claim := await self._claim_in_hub(mounting)):
-            if self._ref.kind == JOB:  # the hub cannot be given it back
+        return await self._data_elsewhere(workload, holdings, members, may_hold, has_hub_pods) or pins
+
+    async def _data_elsewhere(
+        self,
+        workload: Object,
+        holdings: dict[str, Holding],
+        members: Candidates,
+        may_hold: list[str],
+        has_hub_pods: bool,
+    ) -> Decision | None:
+        """Return why a workload cannot be placed, if its data is in the hub or only in unselected members."""
+        with_data = {name for name, held in holdings.items() if held.claimed or held.shared == _pinning.CLAIM_BOUND}
+        is_in_selected = not with_data.isdisjoint(members.selected)
+        claim = await self._claim_in_hub(workload) if has_hub_pods or not is_in_selected else ""
+        if claim:
+            if self._ref.kind == JOB:  # a Job cannot be handed back to the hub
                 return self._defer(f"its volume {claim} is in the hub: create it again so that no policy selects it")
             remedy = f"{self._command} starts it in the members, without the data"
             return Decision({}, "RunsInHub", f"it stays in the hub, with its volume {claim}; {remedy}")
-        if not is_found and (elsewhere := sorted(with_data.intersection(listed))):
+        if not is_in_selected and (elsewhere := sorted(with_data.intersection(may_hold))):
             return self._defer(f"its volumes are in {', '.join(elsewhere)}: select that member in the policy")
-        return pins
+        return None
+
+    async def _survey_all(self, workload: Object, resource: ApiResource) -> dict[str, Holding]:
+        """Return what each member that answers has of the workload."""
+        surveys = await asyncio.gather(*(self._survey(member, workload, resource) for member in self._members.values()))
+        return {name: held for name, held in zip(self._members, surveys, strict=True) if held is not None}
 
     def _defer(self, why: str) -> Decision:
         message = f"{why}, or run {self._command} to start elsewhere on empty volumes"
@@ -143,7 +160,7 @@ class Scheduling:
         copy = member.copy(self._ref)
         return copy is not None and meta.annotations(copy).get(TEMPLATE_UID) not in (ADOPTED, meta.uid(self._template))
 
-    async def _survey(self, member: Member, mounting: Object, resource: ApiResource) -> Holding | None:
+    async def _survey(self, member: Member, workload: Object, resource: ApiResource) -> Holding | None:
         """Return what a member has of the workload; None if it does not answer."""
         with contextlib.suppress(ApiError, TransportError, TimeoutError):
             async with asyncio.timeout(_SURVEY_TIMEOUT):
@@ -153,10 +170,11 @@ class Scheduling:
             running = 0
             if live is not None and self._is_usable(live) and not meta.is_deleting(live) and not is_finished(live):
                 running = live["spec"].get("replicas", 1)
-            names = _volumes.shared_claims(mounting)
+            names = _volumes.shared_claims(workload)
             shared = [claim for claim in claims if meta.name(claim) in names and not self._clashes(claim)]
-            claimed = _volumes.replicas_with_claims(mounting, list(map(meta.name, claims)))
-            return Holding(running, claimed, max((1 + _has_data(claim) for claim in shared), default=0))
+            claimed = _volumes.replicas_with_claims(workload, list(map(meta.name, claims)))
+            states = [_pinning.CLAIM_BOUND if _has_data(claim) else _pinning.CLAIM_EXISTS for claim in shared]
+            return Holding(running, claimed, max(states, default=0))
         return None
 
     def _is_usable(self, obj: Object) -> bool:
@@ -169,10 +187,10 @@ class Scheduling:
         brought = self._hub.cached_template(Ref(CLAIM, self._ref.namespace, meta.name(claim)))
         return brought is not None and bool(self._spec.get("propagateDeps")) and not self._is_usable(claim)
 
-    async def _claim_in_hub(self, mounting: Object) -> str:
+    async def _claim_in_hub(self, workload: Object) -> str:
         """Return the name of one of the workload's claims that may have data in the hub, or an empty string."""
         claims = (await self._hub.client.resource("v1", "persistentvolumeclaims").list(self._ref.namespace))["items"]
-        own = _volumes.patterns(mounting)
+        own = _volumes.patterns(workload)
         used = (claim for claim in claims if own & {meta.key(claim), _volumes.pattern_of(meta.key(claim))})
         return next((meta.name(claim) for claim in used if _has_data(claim)), "")
 
@@ -183,4 +201,5 @@ def _has_data(claim: Object) -> bool:
 
 
 def _may_hold(cluster: Object, workload: Object) -> bool:
+    """Return whether a Cluster's status lists one of the workload's claims."""
     return _volumes.is_listed(workload, (cluster.get("status") or {}).get("volumeClaims", ()))

@@ -19,7 +19,7 @@ def precision(selectors: Iterable[Object], obj: Object) -> int:
 
 
 def _precision(selector: Object, obj: Object) -> int:
-    if Kind.of(selector) != Kind.of(obj):
+    if Kind.from_object(selector) != Kind.from_object(obj):
         return _NO_MATCH
     if selector.get("name"):
         return _BY_NAME if selector["name"] == meta.name(obj) else _NO_MATCH
@@ -30,9 +30,11 @@ def _precision(selector: Object, obj: Object) -> int:
 
 def best_policy(policies: Iterable[Object], template: Object) -> Object | None:
     """Return the PropagationPolicy that governs a template: by priority, then precision, then name."""
-    ranked = [
-        ((-policy["spec"].get("priority", 0), -found, meta.name(policy)), policy)
-        for policy in policies
-        if (found := precision(policy["spec"]["resourceSelectors"], template))
-    ]
-    return min(ranked, key=lambda entry: entry[0])[1] if ranked else None
+
+    def precision_of(policy: Object) -> int:
+        return precision(policy["spec"]["resourceSelectors"], template)
+
+    def rank(policy: Object) -> tuple[int, int, str]:
+        return -policy["spec"].get("priority", 0), -precision_of(policy), meta.name(policy)
+
+    return min(filter(precision_of, policies), key=rank, default=None)

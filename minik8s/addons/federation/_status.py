@@ -48,14 +48,14 @@ def count(obj: Object, field: str) -> int:
 
 def is_observed(obj: Object) -> bool:
     """Return whether a copy's status describes its current spec. Kinds that do not report that count as observed."""
-    return Kind.of(obj) not in SCALABLE | {DAEMON_SET} or (
-        count(obj, "observedGeneration") >= obj["metadata"].get("generation", 0)
-    )
+    if Kind.from_object(obj) not in SCALABLE | {DAEMON_SET}:
+        return True
+    return count(obj, "observedGeneration") >= int(obj["metadata"].get("generation", 0))
 
 
 def is_healthy(obj: Object) -> bool:
     """Return whether a copy is fully rolled out and available. Kinds without pods are healthy if they exist."""
-    kind = Kind.of(obj)
+    kind = Kind.from_object(obj)
     if kind in SCALABLE:
         wanted = obj["spec"].get("replicas", 1)
         fields = ("updatedReplicas", "availableReplicas")
@@ -69,7 +69,7 @@ def is_healthy(obj: Object) -> bool:
 
 def serving(obj: Object) -> int:
     """Return the ready replicas that a copy will keep. A DaemonSet counts as one, because members differ in size."""
-    kind = Kind.of(obj)
+    kind = Kind.from_object(obj)
     if kind in SCALABLE:
         return min(count(obj, "readyReplicas"), int(obj["spec"].get("replicas", 1)))
     return min(count(obj, "numberReady"), 1) if kind == DAEMON_SET else 0
@@ -80,15 +80,11 @@ def aggregate(template: Object, copies: Mapping[str, Object], *, current: bool) 
 
     ``current`` says that every copy has the template's present spec, and a status that describes it.
     """
-    kind = Kind.of(template)
+    kind = Kind.from_object(template)
     old = template.get("status") or {}
     if kind == CRON_JOB:
-        sources = [old, *(one.get("status") or {} for one in copies.values())]
-        times = {
-            field: max(s.get(field) or "" for s in sources) for field in ("lastScheduleTime", "lastSuccessfulTime")
-        }
-        return {field: time for field, time in times.items() if time}
-    status: Object = {field: sum(count(one, field) for one in copies.values()) for field in _COUNTERS[kind]}
+        return _cron_job([old, *(obj.get("status") or {} for obj in copies.values())])
+    status: Object = {field: sum(count(obj, field) for obj in copies.values()) for field in _COUNTERS[kind]}
     if kind == JOB:
         return old if is_finished(template) else _job(template, status, list(copies.values()), current)
     status["observedGeneration"] = template["metadata"]["generation"] if current else old.get("observedGeneration", 0)
@@ -96,23 +92,33 @@ def aggregate(template: Object, copies: Mapping[str, Object], *, current: bool) 
         status["collisionCount"] = old["collisionCount"]  # the API server does not let it decrease
     if kind == DEPLOYMENT:
         status["conditions"] = copy.deepcopy([c for c in old.get("conditions") or () if c["type"] != "ReplicaFailure"])
-        for one in _deployment_conditions(template, copies, status, current):
-            meta.set_condition(status, one)
+        for new in _deployment_conditions(template, copies, status, current):
+            meta.set_condition(status, new)
     return status
+
+
+def _cron_job(statuses: Sequence[Object]) -> Object:
+    """Return the latest of each time in the statuses of a CronJob."""
+    latest = {}
+    for field in ("lastScheduleTime", "lastSuccessfulTime"):
+        if time := max(status.get(field) or "" for status in statuses):
+            latest[field] = time
+    return latest
 
 
 def _deployment_conditions(
     template: Object, copies: Mapping[str, Object], status: Object, current: bool
 ) -> list[Object]:
+    """Return a Deployment's Available and Progressing conditions. One stalled copy stalls the whole."""
     wanted = template["spec"].get("replicas", 1)
-    lacking = [name for name, one in copies.items() if not meta.condition_is_true(one, "Available")]
+    lacking = [name for name, obj in copies.items() if not meta.condition_is_true(obj, "Available")]
     available = status["availableReplicas"] >= wanted or (current and not lacking)
     reason = "MinimumReplicasAvailable" if available else "MinimumReplicasUnavailable"
-    done = current and all(map(is_healthy, copies.values()))
-    progressing = condition("Progressing", True, "NewReplicaSetAvailable" if done else "ReplicaSetUpdated")
-    for name, one in sorted(copies.items()):
-        if (found := meta.get_condition(one, "Progressing")) and found["status"] == "False":
-            progressing = condition("Progressing", False, found.get("reason", ""), f"{name}: {found.get('message')}")
+    is_rolled_out = current and all(map(is_healthy, copies.values()))
+    progressing = condition("Progressing", True, "NewReplicaSetAvailable" if is_rolled_out else "ReplicaSetUpdated")
+    for name, obj in sorted(copies.items()):
+        if (own := meta.get_condition(obj, "Progressing")) and own["status"] == "False":
+            progressing = condition("Progressing", False, own.get("reason", ""), f"{name}: {own.get('message')}")
     return [condition("Available", available, reason, "Summed over the member clusters."), progressing]
 
 
@@ -120,17 +126,17 @@ def _job(template: Object, status: Object, copies: Sequence[Object], current: bo
     """Complete the summed counters of a Job, within what the API server accepts from an external Job controller."""
     for field in ("succeeded", "failed"):
         status[field] = max(status[field], count(template, field))
-    starts = [start for one in copies if (start := (one.get("status") or {}).get("startTime"))]
+    starts = [start for job in copies if (start := (job.get("status") or {}).get("startTime"))]
     if start := (template.get("status") or {}).get("startTime") or min(starts, default=""):
         status["startTime"] = start
     if not (current and copies and all(map(is_finished, copies))):
         return status
-    failed = [one for one in copies if meta.condition_is_true(one, "Failed")]
-    ends = ("FailureTarget", "Failed") if failed else ("SuccessCriteriaMet", "Complete")
-    last = meta.get_condition((failed or copies)[0], ends[1]) or {}
-    status |= {"active": 0, "ready": 0, "conditions": [{**last, "type": end} for end in ends]}
+    failed = [job for job in copies if meta.condition_is_true(job, "Failed")]
+    end_types = ("FailureTarget", "Failed") if failed else ("SuccessCriteriaMet", "Complete")
+    last = meta.get_condition((failed or copies)[0], end_types[1]) or {}
+    status |= {"active": 0, "ready": 0, "conditions": [{**last, "type": end} for end in end_types]}
     if not failed:
-        status["completionTime"] = max([start or "", *(one["status"].get("completionTime") or "" for one in copies)])
+        status["completionTime"] = max([start or "", *(job["status"].get("completionTime") or "" for job in copies)])
     return status
 
 

@@ -12,7 +12,7 @@ RETENTION = "persistentVolumeClaimRetentionPolicy"
 
 def claim_templates(workload: Object) -> list[Object]:
     """Return the ``volumeClaimTemplates`` of a StatefulSet; none for other kinds."""
-    return (workload["spec"].get("volumeClaimTemplates") or []) if Kind.of(workload) == STATEFUL_SET else []
+    return (workload["spec"].get("volumeClaimTemplates") or []) if Kind.from_object(workload) == STATEFUL_SET else []
 
 
 def claim_prefixes(workload: Object) -> list[str]:
@@ -47,7 +47,7 @@ def pattern_of(key: str) -> str:
 
 def is_listed(workload: Object, listed: Collection[str]) -> bool:
     """Return whether one of a workload's claims is among the ``listed`` patterns."""
-    return any(one in listed or pattern_of(one) in listed for one in patterns(workload))
+    return any(pattern in listed or pattern_of(pattern) in listed for pattern in patterns(workload))
 
 
 def replicas_with_claims(workload: Object, claims: Collection[str]) -> int:
@@ -61,12 +61,12 @@ def replicas_with_claims(workload: Object, claims: Collection[str]) -> int:
 
 def deletes_claims(workload: Object, when: str) -> bool:
     """Return whether a workload's retention policy for ``when`` (``whenDeleted`` or ``whenScaled``) is Delete."""
-    policy = workload["spec"].get(RETENTION) if Kind.of(workload) == STATEFUL_SET else None
+    policy = workload["spec"].get(RETENTION) if Kind.from_object(workload) == STATEFUL_SET else None
     return isinstance(policy, dict) and policy.get(when) == "Delete"
 
 
 def protect_claims(manifest: Object, live: Object | None, scaled_from: int) -> Object:
-    """Return ``manifest``, with ``whenScaled: Retain`` while the ``live`` copy loses replicas that were not scaled away.
+    """Return ``manifest``, with ``whenScaled: Retain`` while the ``live`` copy loses replicas to a move.
 
     The member cannot tell a move from a scale-down, and would delete the claims of both. ``scaled_from`` is the number
     of replicas from which the user has scaled this copy down; 0 if they have not.

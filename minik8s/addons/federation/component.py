@@ -27,7 +27,7 @@ async def run(options: Options, world: World = MACHINE) -> int:
     await health.start()
     try:
         async with Client(config, user_agent="federation") as client:
-            await run_with_leader_election(options, client, lambda: _lead(client, options))
+            await run_with_leader_election(options, client, lambda: _run_controllers(client, options))
     except LostLeadership as error:
         log.error("%s", error)
         return 1
@@ -36,7 +36,7 @@ async def run(options: Options, world: World = MACHINE) -> int:
     return 0
 
 
-async def _lead(client: Client, options: Options) -> None:
+async def _run_controllers(client: Client, options: Options) -> None:
     async with Hub(client) as hub:
         clusters = ClusterController(hub, options)
         bindings = BindingController(hub, clusters.members)
