@@ -130,7 +130,7 @@ class Federation:
     def start_addon(self):
         async def main():
             flags = options.read(["--cluster-status-update-frequency=5s"])  # probes are most of the CPU time
-            await component._lead(Client(self.hub.client.config), flags)
+            await component._run_controllers(Client(self.hub.client.config), flags)
 
         self.stop_addon()
         self._addon = _Outsider(self, _ADDON, str(self._random.random()))
