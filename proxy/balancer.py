@@ -16,9 +16,11 @@ class Balancer:
         self._endpoints: list[Endpoint] = []
         self._next = 0
         self._affinity_seconds = 0
+        #: Client IP -> the address of its endpoint, and when that affinity expires. Least recently used first.
         self._clients: OrderedDict[str, tuple[str, float]] = OrderedDict()
 
     def update(self, endpoints: Sequence[Endpoint], affinity_seconds: int) -> None:
+        """Replace the endpoints. An ``affinity_seconds`` of 0 turns session affinity off."""
         self._endpoints = list(endpoints)
         self._affinity_seconds = affinity_seconds
         if not affinity_seconds:
@@ -34,9 +36,10 @@ class Balancer:
         start = self._next % len(self._endpoints)
         self._next = start + 1
         order = [*self._endpoints[start:], *self._endpoints[:start]]
-        known = self._clients.get(client_ip)
-        if known is not None and self._clock() < known[1]:
-            order.sort(key=lambda endpoint: endpoint.address != known[0])
+        if client_ip in self._clients:
+            sticky_address, expiry = self._clients[client_ip]
+            if self._clock() < expiry:
+                order.sort(key=lambda endpoint: endpoint.address != sticky_address)
         return order
 
     def used(self, client_ip: str, endpoint: Endpoint) -> None:

@@ -8,6 +8,7 @@ import asyncio
 import ipaddress
 import logging
 import socket
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
@@ -38,6 +39,8 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 _ZONE_LABEL = "topology.kubernetes.io/zone"
+_HEALTHZ_PORT = 10256
+_METRICS_PORT = 10249
 
 
 class Proxier(Protocol):
@@ -60,7 +63,7 @@ def split_address(text: str, default_port: int) -> tuple[str, int]:
 
 
 #: Services of other proxies, and Services without a virtual address.
-_NOT_OURS = (PROXY_NAME_LABEL, HEADLESS_LABEL)
+_IGNORED_LABELS = (PROXY_NAME_LABEL, HEADLESS_LABEL)
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,36 +86,35 @@ async def _families(options: Options, factory: InformerFactory, node: str) -> li
     return [Family(tracker, await _make_proxier(options, factory, tracker, node)) for tracker in trackers]
 
 
-def _feed(services: Informer, slices: Informer, tracker: ChangeTracker, proxier: Proxier) -> asyncio.Event:
-    """Register informer handlers that record Service and EndpointSlice changes in the tracker and trigger a sync of the
-    proxier.
+def _track_changes(services: Informer, slices: Informer, tracker: ChangeTracker, proxier: Proxier) -> asyncio.Event:
+    """Register informer handlers that record Services and EndpointSlices in the tracker, and trigger a sync.
 
     Return an event for the caller to set once the informers have synced. No sync is triggered before that, because
     rules for a partial list of Services are worse than the previous rules.
     """
     ready = asyncio.Event()
 
-    def trigger(changed: bool, count: Any) -> None:
+    def trigger(changed: bool, count_change: Callable[[], None]) -> None:
         if changed:
-            count()
+            count_change()
             if ready.is_set():
                 proxier.trigger()
 
-    def service(obj: Object) -> None:
+    def on_service(obj: Object) -> None:
         trigger(tracker.service_changed(obj), metrics.service_changed)
 
-    def endpoint_slice(obj: Object) -> None:
-        ours = not any(label in (obj["metadata"].get("labels") or {}) for label in _NOT_OURS)
+    def on_slice(obj: Object) -> None:
+        ours = not any(label in (obj["metadata"].get("labels") or {}) for label in _IGNORED_LABELS)
         trigger(tracker.slice_changed(obj) if ours else tracker.slice_deleted(obj), metrics.endpoints_changed)
 
     services.on(
-        service,
-        lambda old, new: service(new),
+        on_service,
+        lambda old, new: on_service(new),
         lambda obj: trigger(tracker.service_deleted(obj), metrics.service_changed),
     )
     slices.on(
-        endpoint_slice,
-        lambda old, new: endpoint_slice(new),
+        on_slice,
+        lambda old, new: on_slice(new),
         lambda obj: trigger(tracker.slice_deleted(obj), metrics.endpoints_changed),
     )
     return ready
@@ -124,8 +126,8 @@ def _follow_node(factory: InformerFactory, node_name: str, syncer: BaseProxier[A
     def changed(node: Object) -> None:
         labels = node["metadata"].get("labels") or {}
         addresses = (node.get("status") or {}).get("addresses") or ()
-        found = (address(a["address"], settings.family) for a in addresses if a["type"] == "InternalIP")
-        ip = next(filter(None, found), "")
+        internal_ips = (address(a["address"], settings.family) for a in addresses if a["type"] == "InternalIP")
+        ip = next(filter(None, internal_ips), "")
         syncer.set_settings(replace(settings, zone=labels.get(_ZONE_LABEL, ""), node_ip=str(ip)))
 
     informer = factory.informer("v1", "nodes", field_selector=f"metadata.name={node_name}")
@@ -133,32 +135,34 @@ def _follow_node(factory: InformerFactory, node_name: str, syncer: BaseProxier[A
 
 
 def _settings(options: Options, family: int) -> Settings:
-    asked = options.nodeport_addresses or ("primary" if options.proxy_mode == "nftables" else "")
+    """Return the rule settings of one IP family, and enable NodePorts on localhost if they are wanted."""
+    node_port_addresses = options.nodeport_addresses or ("primary" if options.proxy_mode == "nftables" else "")
     localhost = options.iptables_localhost_nodeports and options.proxy_mode == "iptables" and family == 4
-    if localhost and (wrong := allow_localhost_node_ports()) is not None:
-        log.warning("NodePorts do not answer on 127.0.0.1: %s", wrong)
+    if localhost and (error := allow_localhost_node_ports()) is not None:
+        log.warning("NodePorts do not answer on 127.0.0.1: %s", error)
         localhost = False
     return Settings(
         family=family,
         cluster_cidr=by_family(options.cluster_cidr).get(family, ""),
         masquerade_all=options.masquerade_all,
-        node_port_addresses=_node_port_addresses(asked, family),
+        node_port_addresses=_node_port_addresses(node_port_addresses, family),
         localhost_node_ports=localhost,
     )
 
 
-def _node_port_addresses(asked: str, family: int) -> tuple[str, ...]:
-    if asked == "primary":
-        return (asked,)
-    networks = [ipaddress.ip_network(text) for text in asked.split(",") if text]
+def _node_port_addresses(flag: str, family: int) -> tuple[str, ...]:
+    if flag == "primary":
+        return (flag,)
+    networks = [ipaddress.ip_network(text) for text in flag.split(",") if text]
     return tuple(str(network) for network in networks if network.version == family)
 
 
 async def _make_proxier(options: Options, factory: InformerFactory, tracker: ChangeTracker, node: str) -> Proxier:
+    """Create the proxier of the chosen mode. Raises OSError if that mode cannot work here."""
     if options.proxy_mode != "userspace":
-        wrong = await modes.why_unusable(options.proxy_mode, tracker.family)
-        if wrong is not None:
-            raise OSError(f"--proxy-mode={options.proxy_mode} is impossible here (try --proxy-mode=userspace): {wrong}")
+        error = await modes.why_unusable(options.proxy_mode, tracker.family)
+        if error is not None:
+            raise OSError(f"--proxy-mode={options.proxy_mode} is impossible here (try --proxy-mode=userspace): {error}")
         timeouts.put(options.conntrack_tcp_timeout_established, options.conntrack_tcp_timeout_close_wait)
         settings = _settings(options, tracker.family)
         syncer = modes.syncer(options.proxy_mode, tracker, settings, factory)
@@ -174,17 +178,18 @@ async def _make_proxier(options: Options, factory: InformerFactory, tracker: Cha
     return proxier
 
 
-async def _host_address(given: str) -> str:
+async def _host_address(host: str) -> str:
     """Return ``--host-address`` as an IPv4 address, or empty if it is not set. Raises OSError for an unknown name."""
-    if not given or address(given, 4):
-        return given
+    if not host or address(host, 4):
+        return host
     try:
-        return await asyncio.to_thread(socket.gethostbyname, given)
+        return await asyncio.to_thread(socket.gethostbyname, host)
     except (OSError, UnicodeError) as error:
-        raise OSError(f"--host-address={given} is neither an IPv4 address nor a name of one: {error}") from None
+        raise OSError(f"--host-address={host} is neither an IPv4 address nor a name of one: {error}") from None
 
 
 async def _start_dns(options: Options, services: Informer, slices: Informer) -> "DnsServer | None":
+    """Start the node's DNS server, if ``--cluster-dns`` is set."""
     if not options.cluster_dns:
         return None
     from minik8s.proxy.dns.forwarder import Forwarder  # brings a library that only DNS needs
@@ -220,6 +225,7 @@ async def _enforce_policies(options: Options, client: Client, node: str) -> None
 
 
 async def clean_up(options: Options) -> int:
+    """Remove the rules of every mode and the DNS address, for ``--cleanup``. Return the exit code."""
     versions = _versions(options)
     for version in versions:
         await modes.clean_up(version)
@@ -230,9 +236,7 @@ async def clean_up(options: Options) -> int:
 
 
 async def run(options: Options, world: World = MACHINE) -> None:
-    """Run the proxy until cancelled. ``world`` supplies the clock, randomness and outgoing connections; the default is
-    the real machine's.
-    """
+    """Run the proxy until cancelled. ``world`` supplies the clock, randomness and outgoing connections."""
     enter(world)
     machine = netns.machine_network()
     if machine is None:
@@ -243,6 +247,28 @@ async def run(options: Options, world: World = MACHINE) -> None:
     await first_failure(HostLoopback(machine).run(), _run(options))
 
 
+def _unhealthy(proxiers: list[Proxier]) -> str | None:
+    """Return the first proxier's reason to be unhealthy, if any has one."""
+    return next(filter(None, (proxier.unhealthy() for proxier in proxiers)), None)
+
+
+def _health_servers(options: Options, proxiers: list[Proxier], dns: "DnsServer | None") -> list[HealthServer]:
+    """Create the health and the metrics server, which have the same checks."""
+    healthz = HealthServer(*split_address(options.healthz_bind_address, _HEALTHZ_PORT), metrics=False)
+    with_metrics = HealthServer(*split_address(options.metrics_bind_address, _METRICS_PORT))
+    with_metrics.add_text("/proxyMode", options.proxy_mode)
+
+    def first_sync() -> str | None:
+        return None if all(proxier.synced for proxier in proxiers) else "not synced yet"
+
+    for server in (healthz, with_metrics):
+        server.add_check("sync", lambda: _unhealthy(proxiers))
+        server.add_check("first-sync", first_sync, ready_only=True)
+        if not proxiers:
+            server.add_check("dns", lambda: None if dns is None or dns.ready else "not synced yet", ready_only=True)
+    return [healthz, with_metrics]
+
+
 async def _run(options: Options) -> None:
     node = options.hostname_override or socket.gethostname()
     tracehooks.node_name.set(node)
@@ -251,39 +277,25 @@ async def _run(options: Options) -> None:
     families = await _families(options, factory, node)
     proxiers = [family.proxier for family in families]
     # Headless and foreign Services are watched only if the DNS server needs them.
-    selector = "" if options.cluster_dns else ",".join(f"!{label}" for label in _NOT_OURS)
+    selector = "" if options.cluster_dns else ",".join(f"!{label}" for label in _IGNORED_LABELS)
     services = factory.informer("v1", "services", label_selector=selector)
     slices = factory.informer("discovery.k8s.io/v1", "endpointslices", label_selector=selector)
-    fed = [_feed(services, slices, family.tracker, family.proxier) for family in families]
-    checks = [ServiceHealthServer(family.tracker, lambda: unhealthy() is None) for family in families]
+    synced_events = [_track_changes(services, slices, family.tracker, family.proxier) for family in families]
+    checks = [ServiceHealthServer(family.tracker, lambda: _unhealthy(proxiers) is None) for family in families]
     for check in checks:
         services.on_any(check.trigger)
     dns = await _start_dns(options, services, slices)
 
-    def unhealthy() -> str | None:
-        return next(filter(None, (proxier.unhealthy() for proxier in proxiers)), None)
+    servers = _health_servers(options, proxiers, dns)
 
-    servers = [
-        HealthServer(*split_address(options.healthz_bind_address, 10256), metrics=False),
-        HealthServer(*split_address(options.metrics_bind_address, 10249)),
-    ]
-    servers[1].add_text("/proxyMode", options.proxy_mode)
-    for server in servers:
-        server.add_check("sync", unhealthy)
-        server.add_check(
-            "first-sync", lambda: None if all(p.synced for p in proxiers) else "not synced yet", ready_only=True
-        )
-        if not proxiers:
-            server.add_check("dns", lambda: None if dns is None or dns.ready else "not synced yet", ready_only=True)
-
-    async def feed() -> None:
+    async def run_informers() -> None:
         # Informers back off for seconds; a starting API server is ready sooner.
         await client.wait_ready()
         await factory.run()
 
     async def start_when_synced() -> None:
         await factory.wait_synced()
-        for ready in fed:
+        for ready in synced_events:
             ready.set()
         if dns is not None:
             dns.ready = True
@@ -297,7 +309,7 @@ async def _run(options: Options) -> None:
             await server.start()
             started.append(server)
         enforcing = [] if options.proxy_mode == "userspace" else [_enforce_policies(options, client, node)]
-        await first_failure(feed(), start_when_synced(), *(check.run() for check in checks), *enforcing)
+        await first_failure(run_informers(), start_when_synced(), *(check.run() for check in checks), *enforcing)
     finally:
         await asyncio.gather(*(server.stop() for server in started), *([dns.stop()] if dns else []))
         await client.close()

@@ -21,11 +21,11 @@ def stale(
     ``by_address`` maps a Service's (address, port) to its endpoints, and ``by_node_port`` does so for NodePorts.
     Flows that match neither are ignored.
     """
-    found = []
+    stale_flows = []
     for flow in flows:
         endpoints = by_address.get((flow.destination, flow.port))
         if endpoints is None:
             endpoints = by_node_port.get(flow.port)
         if endpoints is not None and (flow.answered_from, flow.answered_port) not in endpoints:
-            found.append(flow)
-    return found
+            stale_flows.append(flow)
+    return stale_flows

@@ -49,9 +49,11 @@ class ServiceHealthServer:
                 server.close()
 
     async def _sync(self) -> None:
-        ports = (port for key in self._tracker.services() for port in self._tracker.ports(key)[:1])
-        wanted = {port.health_check_node_port: port.name.partition(":")[0] for port in ports}
-        wanted.pop(0, None)
+        wanted: dict[int, str] = {}
+        for service in self._tracker.services():
+            ports = self._tracker.ports(service)
+            if ports and ports[0].health_check_node_port:  # all ports of a Service have the same
+                wanted[ports[0].health_check_node_port] = service
         for number, (service, server) in list(self._servers.items()):
             if wanted.get(number) != service:
                 server.close()
@@ -77,22 +79,23 @@ class ServiceHealthServer:
 
     def answer(self, service: str) -> bytes:
         """Return the complete HTTP response to a Service's health check."""
-        ports = self._tracker.ports(service)
-        found = {e.ip for port in ports for e in self._tracker.endpoints(service, port) if e.local and e.ready}
+        local_ips: set[str] = set()
+        for port in self._tracker.ports(service):
+            local_ips.update(e.ip for e in self._tracker.endpoints(service, port) if e.local and e.ready)
         healthy = self._healthy()
-        (namespace, name) = service.split("/")
-        about = {
+        namespace, name = service.split("/")
+        report = {
             "service": {"namespace": namespace, "name": name},
-            "localEndpoints": len(found),
+            "localEndpoints": len(local_ips),
             "serviceProxyHealthy": healthy,
         }
-        body = json.dumps(about).encode()
-        status = b"200 OK" if found and healthy else b"503 Service Unavailable"
+        body = json.dumps(report).encode()
+        status = b"200 OK" if local_ips and healthy else b"503 Service Unavailable"
         lines = [
             b"HTTP/1.1 " + status,
             b"Content-Type: application/json",
             b"X-Content-Type-Options: nosniff",
-            b"X-Load-Balancing-Endpoint-Weight: %d" % len(found),
+            b"X-Load-Balancing-Endpoint-Weight: %d" % len(local_ips),
             b"Content-Length: %d" % len(body),
             b"Connection: close",
         ]

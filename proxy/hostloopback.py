@@ -1,8 +1,8 @@
 """Makes the machine's loopback DNS servers and HTTP proxies answer on the node's loopback, too.
 
-A node has its own network namespace but the machine's ``resolv.conf`` and environment. Without these relays, systemd-resolved's
-127.0.0.53 or ``HTTPS_PROXY=http://127.0.0.1:3128`` would lead nowhere for the kubelet and for hostNetwork pods. Nothing else on
-the machine's loopback is reachable, and other pods cannot reach even these.
+A node has its own network namespace but the machine's ``resolv.conf`` and environment. Without these relays,
+systemd-resolved's 127.0.0.53 or ``HTTPS_PROXY=http://127.0.0.1:3128`` would lead nowhere for the kubelet and for
+hostNetwork pods. Nothing else on the machine's loopback is reachable, and other pods cannot reach even these.
 """
 
 import asyncio
@@ -42,20 +42,21 @@ def loopback_proxies(environ: Mapping[str, str]) -> Listeners:
 
     Return a map from each (address, port) that the node must listen on to the host addresses to relay it to.
     """
-    found: Listeners = {}
+    listeners: Listeners = {}
     for name, value in environ.items():
         if name.upper() not in ("HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY"):
             continue
         try:
             url = urlsplit(value.strip() if "://" in value else f"http://{value.strip()}")
-            host, port = url.hostname or "", url.port or _DEFAULT_PORTS[url.scheme]
+            host = url.hostname or ""
+            port = url.port or _DEFAULT_PORTS[url.scheme]
         except (ValueError, KeyError):
             continue  # the image pull that uses it reports the error
         if host == "localhost":
-            found["127.0.0.1", port] = _LOCALHOST
+            listeners["127.0.0.1", port] = _LOCALHOST
         elif resolvconf.is_loopback(host):
-            found.setdefault((_bindable(host), port), (host,))
-    return found
+            listeners.setdefault((_bindable(host), port), (host,))
+    return listeners
 
 
 def _bindable(address: str) -> str:
@@ -131,29 +132,30 @@ class HostLoopback:
         self._relays.clear()
 
     async def sync(self) -> None:
+        """Start and stop relays to match ``resolv.conf`` and the proxy variables."""
         servers = {_bindable(server) for server in resolvconf.nameservers(self._path) if resolvconf.is_loopback(server)}
         wanted = {("tcp", *listener): targets for listener, targets in self._proxies.items()}
-        wanted |= {(protocol, server, _DNS_PORT): (server,) for server in servers for protocol in ("tcp", "udp")}
-        for gone in self._relays.keys() - wanted.keys():
-            await self._relays.pop(gone).stop()
+        for server in servers:
+            wanted["tcp", server, _DNS_PORT] = (server,)
+            wanted["udp", server, _DNS_PORT] = (server,)
+        for obsolete in self._relays.keys() - wanted.keys():
+            await self._relays.pop(obsolete).stop()
         for key in wanted.keys() - self._relays.keys():
             protocol, address, port = key
-            relay = self._tcp(wanted[key], port) if protocol == "tcp" else _DnsRelay(address, self._machine)
+            relay = self._tcp_relay(wanted[key], port) if protocol == "tcp" else _DnsRelay(address, self._machine)
             try:
                 await relay.start(address, port)
             except OSError as error:
                 if key not in self._reported:
-                    log.warning(
-                        "the machine's %s port %d/%s is not reachable from this node: %s", *key[1:], protocol, error
-                    )
+                    message = "the machine's %s port %d/%s is not reachable from this node: %s"
+                    log.warning(message, address, port, protocol, error)
                 self._reported.add(key)
                 continue
             self._relays[key] = relay
             log.info("%s port %d/%s leads to the machine's", address, port, protocol)
 
-    def _tcp(self, targets: tuple[str, ...], port: int) -> TcpRelay:
+    def _tcp_relay(self, targets: tuple[str, ...], port: int) -> TcpRelay:
         balancer = Balancer(self._machine.monotonic)
-        balancer.update(
-            [Endpoint(ip, port, local=True, ready=True, serving=True, terminating=False) for ip in targets], 0
-        )
+        endpoints = [Endpoint(ip, port, local=True, ready=True, serving=True, terminating=False) for ip in targets]
+        balancer.update(endpoints, affinity_seconds=0)
         return TcpRelay(balancer, self._machine)

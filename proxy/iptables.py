@@ -86,6 +86,7 @@ class Tables:
         return tables
 
     def has(self, jump: Jump) -> bool:
+        """Return whether the jump's source chain has a rule that jumps to its target."""
         head = f"-A {jump.source} "
         tail = f"-j {jump.target}"
         return any(rule.startswith(head) and rule.endswith(tail) for rule in self.rules[jump.table])
@@ -119,6 +120,7 @@ class Iptables(Program):
         return Tables.parse(await self._run(f"{self._program}-save"))
 
     async def restore(self, text: str) -> None:
+        """Apply ``iptables-restore`` input atomically, without flushing other chains. Raises IptablesError."""
         try:
             with tracehooks.span("iptables-restore", "", __name__, "client") as span:
                 if span is not None:
@@ -159,17 +161,17 @@ def with_jumps(restore_input: str, tables: Tables) -> str:
     """Return the ``iptables-restore`` input of a full sync, extended by the canary chains, which reveal a later flush,
     and by those jumps from built-in chains that the current ``tables`` lack.
     """
-    out = []
+    lines = []
     table = ""
     for line in restore_input.splitlines():
         if line.startswith("*"):
             table = line[1:]
         if line == "COMMIT":
-            out += [f"-I {jump.rule}" for jump in JUMPS if jump.table == table and not tables.has(jump)]
-        out.append(line)
+            lines += [f"-I {jump.rule}" for jump in JUMPS if jump.table == table and not tables.has(jump)]
+        lines.append(line)
         if line.startswith("*"):
-            out.append(f":{chains.CANARY} - [0:0]")
-    return "\n".join([*out, ""])
+            lines.append(f":{chains.CANARY} - [0:0]")
+    return "\n".join([*lines, ""])
 
 
 def cleanup_input(tables: Tables) -> str:
@@ -177,20 +179,19 @@ def cleanup_input(tables: Tables) -> str:
     lines = []
     for table in _TABLES:
         ours = sorted(name for name in tables.chains[table] if _is_ours(name))
-        jumps = [
-            "-D" + rule.removeprefix("-A")
-            for rule in tables.rules[table]
-            if not _is_ours(rule.split(" ", 2)[1]) and _is_ours(rule.rpartition("-j ")[2])
-        ]
+        jumps = ["-D" + rule.removeprefix("-A") for rule in tables.rules[table] if _jumps_into_ours(rule)]
         if ours or jumps:
-            lines += [
-                f"*{table}",
-                *(f":{name} - [0:0]" for name in ours),
-                *jumps,
-                *(f"-X {name}" for name in ours),
-                "COMMIT",
-            ]
+            flushes = [f":{name} - [0:0]" for name in ours]
+            deletions = [f"-X {name}" for name in ours]
+            lines += [f"*{table}", *flushes, *jumps, *deletions, "COMMIT"]
     return "\n".join([*lines, ""]) if lines else ""
+
+
+def _jumps_into_ours(rule: str) -> bool:
+    """Return whether a saved rule jumps from a foreign chain to one of the proxy's."""
+    source = rule.split(" ", 2)[1]
+    target = rule.rpartition("-j ")[2]
+    return not _is_ours(source) and _is_ours(target)
 
 
 def _is_ours(chain: str) -> bool:

@@ -33,6 +33,7 @@ _endpoint_changes = Counter("kubeproxy_sync_proxy_rules_endpoint_changes", "Cumu
 
 
 def synced(seconds: float, *, full: bool) -> None:
+    """Record a successful sync of the rules, and how long it took."""
     _sync_seconds.observe(seconds)
     (_full_seconds if full else _partial_seconds).observe(seconds)
     _last_sync.set(time.time())

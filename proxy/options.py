@@ -28,7 +28,8 @@ class Options(Connecting, Logging):
     masquerade_all: bool = flag(False, "masquerade all ClusterIP traffic")
     nodeport_addresses: str = flag(
         "",
-        "networks (userspace: addresses) on which NodePorts answer, or primary for the Node's own; empty for all (nftables: primary)",
+        "networks (userspace: addresses) on which NodePorts answer, or primary for the Node's own; "
+        "empty for all (nftables: primary)",
     )
     iptables_localhost_nodeports: bool = flag(True, "NodePorts answer on 127.0.0.1 too")
     pod_bridge_interface: str = flag(

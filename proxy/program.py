@@ -17,6 +17,7 @@ class Program:
         self._prefix = prefix
 
     async def _run(self, *command: str, stdin: str | None = None) -> str:
+        """Run a command and return its output. Raises the class's ``refusal`` if it fails."""
         process = await asyncio.create_subprocess_exec(
             *self._prefix,
             *command,
@@ -25,7 +26,7 @@ class Program:
             stderr=asyncio.subprocess.PIPE,
         )
         try:
-            out, errors = await process.communicate(stdin.encode() if stdin is not None else None)
+            output, errors = await process.communicate(stdin.encode() if stdin is not None else None)
         except asyncio.CancelledError:
             # Kill it, or an abandoned process would keep the lock. It may have exited already.
             with contextlib.suppress(ProcessLookupError):
@@ -33,5 +34,6 @@ class Program:
             await process.wait()
             raise
         if process.returncode:
-            raise self.refusal(f"{' '.join(command)}: {errors.decode().strip() or f'exit {process.returncode}'}")
-        return out.decode()
+            detail = errors.decode().strip() or f"exit {process.returncode}"
+            raise self.refusal(f"{' '.join(command)}: {detail}")
+        return output.decode()

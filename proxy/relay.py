@@ -13,7 +13,7 @@ log = logging.getLogger(__name__)
 
 _CHUNK = 64 * 1024
 _CONNECT_SECONDS = 2.0
-#: A UDP client that is silent for so long is forgotten.
+#: A UDP flow is closed after this long without a datagram.
 UDP_IDLE_SECONDS = 60.0
 _MAX_UDP_CLIENTS = 1024
 
@@ -56,7 +56,7 @@ class TcpRelay:
         try:
             connected = await self._connect(writer)
             if connected is None:
-                # No endpoint: a reset is as near as we come to a refused connection.
+                # No endpoint: the connection is already accepted, so a reset stands in for a refusal.
                 writer.transport.abort()
                 return
             backend_reader, backend = connected
@@ -69,6 +69,7 @@ class TcpRelay:
                     end.close()
 
     async def _connect(self, client: asyncio.StreamWriter) -> tuple[asyncio.StreamReader, asyncio.StreamWriter] | None:
+        """Connect to the first endpoint that answers, in the balancer's order. Return None if none does."""
         client_ip = client.get_extra_info("peername")[0]
         for endpoint in self._balancer.choices(client_ip):
             try:
@@ -136,6 +137,7 @@ class UdpRelay(asyncio.DatagramProtocol):
         flow.send(data)
 
     async def _open(self, flow: "_UdpFlow", client: Address) -> None:
+        """Connect a new flow to an endpoint, or close it if that fails."""
         choices = self._balancer.choices(client[0])
         if not choices:
             flow.close()
@@ -151,6 +153,7 @@ class UdpRelay(asyncio.DatagramProtocol):
         self._balancer.used(client[0], endpoint)
 
     def answer(self, data: bytes, client: Address) -> None:
+        """Send an endpoint's reply to the client, from the address that the client sent to."""
         if self._transport is not None:
             self._transport.sendto(data, client)
 
@@ -165,6 +168,8 @@ class UdpRelay(asyncio.DatagramProtocol):
 
 
 class _UdpFlow(asyncio.DatagramProtocol):
+    """The socket from the relay to an endpoint for one client. It buffers a few datagrams until it is connected."""
+
     _MAX_WAITING = 16
 
     def __init__(self, relay: UdpRelay, client: Address) -> None:
@@ -174,7 +179,7 @@ class _UdpFlow(asyncio.DatagramProtocol):
         self._waiting: list[bytes] = []
         self._closed = False
         self.endpoint = ""
-        self._idle = asyncio.get_running_loop().call_later(UDP_IDLE_SECONDS, self.close)
+        self._idle_timer = asyncio.get_running_loop().call_later(UDP_IDLE_SECONDS, self.close)
 
     def connection_made(self, transport: Any) -> None:
         if self._closed:
@@ -186,7 +191,7 @@ class _UdpFlow(asyncio.DatagramProtocol):
         self._waiting.clear()
 
     def datagram_received(self, data: bytes, addr: Address) -> None:
-        self._busy()
+        self._restart_idle_timer()
         self._relay.answer(data, self._client)
 
     def error_received(self, exc: Exception) -> None:
@@ -194,20 +199,20 @@ class _UdpFlow(asyncio.DatagramProtocol):
         self.close()
 
     def send(self, data: bytes) -> None:
-        self._busy()
+        self._restart_idle_timer()
         if self._transport is not None:
             self._transport.sendto(data)
         elif len(self._waiting) < self._MAX_WAITING:
             self._waiting.append(data)
 
-    def _busy(self) -> None:
-        self._idle.cancel()
+    def _restart_idle_timer(self) -> None:
+        self._idle_timer.cancel()
         if not self._closed:
-            self._idle = asyncio.get_running_loop().call_later(UDP_IDLE_SECONDS, self.close)
+            self._idle_timer = asyncio.get_running_loop().call_later(UDP_IDLE_SECONDS, self.close)
 
     def close(self) -> None:
         self._closed = True
-        self._idle.cancel()
+        self._idle_timer.cancel()
         self._relay.forget(self._client)
         if self._transport is not None:
             self._transport.close()

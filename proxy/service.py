@@ -15,6 +15,7 @@ log = logging.getLogger(__name__)
 PROXY_NAME_LABEL = "service.kubernetes.io/service-proxy-name"
 #: Services with it have no virtual address.
 HEADLESS_LABEL = "service.kubernetes.io/headless"
+_WITH_NODE_PORTS = ("NodePort", "LoadBalancer")
 PROTOCOLS = ("tcp", "udp", "sctp")
 _NAME = re.compile(r"[-a-z0-9./:]+")
 
@@ -69,34 +70,14 @@ def service_ports(service: Object, family: int = 4) -> list[ServicePort]:
     """Return a Service's ports for one IP family (4 or 6); none if it is headless, ExternalName or another proxy's."""
     meta = service["metadata"]
     spec = service.get("spec") or {}
-    labels = meta.get("labels") or {}
     cluster_ip = spec.get("clusterIP") or ""
-    if (
-        cluster_ip in ("", "None")
-        or spec.get("type") == "ExternalName"
-        or PROXY_NAME_LABEL in labels
-        or HEADLESS_LABEL in labels
-    ):
+    if not _is_proxied(spec, meta.get("labels") or {}):
         return []
-    family_ip = next(
-        (ip for text in (cluster_ip, *(spec.get("clusterIPs") or ())) if (ip := address(text, family))), None
-    )
-    if family_ip is None:
+    family_ips = _of_family([cluster_ip, *(spec.get("clusterIPs") or ())], family)
+    if not family_ips:
         log.debug("service %r has no IPv%d address: %r", meta["name"], family, cluster_ip)
         return []
-    service_type = spec.get("type") or "ClusterIP"
-    external_local = service_type in ("NodePort", "LoadBalancer") and spec.get("externalTrafficPolicy") == "Local"
-    is_load_balancer = service_type == "LoadBalancer"
-    shared: Object = {
-        "cluster_ip": str(family_ip),
-        "external_ips": tuple(str(ip) for text in spec.get("externalIPs") or () if (ip := address(text, family))),
-        "load_balancer_ips": _load_balancer_ips(service, family) if is_load_balancer else (),
-        "source_ranges": _source_ranges(spec.get("loadBalancerSourceRanges") or (), family) if is_load_balancer else (),
-        "affinity_seconds": _affinity_seconds(spec),
-        "internal_local": spec.get("internalTrafficPolicy") == "Local",
-        "external_local": external_local,
-        "health_check_node_port": (spec.get("healthCheckNodePort") or 0) if is_load_balancer and external_local else 0,
-    }
+    shared = _shared_fields(service, family)
     service_name = f"{meta['namespace']}/{meta['name']}"
     ports = [
         ServicePort(
@@ -104,7 +85,8 @@ def service_ports(service: Object, family: int = 4) -> list[ServicePort]:
             port_name=port.get("name") or "",
             protocol=(port.get("protocol") or "TCP").lower(),
             port=port["port"],
-            node_port=port.get("nodePort") or 0 if service_type in ("NodePort", "LoadBalancer") else 0,
+            node_port=(port.get("nodePort") or 0) if spec.get("type") in _WITH_NODE_PORTS else 0,
+            cluster_ip=family_ips[0],
             **shared,
         )
         for port in spec.get("ports") or ()
@@ -112,6 +94,31 @@ def service_ports(service: Object, family: int = 4) -> list[ServicePort]:
     if not all(port.is_valid for port in ports):
         log.warning("service %r has ports that cannot be: ignored", meta["name"])
     return [port for port in ports if port.is_valid]
+
+
+def _is_proxied(spec: Object, labels: Object) -> bool:
+    has_virtual_ip = spec.get("clusterIP") not in (None, "", "None") and spec.get("type") != "ExternalName"
+    return has_virtual_ip and PROXY_NAME_LABEL not in labels and HEADLESS_LABEL not in labels
+
+
+def _of_family(texts: Iterable[str], family: int) -> tuple[str, ...]:
+    return tuple(str(ip) for text in texts if (ip := address(text, family)))
+
+
+def _shared_fields(service: Object, family: int) -> Object:
+    """Return the fields of :class:`ServicePort` that all ports of a Service share, apart from the cluster IP."""
+    spec = service["spec"]
+    external_local = spec.get("type") in _WITH_NODE_PORTS and spec.get("externalTrafficPolicy") == "Local"
+    is_load_balancer = spec.get("type") == "LoadBalancer"
+    return {
+        "external_ips": _of_family(spec.get("externalIPs") or (), family),
+        "load_balancer_ips": _load_balancer_ips(service, family) if is_load_balancer else (),
+        "source_ranges": _source_ranges(spec.get("loadBalancerSourceRanges") or (), family) if is_load_balancer else (),
+        "affinity_seconds": _affinity_seconds(spec),
+        "internal_local": spec.get("internalTrafficPolicy") == "Local",
+        "external_local": external_local,
+        "health_check_node_port": (spec.get("healthCheckNodePort") or 0) if is_load_balancer and external_local else 0,
+    }
 
 
 def _load_balancer_ips(service: Object, family: int) -> tuple[str, ...]:

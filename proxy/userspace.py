@@ -55,10 +55,10 @@ class UserspaceProxy:
         self._node_port_addresses = tuple(node_port_addresses)
         self._claim = (os.geteuid() == 0 or netns.can_configure()) if claim_cluster_ips is None else claim_cluster_ips
         self._forwards: dict[PortId, _Forward] = {}
-        self._claimed: dict[str, int] = {}
-        self._wanted = asyncio.Event()
+        self._claim_counts: dict[str, int] = {}
+        self._triggered = asyncio.Event()
         self._causes = tracehooks.Causes()
-        self._first = True
+        self._is_first_sync = True
         self._failed: dict[PortId, set[Listener]] = {}
         self.synced = False
 
@@ -70,7 +70,7 @@ class UserspaceProxy:
 
     def trigger(self) -> None:
         self._causes.add()
-        self._wanted.set()
+        self._triggered.set()
 
     def unhealthy(self) -> str | None:
         return None
@@ -79,8 +79,8 @@ class UserspaceProxy:
         """Sync listeners until cancelled, then close them and release the claimed addresses."""
         try:
             while True:
-                await self._wanted.wait()
-                self._wanted.clear()
+                await self._triggered.wait()
+                self._triggered.clear()
                 with self._causes.resume(None, "syncProxyRules", __name__, "userspace"):
                     await self.sync()
         finally:
@@ -88,14 +88,16 @@ class UserspaceProxy:
                 await self._remove(port_id)
 
     async def sync(self) -> None:
+        """Update the listeners and endpoints of the Services that have changed."""
         changed = self._tracker.take_changes()
-        if self._first:
+        if self._is_first_sync:
             changed |= self._tracker.services()
-            self._first = False
+            self._is_first_sync = False
         for key in sorted(changed):
             ports = {(port.name, port.protocol): port for port in self._tracker.ports(key)}
-            for port_id in [i for i, f in self._forwards.items() if f.service == key and i not in ports]:
-                await self._remove(port_id)
+            for port_id, forward in list(self._forwards.items()):
+                if forward.service == key and port_id not in ports:
+                    await self._remove(port_id)
             for port_id, port in ports.items():
                 if port.protocol == "sctp":
                     log.warning("%s: SCTP is not forwarded in userspace", port.name)
@@ -107,24 +109,25 @@ class UserspaceProxy:
     async def _update(self, key: str, port_id: PortId, port: ServicePort) -> None:
         forward = self._forwards.get(port_id)
         if forward is None:
-            balancers = Balancer(current_world().monotonic), Balancer(current_world().monotonic)
-            forward = _Forward(key, port.protocol, *balancers, {}, set())
+            clock = current_world().monotonic
+            forward = _Forward(key, port.protocol, Balancer(clock), Balancer(clock), relays={}, addresses=set())
             self._forwards[port_id] = forward
         self._balance(forward, port, self._tracker.endpoints(key, port))
         wanted = self._listeners(port)
-        for listener in [one for one in forward.relays if one not in wanted]:
+        for listener in [old for old in forward.relays if old not in wanted]:
             await self._stop(forward, listener)
         for listener, external in wanted.items():
             if listener not in forward.relays and listener not in self._failed.get(port_id, ()):
                 await self._listen(port_id, port, forward, listener, external=external)
 
     def _balance(self, forward: _Forward, port: ServicePort, endpoints: list[Endpoint]) -> None:
-        found = categorize(endpoints, port)
-        internal = found.local if port.internal_local else found.cluster
-        external = found.local if port.external_local else found.cluster
+        """Give a port's balancers their endpoints, and close UDP flows to those that are gone."""
+        usable = categorize(endpoints, port)
+        internal = usable.local if port.internal_local else usable.cluster
+        external = usable.local if port.external_local else usable.cluster
         forward.internal.update(internal, port.affinity_seconds)
         forward.external.update(external, port.affinity_seconds)
-        reachable = {e.address for e in found.reachable}
+        reachable = {e.address for e in usable.reachable}
         for relay in forward.relays.values():
             if isinstance(relay, UdpRelay):
                 relay.drop_flows_to_others(reachable)
@@ -145,17 +148,19 @@ class UserspaceProxy:
     ) -> None:
         balancer = forward.external if external else forward.internal
         relay = TcpRelay(balancer) if port.protocol == "tcp" else UdpRelay(balancer)
-        address = f"{listener[0]}:{listener[1]}/{port.protocol}"
-        virtual = listener[0] in (port.cluster_ip, *port.load_balancer_ips) and not listener[0].startswith("127.")
+        ip, number = listener
+        address = f"{ip}:{number}/{port.protocol}"
+        is_virtual = ip in (port.cluster_ip, *port.load_balancer_ips) and not ip.startswith("127.")
+        needs_claim = is_virtual or not external
         try:
-            if virtual or not external:
-                await self._claim_address(listener[0])
+            if needs_claim:
+                await self._claim_address(ip)
             await relay.start(*listener)
         except OSError as error:
             # Log it once: retrying at each change of the Service would not help.
             self._failed.setdefault(port_id, set()).add(listener)
-            if virtual or not external:
-                await self._release_address(listener[0])
+            if needs_claim:
+                await self._release_address(ip)
             log.warning("%s: cannot listen on %s: %s", port.name, address, error)
             return
         forward.relays[listener] = relay
@@ -180,18 +185,18 @@ class UserspaceProxy:
         """Add an IP to the loopback interface, with reference counting. An IP that was already there is never removed.
         Raises OSError.
         """
-        if ip in self._claimed:
-            self._claimed[ip] += 1
+        if ip in self._claim_counts:
+            self._claim_counts[ip] += 1
             return
         if await loopback.claim(ip):
-            self._claimed[ip] = 1
+            self._claim_counts[ip] = 1
 
     async def _release_address(self, ip: str) -> None:
-        if ip not in self._claimed:
+        if ip not in self._claim_counts:
             return
-        self._claimed[ip] -= 1
-        if not self._claimed[ip]:
-            del self._claimed[ip]
+        self._claim_counts[ip] -= 1
+        if not self._claim_counts[ip]:
+            del self._claim_counts[ip]
             try:
                 await loopback.release(ip)
             except OSError as error:

@@ -21,13 +21,14 @@ if TYPE_CHECKING:
 
 _PORT = 53
 _TIMEOUT_SECONDS = 2.0
-_READ_AGAIN_SECONDS = 5.0
-_MAX_REMEMBERED = 1024
-_MAX_REMEMBERED_BYTES = 1232
+_RELOAD_SECONDS = 5.0
+_MAX_CACHED = 1024
+_MAX_CACHED_BYTES = 1232
 #: As kubeadm configures CoreDNS.
 _MAX_AGE = 30
 _BEHIND_STUB = resolvconf.BEHIND_STUB
 
+#: A query without its two-byte ID, and whether it came over TCP.
 Key = tuple[bytes, bool]
 
 
@@ -43,18 +44,17 @@ class Forwarder:
         self._own = own
         self._machine = machine
         self._servers: list[str] = []
-        self._read_again = 0.0
-        self._answers: OrderedDict[Key, tuple[bytes, float, int]] = OrderedDict()
+        self._reload_at = 0.0
+        self._cache: OrderedDict[Key, tuple[bytes, float, int]] = OrderedDict()
         self._in_flight: dict[Key, asyncio.Task[bytes]] = {}
 
     async def ask(self, query: bytes, *, stream: bool) -> bytes:
-        """Return the response to an encoded query, from the cache or from an upstream resolver, asked over TCP if
-        ``stream`` is set and else over UDP.
+        """Return the response to an encoded query, from the cache or from a resolver; over TCP if ``stream`` is set.
 
         Identical concurrent queries share one lookup. Raises :class:`message.DNSError` if no resolver responds.
         """
         key = (query[2:], stream)
-        answer = self._remembered(key)
+        answer = self._cached(key)
         if answer is None:
             task = self._in_flight.get(key)
             if task is None:
@@ -72,64 +72,66 @@ class Forwarder:
 
     # --- cache
 
-    def _remembered(self, key: Key) -> bytes | None:
-        answer, since, life = self._answers.get(key, (b"", 0.0, 0))
-        age = int(current_world().monotonic() - since)
-        if age >= life:
+    def _cached(self, key: Key) -> bytes | None:
+        """Return a cached response with its TTLs reduced by its age, or None if there is none or it has expired."""
+        answer, stored_at, lifetime = self._cache.get(key, (b"", 0.0, 0))
+        age = int(current_world().monotonic() - stored_at)
+        if age >= lifetime:
             return None
-        older = bytearray(answer)
-        for place in message.ttl_places(answer):
-            (ttl,) = struct.unpack_from("!I", answer, place)
-            struct.pack_into("!I", older, place, ttl - age)
-        return bytes(older)
+        aged = bytearray(answer)
+        for offset in message.ttl_places(answer):
+            (ttl,) = struct.unpack_from("!I", answer, offset)
+            struct.pack_into("!I", aged, offset, ttl - age)
+        return bytes(aged)
 
-    def _remember(self, key: Key, answer: bytes) -> None:
+    def _store(self, key: Key, answer: bytes) -> None:
         """Cache a positive or NXDOMAIN response; failures and truncated responses are not cached."""
-        says_it = message.code_of(answer) in (message.NOERROR, message.NXDOMAIN) and not message.is_truncated(answer)
-        if len(answer) > _MAX_REMEMBERED_BYTES or not says_it:
+        is_complete = message.code_of(answer) in (message.NOERROR, message.NXDOMAIN) and not message.is_truncated(
+            answer
+        )
+        if len(answer) > _MAX_CACHED_BYTES or not is_complete:
             return
         try:
-            lives = [struct.unpack_from("!I", answer, place)[0] for place in message.ttl_places(answer)]
+            ttls = [struct.unpack_from("!I", answer, offset)[0] for offset in message.ttl_places(answer)]
         except (IndexError, struct.error):
             return
-        life = min([_MAX_AGE, *lives]) if lives else 0
-        if life:
-            self._answers[key] = (answer, current_world().monotonic(), life)
-            self._answers.move_to_end(key)
-            if len(self._answers) > _MAX_REMEMBERED:
-                self._answers.popitem(last=False)
+        lifetime = min([_MAX_AGE, *ttls]) if ttls else 0
+        if lifetime:
+            self._cache[key] = (answer, current_world().monotonic(), lifetime)
+            self._cache.move_to_end(key)
+            if len(self._cache) > _MAX_CACHED:
+                self._cache.popitem(last=False)
 
     # --- upstream resolvers
 
     async def _query_upstreams(self, key: Key) -> bytes:
-        rest, stream = key
+        """Try the resolvers in turn, and cache the first response."""
+        without_id, stream = key
         self._read_servers()
         for server in list(self._servers):
-            query = os.urandom(2) + rest
+            query = os.urandom(2) + without_id
             network = self._machine if resolvconf.is_loopback(server) or ":" in server else None
             try:
                 async with asyncio.timeout(_TIMEOUT_SECONDS):
-                    answer = await (_by_stream if stream else exchange)(server, query, network)
+                    answer = await (_exchange_tcp if stream else exchange)(server, query, network)
             except (OSError, TimeoutError, asyncio.IncompleteReadError):
                 # Try it last from now on, so that one dead server does not delay every query.
                 self._servers.sort(key=lambda other: other == server)
                 continue
-            self._remember(key, answer)
+            self._store(key, answer)
             return answer
         raise message.DNSError(message.SERVFAIL)
 
     def _read_servers(self) -> None:
-        """Reload resolv.conf periodically, since the host may change networks. An unchanged list keeps its learned
-        order.
-        """
-        if current_world().monotonic() < self._read_again:
+        """Reload resolv.conf now and then, since the host may change networks. An unchanged list keeps its order."""
+        if current_world().monotonic() < self._reload_at:
             return
-        self._read_again = current_world().monotonic() + _READ_AGAIN_SECONDS
+        self._reload_at = current_world().monotonic() + _RELOAD_SECONDS
         try:
-            found = name_servers(self._resolv_conf, stub=self._machine is not None)
+            listed = name_servers(self._resolv_conf, stub=self._machine is not None)
         except OSError:
             return
-        servers = [server for server in found if server != self._own]
+        servers = [server for server in listed if server != self._own]
         if set(servers) != set(self._servers):
             self._servers = servers
 
@@ -140,37 +142,37 @@ def name_servers(path: Path, *, stub: bool = False) -> list[str]:
     ``stub`` says whether systemd-resolved's stub resolver (127.0.0.53) is reachable. If it is not, and it is the
     only server listed, return systemd-resolved's own upstream servers instead.
     """
-    found = resolvconf.parse(path.read_text(errors="replace"))
-    if found == [resolvconf.STUB] and not stub and _BEHIND_STUB.exists():
+    servers = resolvconf.parse(path.read_text(errors="replace"))
+    if servers == [resolvconf.STUB] and not stub and _BEHIND_STUB.exists():
         return name_servers(_BEHIND_STUB, stub=True)
-    return found
+    return servers
 
 
 async def _datagram_socket(server: str, network: "Network | None") -> socket.socket:
     """Return a UDP socket connected to ``server``, so that the kernel drops datagrams from other sources."""
     if network is not None:
         return await network.connected(socket.SOCK_DGRAM, server, _PORT)
-    made = socket.socket(socket.AF_INET6 if ":" in server else socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+    sock = socket.socket(socket.AF_INET6 if ":" in server else socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
     try:
-        made.connect((server, _PORT))
+        sock.connect((server, _PORT))
     except OSError:
-        made.close()
+        sock.close()
         raise
-    return made
+    return sock
 
 
 async def exchange(server: str, query: bytes, network: "Network | None" = None) -> bytes:
     """Send a query by UDP and wait for its answer. Raises OSError."""
     loop = asyncio.get_running_loop()
-    with await _datagram_socket(server, network) as asking:
-        await loop.sock_sendall(asking, query)
+    with await _datagram_socket(server, network) as udp:
+        await loop.sock_sendall(udp, query)
         while True:
-            answer = await loop.sock_recv(asking, message.MAX_STREAM)
+            answer = await loop.sock_recv(udp, message.MAX_STREAM)
             if message.matches_query(answer, query):
                 return answer
 
 
-async def _by_stream(server: str, query: bytes, network: "Network | None" = None) -> bytes:
+async def _exchange_tcp(server: str, query: bytes, network: "Network | None" = None) -> bytes:
     reader, writer = await (network.open_connection if network else asyncio.open_connection)(server, _PORT)
     try:
         writer.write(len(query).to_bytes(2) + query)

@@ -26,17 +26,22 @@ _MIN_DATAGRAM = 512
 MAX_STREAM = 65535
 #: A query is one name and a few options.
 MAX_QUERY = 1232
-_HEADER = struct.Struct("!HHHHHH")
+_HEADER = struct.Struct("!HHHHHH")  # ID, flags, and the number of records in each of the four sections
+_RECORD_FIELDS = struct.Struct("!HHIH")  # after the name: type, class, TTL, length of the data
+_TYPE_AND_CLASS_SIZE = 4
+_COMPRESSION_POINTER = 0xC0
+#: The header's flags.
 _RESPONSE = 0x8000
 _OPCODE = 0x7800
 _TRUNCATED = 0x0200
-_WANTS_OTHERS = 0x0100
-_ASKS_OTHERS = 0x0080
+_RECURSION_DESIRED = 0x0100
+_RECURSION_AVAILABLE = 0x0080
 _SMALLEST_RECORD = 16
+#: The timers of the SOA record.
 _REFRESH = 7200
 _RETRY = 1800
 _EXPIRE = 86400
-_TRANSFERS = (251, 252)
+_ZONE_TRANSFERS = (251, 252)  # IXFR and AXFR
 
 
 class DNSError(Exception):
@@ -48,7 +53,7 @@ class DNSError(Exception):
 
 
 class Query:
-    """A parsed DNS query. ``name`` is lower case without the trailing dot; ``limit`` is the maximum UDP response size."""
+    """A parsed DNS query. ``name`` is lower case without the trailing dot; ``limit`` bounds a UDP response."""
 
     def __init__(self, data: bytes) -> None:
         """Parse a query; raise :class:`DNSError` if it is malformed or unsupported."""
@@ -68,7 +73,7 @@ class Query:
         labels = self.question.qname.label
         if any(b"." in label for label in labels):
             raise DNSError(FORMERR)
-        if self.question.qclass != dnslib.CLASS.IN or self.question.qtype in _TRANSFERS:
+        if self.question.qclass != dnslib.CLASS.IN or self.question.qtype in _ZONE_TRANSFERS:
             raise DNSError(REFUSED)
         self.name = b".".join(labels).lower().decode()
         self.kind = str(dnslib.QTYPE.get(self.question.qtype))
@@ -79,18 +84,18 @@ class Query:
 
 def is_query(data: bytes) -> bool:
     """Return whether a message is a query. Responses get no reply, or two servers could loop forever."""
-    return len(data) >= _HEADER.size and not data[2] & 0x80
+    return len(data) >= _HEADER.size and not data[2] & _RESPONSE >> 8
 
 
 def error(data: bytes, code: int) -> bytes:
-    """Build an error response. It echoes the question if there is one, because resolvers ignore responses without it."""
-    number, flags, questions, *_ = _HEADER.unpack_from(data)
+    """Build an error response. It echoes the question, if any, because resolvers ignore responses without it."""
+    query_id, flags, questions, *_ = _HEADER.unpack_from(data)
     question = b""
     if questions == 1:
         with contextlib.suppress(IndexError):
-            question = data[_HEADER.size : _after_name(data, _HEADER.size) + 4]
-    flags = _RESPONSE | flags & (_OPCODE | _WANTS_OTHERS) | _ASKS_OTHERS | code
-    return _HEADER.pack(number, flags, int(bool(question)), 0, 0, 0) + question
+            question = data[_HEADER.size : _skip_name(data, _HEADER.size) + _TYPE_AND_CLASS_SIZE]
+    flags = _RESPONSE | flags & (_OPCODE | _RECURSION_DESIRED) | _RECURSION_AVAILABLE | code
+    return _HEADER.pack(query_id, flags, int(bool(question)), 0, 0, 0) + question
 
 
 def most_records(limit: int) -> int:
@@ -108,25 +113,27 @@ def render(
     """
     code = code or (NOERROR if answer.exists else NXDOMAIN)
     # Drop records that cannot fit before spending time on encoding them.
-    most = most_records(limit)
-    cut = len(answer.records) > most
-    records = [_wire(r, query) for r in answer.records[:most]] + list(more)
-    additional = [_wire(r, query) for r in answer.additional] if len(answer.additional) <= most else []
-    soa = [] if records and code == NOERROR else [_wire(authority, query)]
+    max_records = most_records(limit)
+    truncated = len(answer.records) > max_records
+    records = [_to_dnslib(r, query) for r in answer.records[:max_records]] + list(more)
+    additional = [_to_dnslib(r, query) for r in answer.additional] if len(answer.additional) <= max_records else []
+    soa = [] if records and code == NOERROR else [_to_dnslib(authority, query)]
     while True:
-        data = _pack(query, code, records, soa, additional, cut)
+        data = _pack(query, code, records, soa, additional, truncated)
         if len(data) <= limit:
             return data
         if additional:
             additional = []  # omitting these needs no TC flag
         else:
-            cut = True
+            truncated = True
             records = records[: min(len(records) - 1, len(records) * limit // len(data))]
 
 
-def _pack(query: Query, code: int, records: list[Any], soa: list[Any], additional: list[Any], cut: bool) -> bytes:
+def _pack(query: Query, code: int, records: list[Any], soa: list[Any], additional: list[Any], truncated: bool) -> bytes:
     reply = query.record.reply(ra=1, aa=1)
-    reply.header.rcode, reply.header.tc, reply.header.ad = code, int(cut), 0
+    reply.header.rcode = code
+    reply.header.tc = int(truncated)
+    reply.header.ad = 0
     reply.rr = records
     reply.auth = soa
     reply.ar = list(additional)
@@ -139,17 +146,17 @@ def _label(name: str) -> Any:
     return dnslib.DNSLabel(name.encode())
 
 
-def _wire(record: Record, query: Query) -> Any:
+def _to_dnslib(record: Record, query: Query) -> Any:
     # Keep the question's spelling: some resolvers randomise case and check the echo.
     name = query.question.qname if record.name == query.name else _label(record.name)
-    return dnslib.RR(name, getattr(dnslib.QTYPE, record.kind), ttl=record.ttl, rdata=_DATA[record.kind](record.value))
+    return dnslib.RR(name, getattr(dnslib.QTYPE, record.kind), ttl=record.ttl, rdata=_RDATA[record.kind](record.value))
 
 
 def _soa(names: Sequence[str]) -> Any:
     return dnslib.SOA(_label(names[0]), _label(names[1]), (int(current_world().time()), _REFRESH, _RETRY, _EXPIRE, TTL))
 
 
-_DATA: dict[str, Any] = {
+_RDATA: dict[str, Any] = {
     "A": dnslib.A,
     "AAAA": dnslib.AAAA,
     "CNAME": lambda name: dnslib.CNAME(_label(name)),
@@ -180,12 +187,13 @@ def parse_answers(data: bytes) -> tuple[int, list[Any]]:
     return record.header.rcode, record.rr
 
 
-def _after_name(data: bytes, at: int) -> int:
-    while length := data[at]:
-        if length >= 0xC0:
-            return at + 2
-        at += 1 + length
-    return at + 1
+def _skip_name(data: bytes, offset: int) -> int:
+    """Return the offset after the name that starts at ``offset``."""
+    while length := data[offset]:
+        if length >= _COMPRESSION_POINTER:
+            return offset + 2
+        offset += 1 + length
+    return offset + 1
 
 
 def is_truncated(response: bytes) -> bool:
@@ -194,6 +202,7 @@ def is_truncated(response: bytes) -> bool:
 
 
 def code_of(response: bytes) -> int:
+    """Return a response's rcode."""
     return response[3] & 0xF
 
 
@@ -201,21 +210,21 @@ def matches_query(response: bytes, query: bytes) -> bool:
     """Return whether a response has the query's ID and question; otherwise it may be spoofed."""
     if len(response) < _HEADER.size or is_query(response) or response[:2] != query[:2]:
         return False
-    end = _after_name(query, _HEADER.size) + 4
+    end = _skip_name(query, _HEADER.size) + _TYPE_AND_CLASS_SIZE
     return response[_HEADER.size : end].lower() == query[_HEADER.size : end].lower()
 
 
 def ttl_places(response: bytes) -> list[int]:
     """Return the offsets of the TTL fields in a response. Raises IndexError or struct.error if it is truncated."""
     _, _, questions, *counts = _HEADER.unpack_from(response)
-    at = _HEADER.size
+    offset = _HEADER.size
     places = []
     for _ in range(questions):
-        at = _after_name(response, at) + 4
+        offset = _skip_name(response, offset) + _TYPE_AND_CLASS_SIZE
     for _ in range(sum(counts)):
-        at = _after_name(response, at)
-        kind, _, _, length = struct.unpack_from("!HHIH", response, at)
+        offset = _skip_name(response, offset)
+        kind, _, _, length = _RECORD_FIELDS.unpack_from(response, offset)
         if kind != dnslib.QTYPE.OPT:
-            places.append(at + 4)
-        at += 10 + length
+            places.append(offset + _TYPE_AND_CLASS_SIZE)
+        offset += _RECORD_FIELDS.size + length
     return places

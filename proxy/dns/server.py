@@ -12,13 +12,13 @@ from minik8s.proxy.dns.message import DNSError, Query
 from minik8s.proxy.dns.zone import LookupResult, Record, Zone
 
 _PORT = 53
-_MAX_REMEMBERED = 1024
-_MAX_FOUND_RECORDS = 4096
+_MAX_CACHED_RESPONSES = 1024
+_MAX_CACHED_RECORDS = 4096
 #: Limits on pending forwarded queries: in total, and per client.
 _MAX_WAITING = 512
-_MAX_WAITING_OF_ONE = 128
+_MAX_WAITING_PER_CLIENT = 128
 _MAX_CONNECTIONS = 128
-_MAX_CONNECTIONS_OF_ONE = 16
+_MAX_CONNECTIONS_PER_CLIENT = 16
 _IDLE_SECONDS = 10.0
 
 Client = tuple[str, int]
@@ -28,12 +28,13 @@ class Limit:
     """A concurrency limit, in total and per client."""
 
     def __init__(self, most: int, most_of_one: int) -> None:
-        self._most = most
-        self._most_of_one = most_of_one
+        self._max_total = most
+        self._max_per_client = most_of_one
         self._clients: Counter[str] = Counter()
 
     def enter(self, client: str) -> bool:
-        if self._clients.total() >= self._most or self._clients[client] >= self._most_of_one:
+        """Take a slot for a client. Return False if there is none."""
+        if self._clients.total() >= self._max_total or self._clients[client] >= self._max_per_client:
             return False
         self._clients[client] += 1
         return True
@@ -59,12 +60,12 @@ class DnsServer(asyncio.DatagramProtocol):
         self._clients = ipaddress.IPv4Network(clients)
         self._transport: asyncio.DatagramTransport | None = None
         self._server: asyncio.Server | None = None
-        self._answers: dict[bytes, bytes] = {}
-        self._found: dict[tuple[str, str], LookupResult] = {}
-        self._found_records = 0
+        self._responses: dict[bytes, bytes] = {}  # by query; both without their two-byte ID
+        self._lookups: dict[tuple[str, str], LookupResult] = {}
+        self._cached_records = 0
         self._tasks: set[asyncio.Task[None]] = set()
-        self._waiting = Limit(_MAX_WAITING, _MAX_WAITING_OF_ONE)
-        self._connections = Limit(_MAX_CONNECTIONS, _MAX_CONNECTIONS_OF_ONE)
+        self._waiting = Limit(_MAX_WAITING, _MAX_WAITING_PER_CLIENT)
+        self._connections = Limit(_MAX_CONNECTIONS, _MAX_CONNECTIONS_PER_CLIENT)
         self.ready = False
 
     async def start(self) -> None:
@@ -83,14 +84,14 @@ class DnsServer(asyncio.DatagramProtocol):
         await asyncio.gather(*self._tasks, return_exceptions=True)
 
     def changed(self) -> None:
-        self._answers.clear()
-        self._found.clear()
-        self._found_records = 0
+        self._responses.clear()
+        self._lookups.clear()
+        self._cached_records = 0
 
     def _serves(self, client: str) -> bool:
         return client == self._address or ipaddress.IPv4Address(client) in self._clients
 
-    def _start(self, work: Any) -> None:
+    def _spawn(self, work: Any) -> None:
         task = asyncio.ensure_future(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
@@ -104,20 +105,21 @@ class DnsServer(asyncio.DatagramProtocol):
         assert self._transport is not None
         if not message.is_query(data) or not self._serves(addr[0]):
             return
-        remembered = self._answers.get(data[2:])
-        if remembered is not None:
-            self._transport.sendto(data[:2] + remembered, addr)
+        cached = self._responses.get(data[2:])
+        if cached is not None:
+            self._transport.sendto(data[:2] + cached, addr)
             return
         answer: bytes | None
         try:
             query = Query(data)
-            answer = self._own_answer(query, query.limit)
-        except DNSError as refusal:
-            answer = message.error(data, refusal.code)
+            answer = self._answer_from_zone(query, query.limit)
+        except DNSError as failure:
+            answer = message.error(data, failure.code)
+
         if answer is not None:
             self._transport.sendto(answer, addr)
         elif self._waiting.enter(addr[0]):
-            self._start(self._answer_later(query, addr))
+            self._spawn(self._answer_later(query, addr))
         else:
             self._transport.sendto(message.error(data, message.REFUSED), addr)
 
@@ -134,7 +136,7 @@ class DnsServer(asyncio.DatagramProtocol):
     def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         client = writer.get_extra_info("peername")[0]
         if self._serves(client) and self._connections.enter(client):
-            self._start(self._serve_tcp_connection(client, reader, writer))
+            self._spawn(self._serve_tcp_connection(client, reader, writer))
         else:
             writer.transport.abort()
 
@@ -162,62 +164,59 @@ class DnsServer(asyncio.DatagramProtocol):
     async def _answer_stream(self, data: bytes) -> bytes:
         try:
             query = Query(data)
-            answer = self._own_answer(query, message.MAX_STREAM)
-        except DNSError as refusal:
-            return message.error(data, refusal.code)
+            answer = self._answer_from_zone(query, message.MAX_STREAM)
+        except DNSError as failure:
+            return message.error(data, failure.code)
         return answer if answer is not None else await self._forward(query, message.MAX_STREAM, stream=True)
 
     # --- answers
 
     def _find(self, query: Query) -> LookupResult | None:
-        """Look a query up in the zone, caching the result until the zone changes: a Service may have thousands of
-        endpoints.
-        """
+        """Look a query up in the zone. The result is cached, because a Service may have thousands of endpoints."""
         key = (query.name, query.kind)
-        if key in self._found:
-            return self._found[key]
-        found = self._zone.find(*key)
-        if found is not None:
-            size = 1 + len(found.records) + len(found.additional)
-            if self._found_records + size > _MAX_FOUND_RECORDS:
-                self._found.clear()
-                self._found_records = 0
-            self._found_records += size
-            self._found[key] = found
-        return found
+        if key in self._lookups:
+            return self._lookups[key]
+        lookup = self._zone.find(*key)
+        if lookup is not None:
+            size = 1 + len(lookup.records) + len(lookup.additional)
+            if self._cached_records + size > _MAX_CACHED_RECORDS:
+                self._lookups.clear()
+                self._cached_records = 0
+            self._cached_records += size
+            self._lookups[key] = lookup
+        return lookup
 
-    def _own_answer(self, query: Query, limit: int) -> bytes | None:
+    def _answer_from_zone(self, query: Query, limit: int) -> bytes | None:
         """Return the response from the cluster's zone, or None if the query must be forwarded."""
-        found = self._find(query)
-        if found is None or found.elsewhere:
+        lookup = self._find(query)
+        if lookup is None or lookup.elsewhere:
             return None
-        if not self.ready and not found.records:
+        if not self.ready and not lookup.records:
             raise DNSError(message.SERVFAIL)
-        shuffled = LookupResult(
-            _shuffled(found.records, message.most_records(limit) + 1), found.additional, found.exists
-        )
+        records = _shuffled(lookup.records, message.most_records(limit) + 1)
+        shuffled = LookupResult(records, lookup.additional, lookup.exists)
         answer = message.render(query, shuffled, self._zone.authority(), limit)
         # Cache the encoded response, unless its records are shuffled to spread load.
-        if len(found.records) <= 1 and limit == query.limit:
-            if len(self._answers) >= _MAX_REMEMBERED:
-                self._answers.clear()
-            self._answers[query.data[2:]] = answer[2:]
+        if len(lookup.records) <= 1 and limit == query.limit:
+            if len(self._responses) >= _MAX_CACHED_RESPONSES:
+                self._responses.clear()
+            self._responses[query.data[2:]] = answer[2:]
         return answer
 
     async def _forward(self, query: Query, limit: int, *, stream: bool) -> bytes:
         """Resolve a query upstream: either the query itself, or the external target of a CNAME in the zone."""
-        found = self._find(query)
+        lookup = self._find(query)
         try:
-            if found is None:
+            if lookup is None:
                 return await self._forwarder.ask(query.data, stream=stream)
-            asked = message.build_query(found.elsewhere, query.question.qtype)
-            answer = await self._forwarder.ask(asked, stream=False)
+            upstream_query = message.build_query(lookup.elsewhere, query.question.qtype)
+            answer = await self._forwarder.ask(upstream_query, stream=False)
             if message.is_truncated(answer):
-                answer = await self._forwarder.ask(asked, stream=True)
+                answer = await self._forwarder.ask(upstream_query, stream=True)
             code, records = message.parse_answers(answer)
-        except DNSError as refusal:
-            return message.error(query.data, refusal.code)
-        return message.render(query, found, self._zone.authority(), limit, code=code, more=records)
+        except DNSError as failure:
+            return message.error(query.data, failure.code)
+        return message.render(query, lookup, self._zone.authority(), limit, code=code, more=records)
 
 
 def _shuffled(records: list[Record], most: int) -> list[Record]:

@@ -60,6 +60,10 @@ class _Port(NamedTuple):
     protocol: str
     number: int
 
+    def matches(self, named_port: tuple[str, str] | None) -> bool:
+        """Return whether this is the port with a query's name and protocol; True if the query names none."""
+        return named_port is None or named_port == (self.name, self.protocol)
+
 
 class _Endpoint(NamedTuple):
     hostname: str
@@ -95,11 +99,14 @@ def _named_addresses(endpoint_slice: Object) -> Sequence[str]:
     return [a for e in endpoint_slice.get("endpoints") or () if e.get("hostname") for a in e["addresses"][:1]]
 
 
-# --- the zone -----------------------------------------------------------------------------------------------------------
+# --- the zone ---
 
 
 class Zone:
-    """The cluster domain's DNS zone. ``address`` is the IP of this DNS server, and ``host`` that of the developer's machine, if known."""
+    """The cluster domain's DNS zone.
+
+    ``address`` is the IP of this DNS server, and ``host`` that of the developer's machine, if known.
+    """
 
     def __init__(self, domain: str, address: str, services: Objects, slices: Objects, *, host: str = "") -> None:
         self._host = host
@@ -124,22 +131,22 @@ class Zone:
             return None
         match name.removesuffix("." + self.domain).split("."):
             case ["dns-version"]:
-                found = [Record(name, "TXT", SCHEMA_VERSION, SCHEMA_TTL)]
+                records = [Record(name, "TXT", SCHEMA_VERSION, SCHEMA_TTL)]
             case ["ns", "dns"]:
-                found = [Record(name, "A", self._address)]
+                records = [Record(name, "A", self._address)]
             case ["dns"] | ["svc"] | ["pod"]:
-                found = []
+                records = []
             case [namespace, "svc"]:
                 return LookupResult(exists=bool(self._services.by_index(_BY_NAMESPACE, namespace)))
-            case [*inner, service, namespace, "svc"]:
-                return self._service(name, kind, inner, f"{namespace}/{service}")
+            case [*prefix, service, namespace, "svc"]:
+                return self._service(name, kind, prefix, f"{namespace}/{service}")
             case [address, _, "pod"]:
-                found = _pod(name, address)
-                if not found:
+                records = _pod(name, address)
+                if not records:
                     return LookupResult(exists=False)
             case _:
                 return LookupResult(exists=False)
-        return LookupResult([record for record in found if record.kind == kind])
+        return LookupResult([record for record in records if record.kind == kind])
 
     def _apex(self, kind: str) -> LookupResult:
         if kind == "SOA":
@@ -155,34 +162,38 @@ class Zone:
 
     # --- Services
 
-    def _service(self, name: str, kind: str, inner: list[str], key: str) -> LookupResult:
+    def _service(self, name: str, kind: str, prefix: list[str], key: str) -> LookupResult:
+        """Look up a name of the Service ``key``. ``prefix`` has the labels before the Service's own name.
+
+        These are none, an endpoint's hostname, or ``_port._protocol``.
+        """
         service = self._services.get(key)
-        if service is None or len(inner) > 2:
+        if service is None or len(prefix) > 2:
             return LookupResult(exists=False)
         spec = service.get("spec") or {}
         if spec.get("type") == "ExternalName":
             target = _external_name(spec)
-            return self._alias(name, kind, target) if target and not inner else LookupResult(exists=False)
-        wanted = None
-        if len(inner) == 2:
-            if not all(label.startswith("_") for label in inner):
+            return self._alias(name, kind, target) if target and not prefix else LookupResult(exists=False)
+        named_port = None
+        if len(prefix) == 2:
+            if not all(label.startswith("_") for label in prefix):
                 return LookupResult(exists=False)
-            wanted = (inner[0][1:], inner[1][1:])
-        base = ".".join(name.split(".")[len(inner) :])
-        hostname = inner[0] if len(inner) == 1 else ""
+            named_port = (prefix[0][1:], prefix[1][1:])
+        base = ".".join(name.split(".")[len(prefix) :])
+        hostname = prefix[0] if len(prefix) == 1 else ""
         if hostname or not _service_addresses(service):
             endpoints = [e for e in self._endpoints(key) if not hostname or e.hostname == hostname]
-            return _of_endpoints(name, kind, base, endpoints, wanted)
-        return _of_cluster_ips(name, kind, base, service, wanted)
+            return _of_endpoints(name, kind, base, endpoints, named_port)
+        return _of_cluster_ips(name, kind, base, service, named_port)
 
     def _endpoints(self, key: str) -> Iterator[_Endpoint]:
         """Yield a Service's ready endpoints. With publishNotReadyAddresses, all are listed as ready."""
-        for part in self._slices.by_index(_BY_SERVICE, key):
-            kind = _ADDRESS_TYPES.get(part["addressType"])
+        for endpoint_slice in self._slices.by_index(_BY_SERVICE, key):
+            kind = _ADDRESS_TYPES.get(endpoint_slice["addressType"])
             if kind is None:
                 continue
-            ports = tuple(_port(port) for port in part.get("ports") or () if port.get("port"))
-            for entry in part.get("endpoints") or ():
+            ports = tuple(_port(port) for port in endpoint_slice.get("ports") or () if port.get("port"))
+            for entry in endpoint_slice.get("endpoints") or ():
                 if (entry.get("conditions") or {}).get("ready") is not False:
                     address = entry["addresses"][0]
                     yield _Endpoint(_hostname(entry), kind, address, ports)
@@ -192,10 +203,10 @@ class Zone:
         records = [Record(name, "CNAME", target)]
         if kind == "CNAME":
             return LookupResult(records)
-        while (further := self._alias_behind(target)) and len(records) < _MAX_ALIASES:
-            records.append(Record(target, "CNAME", further))
-            target = further
-        if further:
+        while (next_target := self._alias_behind(target)) and len(records) < _MAX_ALIASES:
+            records.append(Record(target, "CNAME", next_target))
+            target = next_target
+        if next_target:
             return LookupResult(records)
         answer = self.find(target, kind)
         if answer is None:
@@ -215,53 +226,63 @@ class Zone:
         address = _reversed_address(name)
         if address is None:
             return None
-        names = [
-            f"{s['metadata']['name']}.{s['metadata']['namespace']}"
-            for s in self._services.by_index(_BY_ADDRESS, address)
-        ]
-        if not names:
-            names = [
-                f"{entry['hostname']}.{key.partition('/')[2]}.{key.partition('/')[0]}"
-                for part in self._slices.by_index(_BY_ADDRESS, address)
-                for key in _service_keys(part)
-                for entry in part["endpoints"]
-                if entry.get("hostname") and entry["addresses"][0] == address
-            ]
-        if not names:
+        services = [service["metadata"] for service in self._services.by_index(_BY_ADDRESS, address)]
+        owners = [f"{meta['name']}.{meta['namespace']}" for meta in services] or list(self._endpoint_names(address))
+        if not owners:
             return None
-        found = [Record(name, "PTR", f"{one}.svc.{self.domain}") for one in dict.fromkeys(names)]
-        return LookupResult(found if kind == "PTR" else [])
+        records = [Record(name, "PTR", f"{owner}.svc.{self.domain}") for owner in dict.fromkeys(owners)]
+        return LookupResult(records if kind == "PTR" else [])
+
+    def _endpoint_names(self, address: str) -> Iterator[str]:
+        """Yield ``hostname.service.namespace`` for each named endpoint that has this address."""
+        for endpoint_slice in self._slices.by_index(_BY_ADDRESS, address):
+            if not (key := service_key(endpoint_slice)):
+                continue
+            namespace, _, service = key.partition("/")
+            for entry in endpoint_slice["endpoints"]:
+                if entry.get("hostname") and entry["addresses"][0] == address:
+                    yield f"{entry['hostname']}.{service}.{namespace}"
 
 
-def _of_cluster_ips(name: str, kind: str, base: str, service: Object, wanted: tuple[str, str] | None) -> LookupResult:
-    ports = [port for port in map(_port, service["spec"].get("ports") or ()) if wanted in (None, port[:2])]
-    if wanted and not ports:
+def _of_cluster_ips(
+    name: str, kind: str, base: str, service: Object, named_port: tuple[str, str] | None
+) -> LookupResult:
+    """Return the records of a Service with a cluster IP. ``base`` is the Service's own DNS name."""
+    ports = [port for port in map(_port, service["spec"].get("ports") or ()) if port.matches(named_port)]
+    if named_port and not ports:
         return LookupResult(exists=False)
     addresses = [Record(name, _kind_of(ip), ip) for ip in _service_addresses(service)]
     if kind != "SRV":
         return LookupResult([record for record in addresses if record.kind == kind])
-    weight = max(1, 100 // max(1, len(ports)))
-    records = [Record(name, "SRV", (0, weight, port.number, base)) for port in ports]
+    records = _srv_records(name, [(base, port) for port in ports])
     return LookupResult(records, [record._replace(name=base) for record in addresses])
 
 
 def _of_endpoints(
-    name: str, kind: str, base: str, endpoints: list[_Endpoint], wanted: tuple[str, str] | None
+    name: str, kind: str, base: str, endpoints: list[_Endpoint], named_port: tuple[str, str] | None
 ) -> LookupResult:
-    if wanted:
-        endpoints = [e for e in endpoints if any(port[:2] == wanted for port in e.ports)]
+    """Return the records of a headless Service, or of one endpoint. ``base`` is the Service's own DNS name."""
+    if named_port:
+        endpoints = [e for e in endpoints if any(port.matches(named_port) for port in e.ports)]
     if not endpoints:
         return LookupResult(exists=False)
     if kind != "SRV":
-        return LookupResult(
-            [Record(name, kind, a) for a in dict.fromkeys(e.address for e in endpoints if e.kind == kind)]
-        )
-    targets = [(f"{e.hostname}.{base}", port) for e in endpoints for port in e.ports if wanted in (None, port[:2])]
+        addresses = dict.fromkeys(endpoint.address for endpoint in endpoints if endpoint.kind == kind)
+        return LookupResult([Record(name, kind, address) for address in addresses])
+
+    targets = []
+    additional = []
+    for endpoint in endpoints:
+        target = f"{endpoint.hostname}.{base}"
+        targets += [(target, port) for port in endpoint.ports if port.matches(named_port)]
+        additional.append(Record(target, endpoint.kind, endpoint.address))
+    return LookupResult(_srv_records(name, targets), list(dict.fromkeys(additional)))
+
+
+def _srv_records(name: str, targets: list[tuple[str, _Port]]) -> list[Record]:
+    """Return an SRV record for each distinct target and port, with equal shares of a weight of 100."""
     weight = max(1, 100 // max(1, len(targets)))
-    records = [Record(name, "SRV", (0, weight, port.number, target)) for target, port in dict.fromkeys(targets)]
-    return LookupResult(
-        records, list(dict.fromkeys(Record(f"{e.hostname}.{base}", e.kind, e.address) for e in endpoints))
-    )
+    return [Record(name, "SRV", (0, weight, port.number, target)) for target, port in dict.fromkeys(targets)]
 
 
 def _port(port: Object) -> _Port:
@@ -273,7 +294,7 @@ def _hostname(entry: Object) -> str:
 
 
 def _external_name(spec: Object) -> str:
-    """Return a Service's ``externalName``; "" for other types, and for an IP address, which is no valid CNAME target."""
+    """Return a Service's ``externalName``; "" for other types, and for an IP address, which no CNAME can name."""
     name = str(spec["externalName"]).lower().rstrip(".") if spec.get("type") == "ExternalName" else ""
     return "" if _is_address(name) else name
 
@@ -301,6 +322,7 @@ def _pod(name: str, label: str) -> list[Record]:
 
 
 def _reversed_address(name: str) -> str | None:
+    """Return the IP address that a name under ``in-addr.arpa`` or ``ip6.arpa`` stands for, or None."""
     labels = name.split(".")[-3::-1]
     if name.endswith(".in-addr.arpa"):
         address = ".".join(labels)

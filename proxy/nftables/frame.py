@@ -20,8 +20,10 @@ _FRAME = Template("""\
 	map service-ips { type $place : verdict; comment "ClusterIP, ExternalIP and LoadBalancer IP traffic"; }
 	map service-nodeports { type $port : verdict; comment "NodePort traffic"; }
 	map firewall-ips { type $place : verdict; comment "destinations that are subject to LoadBalancerSourceRanges"; }
-	map no-endpoint-services { type $place : verdict; comment "vmap to drop or reject packets to services with no endpoints"; }
-	map no-endpoint-nodeports { type $port : verdict; comment "vmap to drop or reject packets to service nodeports with no endpoints"; }
+	map no-endpoint-services { type $place : verdict; \
+comment "vmap to drop or reject packets to services with no endpoints"; }
+	map no-endpoint-nodeports { type $port : verdict; \
+comment "vmap to drop or reject packets to service nodeports with no endpoints"; }
 
 	chain filter-prerouting-pre-dnat {
 		type filter hook prerouting priority -110;
@@ -91,6 +93,7 @@ def networks(texts: Iterable[str]) -> list[str]:
 
 
 def frame(settings: Settings, service_cidrs: Iterable[str]) -> list[str]:
+    """Return the lines of the table's fixed part, for these settings and Service CIDRs."""
     family = FAMILIES[settings.family]
     ip = family.name
     outsiders = ""

@@ -24,14 +24,14 @@ MAPS = (SERVICE_IPS, NODE_PORTS, FIREWALL_IPS, UNSERVED_IPS, UNSERVED_NODE_PORTS
 AFFINITY = "affinity-"
 
 #: nftables allows 256 characters; the longest prefix has 16.
-_MOST = 240
+_MAX_LENGTH = 240
 
 
 @lru_cache(maxsize=16384)
 def _hashed(text: str) -> str:
     """Prefix a name with its hash and truncate it, so that similar names look different and stay unique."""
     name = f"{b32encode(sha256(text.encode()).digest())[:8].decode()}-{text}"
-    return name if len(name) <= _MOST else name[: _MOST - 3] + "..."
+    return name if len(name) <= _MAX_LENGTH else name[: _MAX_LENGTH - 3] + "..."
 
 
 def _path(port: ServicePort) -> str:
@@ -39,8 +39,9 @@ def _path(port: ServicePort) -> str:
 
 
 def of_port(port: ServicePort) -> str:
-    """Return the part of a chain name that identifies a Service port, such as ``ULMVA6XW-ns1/svc1/tcp/p80``. The caller
-    prefixes it with ``service-``, ``local-``, ``external-`` or ``firewall-``.
+    """Return the part of a chain's name that identifies a Service port, such as ``ULMVA6XW-ns1/svc1/tcp/p80``.
+
+    The caller prefixes it with ``service-``, ``local-``, ``external-`` or ``firewall-``.
     """
     return _hashed(_path(port))
 
@@ -54,5 +55,5 @@ def of_endpoint(port: ServicePort, endpoint: Endpoint) -> str:
 
 
 def is_ports(chain: str) -> bool:
-    """Whether a chain belongs to one Service port or endpoint."""
+    """Return whether a chain belongs to one Service port or endpoint, and is not a base chain."""
     return "/" in chain

@@ -30,12 +30,15 @@ class Part:
 
 
 def part(port: ServicePort, endpoints: Sequence[Endpoint], settings: Settings) -> Part:
+    """Return the chains, sets and map elements for one Service port."""
     # Skip loopback endpoints: they would expose services that are local to the node.
-    elsewhere = [e for e in endpoints if not (e.ip.startswith("127.") or e.ip == "::1")]
-    return _Writer(port, categorize(elsewhere, port, settings.zone), settings).write()
+    routable = [e for e in endpoints if not (e.ip.startswith("127.") or e.ip == "::1")]
+    return _PartBuilder(port, categorize(routable, port, settings.zone), settings).write()
 
 
-class _Writer:
+class _PartBuilder:
+    """Builds the :class:`Part` of one Service port from its usable endpoints."""
+
     def __init__(self, port: ServicePort, endpoints: Categories, settings: Settings) -> None:
         self._port = port
         self._endpoints = endpoints
@@ -55,7 +58,7 @@ class _Writer:
         endpoints = self._endpoints
         self._capture_cluster_ip()
         for ip in (*port.external_ips, *port.load_balancer_ips):
-            self._capture_external(names.SERVICE_IPS, names.UNSERVED_IPS, self._at(ip))
+            self._capture_external(names.SERVICE_IPS, names.UNSERVED_IPS, self._map_key(ip))
         if port.node_port:
             self._capture_external(names.NODE_PORTS, names.UNSERVED_NODE_PORTS, f"{port.protocol} . {port.node_port}")
         if port.load_balancer_ips and port.source_ranges:
@@ -63,33 +66,31 @@ class _Writer:
         if endpoints.any and port.externally_accessible:
             self._part.chains[self._external] = list(self._external_rules())
         if endpoints.cluster and port.uses_cluster_endpoints:
-            self._part.chains[self._cluster] = list(self._spread(endpoints.cluster))
+            self._part.chains[self._cluster] = list(self._balancing_rules(endpoints.cluster))
         if endpoints.local and port.uses_local_endpoints:
-            self._part.chains[self._local] = list(self._spread(endpoints.local))
+            self._part.chains[self._local] = list(self._balancing_rules(endpoints.local))
         for endpoint in endpoints.reachable:
-            self._reach(endpoint)
+            self._add_endpoint(endpoint)
         return self._part
 
     # --- matching Service traffic ---
 
-    def _at(self, ip: str) -> str:
+    def _map_key(self, ip: str) -> str:
         return f"{ip} . {self._port.protocol} . {self._port.port}"
 
-    def _refuse(self, where: str, key: str) -> None:
-        """Add a verdict that rejects traffic if there are no endpoints at all, and drops it if there are only remote
-        ones.
-        """
+    def _reject_or_drop(self, map_name: str, key: str) -> None:
+        """Add a verdict that rejects traffic if there are no endpoints, and drops it if there are only remote ones."""
         verdict = "drop" if self._endpoints.any else "goto reject-chain"
-        self._part.elements[where, key] = f' comment "{self._port.name[:_LONGEST_COMMENT]}" : {verdict}'
+        self._part.elements[map_name, key] = f' comment "{self._port.name[:_LONGEST_COMMENT]}" : {verdict}'
 
     def _capture_cluster_ip(self) -> None:
-        key = self._at(self._port.cluster_ip)
+        key = self._map_key(self._port.cluster_ip)
         self._part.elements[names.CLUSTER_IPS, self._port.cluster_ip] = ""
         if self._has_internal:
             chain = self._local if self._port.internal_local else self._cluster
             self._part.elements[names.SERVICE_IPS, key] = f" : goto {chain}"
         else:
-            self._refuse(names.UNSERVED_IPS, key)
+            self._reject_or_drop(names.UNSERVED_IPS, key)
 
     def _capture_external(self, served: str, unserved: str, key: str) -> None:
         """Add the verdict map elements for an external IP, load-balancer IP or NodePort, whose map key is ``key``.
@@ -101,7 +102,7 @@ class _Writer:
         if self._endpoints.any:
             self._part.elements[served, key] = f" : goto {self._external}"
         if not self._has_external:
-            self._refuse(unserved, key)
+            self._reject_or_drop(unserved, key)
 
     def _restrict_source_ranges(self) -> None:
         port = self._port
@@ -113,7 +114,7 @@ class _Writer:
         allowed = ", ".join(networks(map(str, sources)))
         self._part.chains[self._firewall] = [f"{self._ip} saddr != {{ {allowed} }} drop"]
         for ip in port.load_balancer_ips:
-            self._part.elements[names.FIREWALL_IPS, self._at(ip)] = f" : goto {self._firewall}"
+            self._part.elements[names.FIREWALL_IPS, self._map_key(ip)] = f" : goto {self._firewall}"
 
     # --- choosing an endpoint ---
 
@@ -130,29 +131,30 @@ class _Writer:
         if self._has_external:
             yield f"goto {self._local if self._port.external_local else self._cluster}"
 
-    def _spread(self, endpoints: Sequence[Endpoint]) -> Iterable[str]:
+    def _balancing_rules(self, endpoints: Sequence[Endpoint]) -> Iterable[str]:
         """Yield the rules that pick an endpoint. With session affinity they go through the endpoint's chain, which
         records the client.
         """
         count = len(endpoints)
-        own = [names.of_endpoint(self._port, endpoint) for endpoint in endpoints]
+        endpoint_names = [names.of_endpoint(self._port, endpoint) for endpoint in endpoints]
         if self._port.affinity_seconds:
-            yield from (f"{self._ip} saddr @{names.AFFINITY}{name} goto endpoint-{name}" for name in own)
-            chosen = ", ".join(f"{number} : goto endpoint-{name}" for number, name in enumerate(own))
-            yield f"numgen random mod {count} vmap {{ {chosen} }}"
+            yield from (f"{self._ip} saddr @{names.AFFINITY}{name} goto endpoint-{name}" for name in endpoint_names)
+            entries = ", ".join(f"{number} : goto endpoint-{name}" for number, name in enumerate(endpoint_names))
+            yield f"numgen random mod {count} vmap {{ {entries} }}"
         elif count == 1:
-            yield self._lead_to(endpoints[0])
+            yield self._dnat_rule(endpoints[0])
         else:
-            chosen = ", ".join(f"{number} : {e.ip} . {e.port}" for number, e in enumerate(endpoints))
+            entries = ", ".join(f"{number} : {e.ip} . {e.port}" for number, e in enumerate(endpoints))
             yield (
                 f"meta l4proto {self._port.protocol} dnat {self._ip} addr . port to "
-                f"numgen random mod {count} map {{ {chosen} }}"
+                f"numgen random mod {count} map {{ {entries} }}"
             )
 
-    def _lead_to(self, endpoint: Endpoint) -> str:
+    def _dnat_rule(self, endpoint: Endpoint) -> str:
         return f"meta l4proto {self._port.protocol} dnat to {endpoint.address}"
 
-    def _reach(self, endpoint: Endpoint) -> None:
+    def _add_endpoint(self, endpoint: Endpoint) -> None:
+        """Add an endpoint's hairpin element and, with session affinity, its set and chain."""
         if endpoint.local:
             # A pod that reaches itself through its Service must not see its own address as the source.
             key = f"{endpoint.ip} . {endpoint.ip} . {self._port.protocol} . {endpoint.port}"
@@ -162,4 +164,4 @@ class _Writer:
             self._part.affinity.append(names.AFFINITY + name)
             # The timeout is set in the rule, because a set's own timeout cannot be changed.
             remember = f"update @{names.AFFINITY}{name} {{ {self._ip} saddr timeout {seconds}s }}"
-            self._part.chains[f"endpoint-{name}"] = [remember, self._lead_to(endpoint)]
+            self._part.chains[f"endpoint-{name}"] = [remember, self._dnat_rule(endpoint)]

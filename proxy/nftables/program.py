@@ -11,9 +11,9 @@ from minik8s.proxy.nftables.family import FAMILIES
 from minik8s.proxy.program import Program, ProgramError
 
 #: Older versions parse the whole ruleset first, and fail on rules that they do not know.
-_OLDEST = (1, 0, 1)
+_MIN_NFT_VERSION = (1, 0, 1)
 #: A host with an older kernel may have such an old ``nft``, which our rules would break.
-_OLDEST_KERNEL = (5, 13)
+_MIN_KERNEL_VERSION = (5, 13)
 
 
 class NftablesError(ProgramError):
@@ -35,16 +35,17 @@ class Nftables(Program):
             return "could not find nftables binary: there is no nft (Debian: apt install nftables)"
         try:
             version = (await self._run("nft", "--version")).strip()
-            if _numbers(version) < _OLDEST:
+            if _parse_version(version) < _MIN_NFT_VERSION:
                 return f"nft version must be v1.0.1 or later (got {version})"
             await self._run("nft", "--check", "-f", "-", stdin=f"add table ip {names.TABLE}\n")
         except NftablesError as error:
             return f"could not run nftables command: {error}"
-        if _numbers(os.uname().release) < _OLDEST_KERNEL:
+        if _parse_version(os.uname().release) < _MIN_KERNEL_VERSION:
             return "kube-proxy in nftables mode requires kernel 5.13 or later"
         return None
 
     async def write(self, text: str) -> None:
+        """Apply ``nft`` commands as one transaction. Raises :class:`NftablesError`."""
         with tracehooks.span("nft", "", __name__, "client") as span:
             if span is not None:
                 commands = text.splitlines()
@@ -57,17 +58,16 @@ class Nftables(Program):
         return await self._list("chain"), await self._list("set")
 
     async def _list(self, kind: str) -> set[str]:
-        found = json.loads(await self._run("nft", "--json", "--terse", "list", f"{kind}s", self._family))
-        listed = [entry[kind] for entry in found["nftables"] if kind in entry]
-        return {one["name"] for one in listed if one["table"] == names.TABLE}
+        output = json.loads(await self._run("nft", "--json", "--terse", "list", f"{kind}s", self._family))
+        listed = [entry[kind] for entry in output["nftables"] if kind in entry]
+        return {item["name"] for item in listed if item["table"] == names.TABLE}
 
     async def alive(self) -> bool:
         """Return whether the table still exists; a restarting firewall may flush it."""
+        # Checking a write costs a tenth as much as listing the table.
+        probe = f"add rule {self._family} {names.TABLE} services return\n"
         try:
-            # Checking a write costs a tenth as much as listing the table.
-            await self._run(
-                "nft", "--check", "-f", "-", stdin=f"add rule {self._family} {names.TABLE} services return\n"
-            )
+            await self._run("nft", "--check", "-f", "-", stdin=probe)
         except NftablesError:
             return False
         return True
@@ -82,6 +82,6 @@ class Nftables(Program):
         await self.write(f"add {table}\ndelete {table}\n")
 
 
-def _numbers(version: str) -> tuple[int, ...]:
-    found = re.search(r"\d{1,9}(\.\d{1,9}){1,9}", version)
-    return tuple(map(int, found[0].split("."))) if found else ()
+def _parse_version(version: str) -> tuple[int, ...]:
+    match = re.search(r"\d{1,9}(\.\d{1,9}){1,9}", version)
+    return tuple(map(int, match[0].split("."))) if match else ()

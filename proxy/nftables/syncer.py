@@ -17,8 +17,8 @@ from minik8s.proxy.tracker import ChangeTracker, PortId
 
 log = logging.getLogger(__name__)
 
-#: Seconds for which an empty chain stays.
-_STALE = 1.0
+#: How long an obsolete chain stays, emptied, before it is deleted; see :func:`.table.removal`.
+_STALE_CHAIN_SECONDS = 1.0
 
 
 class NftablesProxier(BaseProxier[Part]):
@@ -30,7 +30,7 @@ class NftablesProxier(BaseProxier[Part]):
         super().__init__(tracker, settings, **more)
         self._nft = tables or Nftables(family=settings.family)
         self._written: Table | None = None  # None: unknown, after a failed write
-        self._first = True
+        self._is_first_write = True
         self._stale: dict[str, float] = {}
         self._service_cidrs: tuple[str, ...] = ()
 
@@ -44,29 +44,29 @@ class NftablesProxier(BaseProxier[Part]):
         return part(port, endpoints, self._settings)
 
     async def _write(self, services: set[str], *, full: bool) -> list[PortId]:
+        """Write the rules of the changed Services, or with ``full`` the whole table. Return the affected ports."""
         ids = self._regenerate(services)
         before = self._written
-        wanted = Table.of(self._rules.values())
+        wanted = Table.from_parts(self._rules.values())
         self._written = None
         try:
             if full or before is None:
-                gone = await self._write_all(wanted, anew=before is None and not self._first)
+                obsolete = await self._write_all(wanted, anew=before is None and not self._is_first_write)
             else:
-                gone = before.chains.keys() - wanted.chains.keys()
+                obsolete = before.chains.keys() - wanted.chains.keys()
                 if text := changes(before, wanted, self._settings.family):
                     await self._nft.write(text)
         except NftablesError:
             metrics.sync_failures.inc()
             raise
         finally:
-            self._first = False
+            self._is_first_write = False
         self._written = wanted
-        await self._remove_stale(gone, wanted)
+        await self._remove_stale(obsolete, wanted)
         return ids
 
     async def _write_all(self, wanted: Table, *, anew: bool) -> set[str]:
-        """Write the whole nftables table. Return the names of the per-port chains that exist in the kernel but are no
-        longer wanted.
+        """Write the whole table, and return the per-port chains that the kernel has but that are no longer wanted.
 
         ``anew`` deletes the table first, in case its existing contents made the previous write fail.
         """
@@ -83,11 +83,12 @@ class NftablesProxier(BaseProxier[Part]):
         self._stale.clear()
         return {name for name in chains if names.is_ports(name)} - wanted.chains.keys()
 
-    async def _remove_stale(self, gone: set[str], wanted: Table) -> None:
+    async def _remove_stale(self, obsolete: set[str], wanted: Table) -> None:
+        """Note the chains that have just become obsolete, and delete those that have been so for long enough."""
         now = current_world().monotonic()
         self._stale = {name: since for name, since in self._stale.items() if name not in wanted.chains}
-        old = sorted(name for name, since in self._stale.items() if now - since > _STALE)
-        self._stale |= dict.fromkeys(gone, now)
+        old = sorted(name for name, since in self._stale.items() if now - since > _STALE_CHAIN_SECONDS)
+        self._stale |= dict.fromkeys(obsolete, now)
         if not old:
             return
         for name in old:

@@ -20,7 +20,7 @@ class Table:
     affinity: frozenset[str]
 
     @classmethod
-    def of(cls, parts: Iterable[Part]) -> "Table":
+    def from_parts(cls, parts: Iterable[Part]) -> "Table":
         elements: dict[tuple[str, str], str] = {}
         chains: dict[str, list[str]] = {}
         affinity: set[str] = set()
@@ -48,13 +48,13 @@ def whole(
     everywhere = FAMILIES[settings.family].everywhere
     lines = [f"add table {table}", f"delete table {table}" if anew else f"flush table {table}"]
     lines += [f"table {table} {{", *frame(settings, service_cidrs), *_content(wanted, settings.family), "}"]
-    lines += [
-        f"flush {kind} {table} {name}" for kind, its in (("set", names.SETS), ("map", names.MAPS)) for name in its
-    ]
-    asked = node_port_networks(settings) if settings.node_port_addresses else [everywhere]
-    node_ports = {(names.NODE_PORT_IPS, network): "" for network in networks(asked)}
+    lines += [f"flush set {table} {name}" for name in names.SETS]
+    lines += [f"flush map {table} {name}" for name in names.MAPS]
+    cidrs = node_port_networks(settings) if settings.node_port_addresses else [everywhere]
+    node_ports = {(names.NODE_PORT_IPS, network): "" for network in networks(cidrs)}
     lines += _elements("add", {**node_ports, **wanted.elements}, table)
-    lines += [f"delete set {table} {name}" for name in ([] if anew else stale_affinity)]
+    if not anew:
+        lines += [f"delete set {table} {name}" for name in stale_affinity]
     return "\n".join([*lines, ""])
 
 
@@ -67,9 +67,9 @@ def changes(before: Table, wanted: Table, family: int) -> str:
     content = list(_content(Table({}, chains, wanted.affinity - before.affinity), family))
     lines += [f"table {table} {{", *content, "}"] if content else []
     # An element's verdict cannot be changed in place: delete it and add it again.
-    gone = {key: "" for key, value in before.elements.items() if wanted.elements.get(key) != value}
-    come = {key: value for key, value in wanted.elements.items() if before.elements.get(key) != value}
-    lines += [*_elements("delete", gone, table), *_elements("add", come, table)]
+    deleted = {key: "" for key, value in before.elements.items() if wanted.elements.get(key) != value}
+    added = {key: value for key, value in wanted.elements.items() if before.elements.get(key) != value}
+    lines += [*_elements("delete", deleted, table), *_elements("add", added, table)]
     lines += [f"delete set {table} {name}" for name in sorted(before.affinity - wanted.affinity)]
     return "\n".join([*lines, ""]) if lines else ""
 
@@ -88,6 +88,7 @@ def _table(family: int) -> str:
 
 
 def _content(wanted: Table, family: int) -> Iterable[str]:
+    """Yield the declarations of the affinity sets and of the per-port chains."""
     for name in sorted(wanted.affinity):
         yield f"\tset {name} {{ type {FAMILIES[family].address}; flags dynamic,timeout; }}"
     for name, rules in wanted.chains.items():
@@ -99,5 +100,5 @@ def _elements(verb: str, elements: Mapping[tuple[str, str], str], table: str) ->
     by_name: dict[str, list[str]] = {}
     for (name, key), value in elements.items():
         by_name.setdefault(name, []).append(f"\t{key}{value},")
-    for name, its in by_name.items():
-        yield from (f"{verb} element {table} {name} {{", *its, "}")
+    for name, lines in by_name.items():
+        yield from (f"{verb} element {table} {name} {{", *lines, "}")

@@ -59,14 +59,13 @@ def starting_pod(obj: Object, node: str) -> Pod | None:
     meta = obj["metadata"]
     spec = obj["spec"]
     status = obj.get("status") or {}
-    waits = not (status.get("podIP") or status.get("podIPs")) and status.get("phase") not in ("Succeeded", "Failed")
-    if spec.get("nodeName") != node or spec.get("hostNetwork") or not waits:
+    awaits_ip = not (status.get("podIP") or status.get("podIPs")) and status.get("phase") not in ("Succeeded", "Failed")
+    if spec.get("nodeName") != node or spec.get("hostNetwork") or not awaits_ip:
         return None
     return Pod(meta["namespace"], meta["name"], meta.get("labels") or {}, node, "")
 
 
 def _includes_dns(ports: Iterable[Ports], protocol: str) -> bool:
-    return any(
-        name in ("", protocol) and (not ranges or any(first <= _PORT <= last for first, last in ranges))
-        for name, ranges in ports
-    )
+    """Return whether some allowed ports include DNS over this protocol. No ranges means every port."""
+    matching = [ranges for name, ranges in ports if name in ("", protocol)]
+    return any(not ranges or any(first <= _PORT <= last for first, last in ranges) for ranges in matching)

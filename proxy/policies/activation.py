@@ -27,24 +27,26 @@ async def enforce(
     If reading policies is forbidden, that is logged and Services keep working.
     """
     policies = Informer(client.resource("networking.k8s.io/v1", "networkpolicies"), transform=without_managed_fields)
-    found = asyncio.Event()
+    has_policy = asyncio.Event()
     await client.wait_ready()
-    policies.on(lambda _: found.set())
+    policies.on(lambda _: has_policy.set())
     async with asyncio.TaskGroup() as group:
         group.create_task(policies.run(), name="informer networkpolicies")
         await policies.wait_synced()
-        at_once = found.is_set()
-        if not at_once:
+        existed_at_start = has_policy.is_set()
+        if not existed_at_start:
             try:
                 await clean_up(families)
             except IptablesError as error:
                 log.warning("cannot remove stale NetworkPolicy rules: %s", error)
-            await found.wait()
+            await has_policy.wait()
         from minik8s.proxy.policies._dns import ClusterDns
         from minik8s.proxy.policies.enforcer import Enforcer, run
 
         dns = ClusterDns(cluster_dns, pod_cidr) if cluster_dns else None
-        await run([Enforcer(policies, node, interface, family, dns) for family in families], client, closed=at_once)
+        await run(
+            [Enforcer(policies, node, interface, family, dns) for family in families], client, closed=existed_at_start
+        )
 
 
 async def clean_up(families: Sequence[int] = (4,)) -> None:

@@ -11,31 +11,33 @@ _EVERYWHERE6: tuple[Range, ...] = ((0, 2**128 - 1),)
 
 
 def everywhere(family: int) -> tuple[Range, ...]:
+    """Return the ranges that cover all addresses of an IP family."""
     return EVERYWHERE if family == 4 else _EVERYWHERE6
 
 
 def merged(ranges: Iterable[Range]) -> tuple[Range, ...]:
     """Merge overlapping and adjacent ranges, and sort them."""
-    found: list[Range] = []
+    disjoint: list[Range] = []
     for first, last in sorted(ranges):
-        if found and first <= found[-1][1] + 1:
-            found[-1] = found[-1][0], max(last, found[-1][1])
+        if disjoint and first <= disjoint[-1][1] + 1:
+            previous_first, previous_last = disjoint[-1]
+            disjoint[-1] = (previous_first, max(last, previous_last))
         else:
-            found.append((first, last))
-    return tuple(found)
+            disjoint.append((first, last))
+    return tuple(disjoint)
 
 
 def without(whole: Range, holes: Iterable[Range]) -> tuple[Range, ...]:
     """Return the range ``whole`` minus the ranges in ``holes``, which may overlap."""
-    found = []
+    remaining = []
     start, end = whole
     for first, last in merged(holes):
         if first > start:
-            found.append((start, min(first - 1, end)))
+            remaining.append((start, min(first - 1, end)))
         start = max(start, last + 1)
     if start <= end:
-        found.append((start, end))
-    return tuple(found)
+        remaining.append((start, end))
+    return tuple(remaining)
 
 
 def block(cidr: str, holes: Iterable[str] = (), family: int = 4) -> tuple[Range, ...]:
@@ -55,13 +57,14 @@ def _range(network: IPv4Network | IPv6Network) -> Range:
 
 def networks(ranges: Iterable[Range], family: int = 4) -> list[str]:
     """Convert address ranges to CIDRs for iptables, such as ``["10.244.1.4/31", "10.244.1.9/32"]``."""
-    kind, size, bits = (socket.AF_INET, 4, "/32") if family == 4 else (socket.AF_INET6, 16, "/128")
-    found = []
+    address_family = socket.AF_INET if family == 4 else socket.AF_INET6
+    size = 4 if family == 4 else 16
+    cidrs = []
     for first, last in ranges:
         if first == last:  # most pods: not worth three objects each
-            found.append(socket.inet_ntop(kind, first.to_bytes(size)) + bits)
+            cidrs.append(f"{socket.inet_ntop(address_family, first.to_bytes(size))}/{size * 8}")
         elif family == 6:
-            found += map(str, summarize_address_range(IPv6Address(first), IPv6Address(last)))
+            cidrs += map(str, summarize_address_range(IPv6Address(first), IPv6Address(last)))
         else:
-            found += map(str, summarize_address_range(IPv4Address(first), IPv4Address(last)))
-    return found
+            cidrs += map(str, summarize_address_range(IPv4Address(first), IPv4Address(last)))
+    return cidrs

@@ -39,13 +39,13 @@ class Enforcer:
         self._tables = Iptables(family=family)
         self._pods: dict[str, Pod] = {}
         self._namespaces: dict[str, Mapping[str, str]] = {}
-        self._wanted = asyncio.Event()
+        self._triggered = asyncio.Event()
         self._written: Chains | None = None  # None: the kernel's state is unknown
 
     # --- event handlers ---
 
     def trigger(self) -> None:
-        self._wanted.set()
+        self._triggered.set()
 
     def pod_changed(self, obj: Object) -> None:
         """Record a pod update, and trigger a sync only if it changes something that policies depend on."""
@@ -79,6 +79,7 @@ class Enforcer:
     # --- the kernel ---------------------------------------------------------------------------------------------
 
     def follow(self, pods: Informer, namespaces: Informer) -> None:
+        """Register handlers on the informers of pods, namespaces and policies."""
         pods.on(self.pod_changed, lambda old, new: self.pod_changed(new), self.pod_deleted)
         namespaces.on(self.namespace_changed, lambda old, new: self.namespace_changed(new), self.namespace_deleted)
         self._policies.on_any(lambda _: self.trigger())
@@ -94,17 +95,18 @@ class Enforcer:
             if not closed or await self._tables.has("mangle", POLICIES_JUMP):
                 await asyncio.gather(*(informer.wait_synced() for informer in followed))
             group.create_task(run_bounded_frequency(self._await_trigger, self.sync, self._forget), name="policies sync")
-            group.create_task(self._watch_hook(), name="policies hook")
+            group.create_task(self._detect_flush(), name="policies hook")
 
     async def _await_trigger(self) -> None:
-        await self._wanted.wait()
-        self._wanted.clear()
+        await self._triggered.wait()
+        self._triggered.clear()
 
     def _forget(self) -> None:
+        """Discard what is known of the kernel's rules, so that the next sync rewrites them all."""
         self._written = None
         self.trigger()
 
-    async def _watch_hook(self) -> None:
+    async def _detect_flush(self) -> None:
         while True:
             await asyncio.sleep(_CHECK_PERIOD)
             if self._written and not await self._tables.has("mangle", POLICIES_JUMP):
@@ -112,6 +114,7 @@ class Enforcer:
                 self._forget()
 
     async def sync(self) -> None:
+        """Write the rules for the current policies, or remove all rules if there is no policy."""
         policies = self._policies.list()
         if policies:
             await self._write(verdicts(policies, self._pods.values(), self._namespaces, self._node, self._family))
@@ -119,9 +122,10 @@ class Enforcer:
             await remove(self._tables)
             self._written = {}
 
-    async def _write(self, found: Mapping[str, PodIsolation]) -> None:
+    async def _write(self, isolation: Mapping[str, PodIsolation]) -> None:
+        """Write the chains that differ from the last write; all of them if the kernel's state is unknown."""
         started = time.monotonic()
-        wanted = chains(found, self._interface, self._family)
+        wanted = chains(isolation, self._interface, self._family)
         if self._dns is not None:
             local = [pod for pod in (*self._pods.values(), *self._starting.values()) if pod.node == self._node]
             wanted[DNS_POLICIES] = self._dns.rules(self._policies.list(), local, self._namespaces, self._interface)
@@ -133,16 +137,17 @@ class Enforcer:
             tables = await self._tables.save()
             present = tables.chains.get("mangle", set())
             rules = tables.rules.get("mangle", [])
-            dns_jump = self._dns is not None and not _hooked(rules, "INPUT", DNS_POLICIES)
-            text = restore_input(wanted, present, whole=True, jump=not _hooked(rules), dns_jump=dns_jump)
+            dns_jump = self._dns is not None and not _has_jump(rules, "INPUT", DNS_POLICIES)
+            text = restore_input(wanted, present, whole=True, jump=not _has_jump(rules), dns_jump=dns_jump)
         await self._tables.restore(text)
         self._written = wanted
-        log.debug("policies: %d pods, %d lines in %.3f s", len(found), text.count("\n"), time.monotonic() - started)
+        log.debug("policies: %d pods, %d lines in %.3f s", len(isolation), text.count("\n"), time.monotonic() - started)
 
 
 async def run(enforcers: Sequence[Enforcer], client: Client, *, closed: bool) -> None:
-    """Run the enforcers, one per IP family, until cancelled, with shared pod and namespace informers. ``closed`` says
-    that policies already existed when the proxy started; see :meth:`Enforcer.run`.
+    """Run the enforcers, one per IP family, with shared pod and namespace informers, until cancelled.
+
+    ``closed`` says that policies already existed when the proxy started; see :meth:`Enforcer.run`.
     """
     pods = Informer(client.resource("v1", "pods"), transform=_strip_to_policy_fields)
     namespaces = Informer(client.resource("v1", "namespaces"), transform=_strip_to_policy_fields)
@@ -155,7 +160,7 @@ async def run(enforcers: Sequence[Enforcer], client: Client, *, closed: bool) ->
             group.create_task(enforcer.run((pods, namespaces), closed=closed), name="policies")
 
 
-def _hooked(rules: list[str], hook: str = "FORWARD", chain: str = POLICIES) -> bool:
+def _has_jump(rules: list[str], hook: str = "FORWARD", chain: str = POLICIES) -> bool:
     return any(rule.startswith(f"-A {hook} ") and rule.endswith(f"-j {chain}") for rule in rules)
 
 
@@ -166,7 +171,7 @@ async def remove(tables: Iptables) -> None:
     if POLICIES in present:
         rules = saved.rules["mangle"]
         await tables.restore(
-            removal_input(present, jump=_hooked(rules), dns_jump=_hooked(rules, "INPUT", DNS_POLICIES))
+            removal_input(present, jump=_has_jump(rules), dns_jump=_has_jump(rules, "INPUT", DNS_POLICIES))
         )
 
 
@@ -175,10 +180,10 @@ def _strip_to_policy_fields(obj: Object) -> Object:
     meta = obj["metadata"]
     spec = obj.get("spec") or {}
     status = obj.get("status") or {}
-    small = {kind: [_pick(c, "ports", "restartPolicy") for c in spec.get(kind) or ()] for kind in _CONTAINERS}
+    containers = {kind: [_pick(c, "ports", "restartPolicy") for c in spec.get(kind) or ()] for kind in _CONTAINERS}
     return {
         "metadata": _pick(meta, "namespace", "name", "uid", "resourceVersion", "labels"),
-        "spec": {**_pick(spec, "nodeName", "hostNetwork"), **small},
+        "spec": {**_pick(spec, "nodeName", "hostNetwork"), **containers},
         "status": _pick(status, "podIPs" if len(status.get("podIPs") or ()) > 1 else "podIP", "phase"),
     }
 

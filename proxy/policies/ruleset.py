@@ -28,13 +28,13 @@ SHARED = (POLICIES, EGRESS, INGRESS)
 _FIXED = (*SHARED, DNS_POLICIES)
 POD_PREFIX = "MK8S-POD-"
 POLICY_PREFIX = "MK8S-ALLOW-"
-#: Bits of a packet's mark: allowed to leave, allowed to arrive. (0x4000 and 0x8000 are the Services'.)
-_MAY_LEAVE = "0x10000/0x10000"
-_MAY_ARRIVE = "0x20000/0x20000"
+#: Bits of a packet's mark: set when a policy allows it. The Service rules use 0x4000 and 0x8000.
+_EGRESS_ALLOWED = "0x10000/0x10000"
+_INGRESS_ALLOWED = "0x20000/0x20000"
 #: The kubelet's bridge, to which all pods attach unless CNI plugins provide the network.
 PODS = "cbr0"
 #: The most ports that ``-m multiport`` accepts; a range counts twice.
-_MOST_PORTS = 15
+_MAX_MULTIPORT = 15
 
 #: Chains by name, each a list of rules without ``-A NAME``.
 Chains = dict[str, list[str]]
@@ -46,30 +46,31 @@ def chains(verdicts: Mapping[str, PodIsolation], interface: str = PODS, family: 
     ``verdicts`` maps the IP of each pod on this node to the traffic that its policies allow. ``interface`` is the
     pods' interface on the node; a trailing ``+`` is a wildcard.
     """
-    leaving = _Direction("-d", _MAY_LEAVE, family)
-    arriving = _Direction("-s", _MAY_ARRIVE, family)
-    bits, icmp = (32, "icmp") if family == 4 else (128, "ipv6-icmp")
+    egress_builder = _Direction("-d", _EGRESS_ALLOWED, family)
+    ingress_builder = _Direction("-s", _INGRESS_ALLOWED, family)
+    bits = 32 if family == 4 else 128
+    icmp = "icmp" if family == 4 else "ipv6-icmp"
     egress = []
     ingress = []
-    selves = []
+    hairpins = []
     for ip, verdict in sorted(verdicts.items()):
-        egress.append(f"-s {ip}/{bits} {leaving.target(verdict.egress)}")
-        ingress.append(f"-d {ip}/{bits} {arriving.target(verdict.ingress)}")
-        if verdict != (None, None):
+        egress.append(f"-s {ip}/{bits} {egress_builder.target(verdict.egress)}")
+        ingress.append(f"-d {ip}/{bits} {ingress_builder.target(verdict.ingress)}")
+        if verdict.ingress is not None or verdict.egress is not None:
             # Allow hairpin traffic: a pod that calls itself through a Service.
-            selves.append(f"-s {ip}/{bits} -d {ip}/{bits} -j RETURN")
-    own = dict(sorted({**leaving.chains, **arriving.chains}.items()))
-    mark = _mark([*own, *egress, *ingress])
-    first = [
+            hairpins.append(f"-s {ip}/{bits} -d {ip}/{bits} -j RETURN")
+    pod_chains = dict(sorted({**egress_builder.chains, **ingress_builder.chains}.items()))
+    mark = _mark([*pod_chains, *egress, *ingress])
+    entry_rules = [
         "-m conntrack --ctdir REPLY -j RETURN",
         f"-p {icmp} -m conntrack --ctstate RELATED -j RETURN",
         f"-m connmark --mark {mark} -j RETURN",
-        *selves,
+        *hairpins,
         f"-i {interface} -j {EGRESS}",
         f"-o {interface} -j {INGRESS}",
         f"-j CONNMARK --set-mark {mark}",
     ]
-    return {POLICIES: first, EGRESS: [*egress, "-j DROP"], INGRESS: [*ingress, "-j DROP"], **own}
+    return {POLICIES: entry_rules, EGRESS: [*egress, "-j DROP"], INGRESS: [*ingress, "-j DROP"], **pod_chains}
 
 
 class _Direction:
@@ -83,22 +84,24 @@ class _Direction:
         self._peer = peer
         self._mark = mark
         self._family = family
-        self._named: dict[int, str] = {}  # a policy's part is one object for all its pods
+        self._policy_chains: dict[int, str] = {}  # by id(): the pods of a policy share one Allowed
         self.chains: Chains = {}
 
     def target(self, policies: tuple[Allowed, ...] | None) -> str:
+        """Return the iptables target for a pod that these policies select; None means that it is not isolated."""
         if policies is None:
             return "-j RETURN"
-        asked = sorted({self._policy(allowed) for allowed in policies if allowed})
-        rules = [*(f"-j {name}" for name in asked), f"-m mark --mark {self._mark} -j RETURN", "-j DROP"]
+        policy_chains = sorted({self._policy(allowed) for allowed in policies if allowed})
+        rules = [*(f"-j {name}" for name in policy_chains), f"-m mark --mark {self._mark} -j RETURN", "-j DROP"]
         return f"-g {self._chain(POD_PREFIX, rules)}"  # not -j: its RETURN goes to where we were called from
 
     def _policy(self, allowed: Allowed) -> str:
-        if id(allowed) not in self._named:
-            self._named[id(allowed)] = self._chain(POLICY_PREFIX, list(self._rules(allowed)))
-        return self._named[id(allowed)]
+        if id(allowed) not in self._policy_chains:
+            self._policy_chains[id(allowed)] = self._chain(POLICY_PREFIX, list(self._rules(allowed)))
+        return self._policy_chains[id(allowed)]
 
     def _chain(self, prefix: str, rules: list[str]) -> str:
+        """Add a chain that is named by the hash of its rules, and return the name."""
         name = prefix + b32encode(_digest(rules))[:16].decode()
         self.chains[name] = rules
         return name
@@ -107,24 +110,25 @@ class _Direction:
         for (protocol, ports), ranges in allowed.items():
             anywhere = ranges == everywhere(self._family)
             addresses = [""] if anywhere else [f"{self._peer} {n} " for n in networks(ranges, self._family)]
-            for match in _matches(protocol, ports):
+            for match in _port_matches(protocol, ports):
                 for address in addresses:
                     yield f"{address}{match}-j MARK --set-xmark {self._mark}"
 
 
-def _matches(protocol: str, ports: Iterable[Range]) -> list[str]:
+def _port_matches(protocol: str, ports: Iterable[Range]) -> list[str]:
+    """Return the iptables matches for a protocol and port ranges, in batches that ``multiport`` accepts."""
     if not protocol:
         return [""]
-    lists: list[list[str]] = []
+    batches: list[list[str]] = []
     room = 0
     for first, last in ports:
         needed = 1 if first == last else 2
         if needed > room:
-            lists.append([])
-            room = _MOST_PORTS
-        lists[-1].append(str(first) if first == last else f"{first}:{last}")
+            batches.append([])
+            room = _MAX_MULTIPORT
+        batches[-1].append(str(first) if first == last else f"{first}:{last}")
         room -= needed
-    return [f"-p {protocol} -m multiport --dports {','.join(some)} " for some in lists] or [f"-p {protocol} "]
+    return [f"-p {protocol} -m multiport --dports {','.join(batch)} " for batch in batches] or [f"-p {protocol} "]
 
 
 def _digest(rules: Iterable[str]) -> bytes:
@@ -147,18 +151,15 @@ def restore_input(
     """
     written = {name: rules for name, rules in wanted.items() if whole or name in _FIXED or name not in present}
     stale = sorted(name for name in present if name.startswith((POD_PREFIX, POLICY_PREFIX)) and name not in wanted)
-    return "\n".join(
-        (
-            "*mangle",
-            *(f":{name} - [0:0]" for name in (*written, *stale)),
-            *(f"-A {name} {rule}" for name, rules in written.items() for rule in rules),
-            *([f"-A {POLICIES_JUMP}"] if jump else []),
-            *([f"-A {DNS_POLICIES_JUMP}"] if dns_jump else []),
-            *(f"-X {name}" for name in stale),
-            "COMMIT",
-            "",
-        )
-    )
+    lines = ["*mangle", *(f":{name} - [0:0]" for name in (*written, *stale))]
+    for name, rules in written.items():
+        lines += [f"-A {name} {rule}" for rule in rules]
+    if jump:
+        lines.append(f"-A {POLICIES_JUMP}")
+    if dns_jump:
+        lines.append(f"-A {DNS_POLICIES_JUMP}")
+    lines += [f"-X {name}" for name in stale]
+    return "\n".join([*lines, "COMMIT", ""])
 
 
 def removal_input(present: Collection[str], *, jump: bool, dns_jump: bool = False) -> str:

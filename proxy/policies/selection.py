@@ -22,8 +22,10 @@ EGRESS = "Egress"
 Ports = tuple[str, tuple[Range, ...]]
 ANYTHING: Ports = ("", ())
 
-#: What a policy lets pass in a direction: from or to which addresses, for each kind of traffic.
+#: What a policy allows in one direction: the peers' address ranges, by protocol and ports.
 Allowed = dict[Ports, tuple[Range, ...]]
+#: One entry of :data:`Allowed`.
+_Permission = tuple[Ports, tuple[Range, ...]]
 
 
 #: ``((name, protocol), number)``, sorted.
@@ -49,7 +51,7 @@ class Pod(NamedTuple):
         spec = obj["spec"]
         status = obj.get("status") or {}
         texts = [status.get("podIP"), *(entry.get("ip") for entry in status.get("podIPs") or ())]
-        ip = next((found for text in texts if (found := address(text, family))), None)
+        ip = next(filter(None, (address(text, family) for text in texts)), None)
         if ip is None or spec.get("hostNetwork") or status.get("phase") in ("Succeeded", "Failed"):
             return None
         sidecars = (c for c in spec.get("initContainers") or () if c.get("restartPolicy") == "Always")
@@ -64,10 +66,11 @@ class Pod(NamedTuple):
 
     @property
     def range(self) -> Range:
-        return (number := int(ip_address(self.ip))), number
+        number = int(ip_address(self.ip))
+        return number, number
 
 
-class _Pods:
+class _PodIndex:
     """An index of the cluster's pods of one IP ``family``. Each selector is evaluated once per namespace."""
 
     def __init__(self, pods: Iterable[Pod], namespaces: Mapping[str, Mapping[str, str]], family: int) -> None:
@@ -76,16 +79,16 @@ class _Pods:
         self._by_namespace: dict[str, list[Pod]] = defaultdict(list)
         for pod in pods:
             self._by_namespace[pod.namespace].append(pod)
-        self._found: dict[tuple[str, Selector], list[Pod]] = {}
+        self._selected: dict[tuple[str, Selector], list[Pod]] = {}
 
     def all(self) -> list[Pod]:
         return [pod for pods in self._by_namespace.values() for pod in pods]
 
     def select(self, namespace: str, selector: Selector) -> list[Pod]:
         key = namespace, selector
-        if key not in self._found:
-            self._found[key] = [pod for pod in self._by_namespace.get(namespace, ()) if selector.matches(pod.labels)]
-        return self._found[key]
+        if key not in self._selected:
+            self._selected[key] = [pod for pod in self._by_namespace.get(namespace, ()) if selector.matches(pod.labels)]
+        return self._selected[key]
 
     def of_peer(self, peer: Object, namespace: str) -> list[Pod]:
         """Return the pods that a policy peer selects.
@@ -96,40 +99,43 @@ class _Pods:
         selector = from_label_selector(peer.get("podSelector") or {})
         if peer.get("namespaceSelector") is None:
             return self.select(namespace, selector)
-        spaces = from_label_selector(peer["namespaceSelector"])
-        wanted = [name for name, labels in self.namespaces.items() if spaces.matches(labels)]
+        namespace_selector = from_label_selector(peer["namespaceSelector"])
+        wanted = [name for name, labels in self.namespaces.items() if namespace_selector.matches(labels)]
         return [pod for name in wanted for pod in self.select(name, selector)]
 
 
 class _Rule:
     """One entry of a policy's ``ingress`` or ``egress``."""
 
-    def __init__(self, rule: Object, peers: str, namespace: str, pods: _Pods) -> None:
+    def __init__(self, rule: Object, peers: str, namespace: str, pods: _PodIndex) -> None:
         self._peers = rule.get(peers) or ()
         self.namespace = namespace
         self._pods = pods
         numbers: dict[str, list[Range]] = defaultdict(list)
         self.names: list[tuple[str, str]] = []
-        self._whole: list[str] = []  # protocols for which every port is allowed
+        self._open_protocols: list[str] = []  # protocols for which every port is allowed
         for entry in rule.get("ports") or ():
             protocol = entry.get("protocol", "TCP").lower()
             port = entry.get("port")
             if port is None:
-                self._whole.append(protocol)
+                self._open_protocols.append(protocol)
             elif isinstance(port, int):
                 numbers[protocol].append((port, entry.get("endPort") or port))
             else:
                 self.names.append((port, protocol))
-        self._numbers = {p: merged(ranges) for p, ranges in numbers.items() if p not in self._whole}
-        self._any = not rule.get("ports")
+        self._numbers = {p: merged(ranges) for p, ranges in numbers.items() if p not in self._open_protocols}
+        self._allows_all_ports = not rule.get("ports")
 
     @cached_property
     def _addresses(self) -> tuple[Range, ...]:
+        """The addresses of the rule's peers; all addresses if it names none."""
         if not self._peers:
             return everywhere(self._pods.family)
-        blocks = [b for peer in self._peers if (b := peer.get("ipBlock"))]
-        found = [r for b in blocks for r in block(b["cidr"], b.get("except") or (), self._pods.family)]
-        return merged([*found, *(pod.range for pod in self._peer_pods)])
+        ranges = [pod.range for pod in self._peer_pods]
+        for peer in self._peers:
+            if ip_block := peer.get("ipBlock"):
+                ranges += block(ip_block["cidr"], ip_block.get("except") or (), self._pods.family)
+        return merged(ranges)
 
     @cached_property
     def _peer_pods(self) -> list[Pod]:
@@ -137,63 +143,66 @@ class _Rule:
             return self._pods.all()
         return [p for peer in self._peers if not peer.get("ipBlock") for p in self._pods.of_peer(peer, self.namespace)]
 
-    def _by_number(self) -> Iterable[tuple[Ports, tuple[Range, ...]]]:
-        if self._any:
+    def _by_number(self) -> Iterable[_Permission]:
+        """Yield what the rule allows apart from named ports."""
+        if self._allows_all_ports:
             yield ANYTHING, self._addresses
-        for protocol in self._whole:
+        for protocol in self._open_protocols:
             yield (protocol, ()), self._addresses
         for protocol, ranges in self._numbers.items():
             yield (protocol, ranges), self._addresses
 
-    def into(self, ports: Mapping[tuple[str, str], int]) -> Iterable[tuple[Ports, tuple[Range, ...]]]:
-        """Yield the ports and sources that this ingress rule allows, resolving named ports against the target pod's
-        ``ports``.
-        """
+    def ingress(self, ports: Mapping[tuple[str, str], int]) -> Iterable[_Permission]:
+        """Yield what this ingress rule allows, resolving named ports against the target pod's ``ports``."""
         yield from self._by_number()
-        for name in self.names:
-            if name in ports:
-                yield (name[1], ((ports[name], ports[name]),)), self._addresses
+        for allowed in self._resolve_names(ports):
+            yield allowed, self._addresses
 
-    def out(self) -> Iterable[tuple[Ports, tuple[Range, ...]]]:
-        """Yield the ports and destinations that this egress rule allows. Named ports resolve per destination pod, never
-        for an ipBlock.
-        """
-        found: dict[Ports, list[Range]] = defaultdict(list)
-        for pod in self._peer_pods if self.names else ():
-            ports = dict(pod.ports)
-            for name in self.names:
-                if name in ports:
-                    found[name[1], ((ports[name], ports[name]),)].append(pod.range)
-        return [*self._by_number(), *((kind, tuple(ranges)) for kind, ranges in found.items())]
+    def egress(self) -> Iterable[_Permission]:
+        """Return what this egress rule allows. Named ports resolve per destination pod, never for an ipBlock."""
+        destinations: dict[Ports, list[Range]] = defaultdict(list)
+        if self.names:
+            for pod in self._peer_pods:
+                for allowed in self._resolve_names(dict(pod.ports)):
+                    destinations[allowed].append(pod.range)
+        return [*self._by_number(), *((allowed, tuple(ranges)) for allowed, ranges in destinations.items())]
+
+    def _resolve_names(self, ports: Mapping[tuple[str, str], int]) -> Iterable[Ports]:
+        """Yield those of the rule's named ports that a pod has."""
+        for name, protocol in self.names:
+            if (number := ports.get((name, protocol))) is not None:
+                yield protocol, ((number, number),)
 
 
 class _Policy:
-    def __init__(self, policy: Object, pods: _Pods) -> None:
+    """A parsed NetworkPolicy. ``subjects`` are the pods that it selects."""
+
+    def __init__(self, policy: Object, pods: _PodIndex) -> None:
         spec = policy["spec"]
         namespace = policy["metadata"]["namespace"]
         self.subjects = pods.select(namespace, from_label_selector(spec.get("podSelector") or {}))
         self.types = spec.get("policyTypes") or ([INGRESS, EGRESS] if spec.get("egress") else [INGRESS])
         self._ingress = [_Rule(rule, "from", namespace, pods) for rule in spec.get("ingress") or ()]
         self._egress = [_Rule(rule, "to", namespace, pods) for rule in spec.get("egress") or ()]
-        self._into: dict[NamedPorts, Allowed] = {}
+        self._ingress_by_ports: dict[NamedPorts, Allowed] = {}
 
-    def into(self, ports: NamedPorts) -> Allowed:
+    def ingress(self, ports: NamedPorts) -> Allowed:
         """Return the ingress allowed to a pod with these named ports. Policies without named ports share one result."""
         key = ports if any(rule.names for rule in self._ingress) else ()
-        if key not in self._into:
-            self._into[key] = _sum(part for rule in self._ingress for part in rule.into(dict(key)))
-        return self._into[key]
+        if key not in self._ingress_by_ports:
+            self._ingress_by_ports[key] = _union(part for rule in self._ingress for part in rule.ingress(dict(key)))
+        return self._ingress_by_ports[key]
 
     @cached_property
-    def out(self) -> Allowed:
-        return _sum(part for rule in self._egress for part in rule.out())
+    def egress(self) -> Allowed:
+        return _union(part for rule in self._egress for part in rule.egress())
 
 
-def _sum(parts: Iterable[tuple[Ports, tuple[Range, ...]]]) -> Allowed:
-    found: dict[Ports, list[Range]] = defaultdict(list)
-    for kind, ranges in parts:
-        found[kind].extend(ranges)
-    return {kind: merged(ranges) for kind, ranges in sorted(found.items()) if ranges}
+def _union(permissions: Iterable[_Permission]) -> Allowed:
+    addresses: dict[Ports, list[Range]] = defaultdict(list)
+    for ports, ranges in permissions:
+        addresses[ports].extend(ranges)
+    return {ports: merged(ranges) for ports, ranges in sorted(addresses.items()) if ranges}
 
 
 class PodIsolation(NamedTuple):
@@ -214,30 +223,30 @@ def verdicts(
     node: str,
     family: int = 4,
 ) -> dict[str, PodIsolation]:
-    """Return the ingress and egress that NetworkPolicies allow for each pod on ``node``, keyed by its IP of ``family``.
-    ``namespaces`` maps namespace names to their labels.
+    """Return the traffic that NetworkPolicies allow for each pod on ``node``, keyed by its IP of ``family``.
 
-    An IP that appears in the status of two pods is omitted until only one of them has it.
+    ``namespaces`` maps namespace names to their labels. An IP that appears in the status of two pods is omitted until
+    only one of them has it.
     """
-    everybody = _Pods(pods, namespaces, family)
+    index = _PodIndex(pods, namespaces, family)
     applying: dict[tuple[str, str], list[_Policy]] = defaultdict(list)
     for obj in policies:
-        policy = _Policy(obj, everybody)
+        policy = _Policy(obj, index)
         for pod in policy.subjects:
             if pod.node == node:
                 applying[pod.namespace, pod.name].append(policy)
-    found: dict[str, PodIsolation | None] = {}
-    for pod in everybody.all():
+    by_ip: dict[str, PodIsolation | None] = {}
+    for pod in index.all():
         if pod.node == node:
-            verdict = _verdict(applying.get((pod.namespace, pod.name), ()), pod.ports)
-            found[pod.ip] = None if pod.ip in found else verdict
-    return {ip: verdict for ip, verdict in found.items() if verdict is not None}
+            verdict = _isolation(applying.get((pod.namespace, pod.name), ()), pod.ports)
+            by_ip[pod.ip] = None if pod.ip in by_ip else verdict
+    return {ip: verdict for ip, verdict in by_ip.items() if verdict is not None}
 
 
-def _verdict(policies: Iterable[_Policy], ports: NamedPorts) -> PodIsolation:
-    into = tuple(policy.into(ports) for policy in policies if INGRESS in policy.types)
-    out = tuple(policy.out for policy in policies if EGRESS in policy.types)
-    return PodIsolation(into or None, out or None)
+def _isolation(policies: Iterable[_Policy], ports: NamedPorts) -> PodIsolation:
+    ingress = tuple(policy.ingress(ports) for policy in policies if INGRESS in policy.types)
+    egress = tuple(policy.egress for policy in policies if EGRESS in policy.types)
+    return PodIsolation(ingress or None, egress or None)
 
 
 def allowed_ports(
@@ -247,17 +256,17 @@ def allowed_ports(
 
     The clients need no IP.
     """
-    peers = _Pods([server], namespaces, 4)
+    peers = _PodIndex([server], namespaces, 4)
     address, _ = server.range
     by_namespace: dict[str, list[tuple[Selector, list[Ports]]]] = defaultdict(list)
     for obj in policies:
         policy = _Policy(obj, peers)
         if EGRESS in policy.types:
-            ports = [kind for kind, ranges in policy.out.items() if any(a <= address <= b for a, b in ranges)]
+            ports = [kind for kind, ranges in policy.egress.items() if any(a <= address <= b for a, b in ranges)]
             selector = from_label_selector(obj["spec"].get("podSelector") or {})
             by_namespace[obj["metadata"]["namespace"]].append((selector, ports))
-    found = []
+    allowed = []
     for client in clients:
         applying = [ports for selector, ports in by_namespace[client.namespace] if selector.matches(client.labels)]
-        found.append((client, [kind for ports in applying for kind in ports] if applying else [ANYTHING]))
-    return found
+        allowed.append((client, [kind for ports in applying for kind in ports] if applying else [ANYTHING]))
+    return allowed

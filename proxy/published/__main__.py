@@ -29,20 +29,20 @@ if TYPE_CHECKING:
 
 _MAPPING = re.compile(r"(tcp|udp):([\d.]+):(\d+):([\d.]+:\d+(?:\|[\d.]+:\d+)*)")
 
-Way = tuple[
-    str, str, int, tuple[tuple[str, int], ...]
-]  # protocol, host address, host port, and the targets to try in order
+#: A port mapping: the protocol, the host's address and port, and the targets to try in order.
+Way = tuple[str, str, int, tuple[tuple[str, int], ...]]
 
 
 def _parse_mappings(text: str) -> tuple[Way, ...]:
-    found = []
+    mappings = []
     for part in filter(None, text.split(",")):
         match = _MAPPING.fullmatch(part)
         if match is None:
             raise ValueError(f"{part!r} is not like tcp:127.0.0.1:8080:10.64.0.11:30080")
-        there = [target.partition(":") for target in match[4].split("|")]
-        found.append((match[1], match[2], int(match[3]), tuple((ip, int(port)) for ip, _, port in there)))
-    return tuple(found)
+        protocol, address, host_port, targets = match.groups()
+        pairs = [target.split(":") for target in targets.split("|")]
+        mappings.append((protocol, address, int(host_port), tuple((ip, int(port)) for ip, port in pairs)))
+    return tuple(mappings)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -75,10 +75,11 @@ def _relay(protocol: str, targets: Iterable[tuple[str, int]]) -> "TcpRelay | Udp
 
 
 async def run(options: Options) -> None:
+    """Relay the published ports until cancelled; for a rootless cluster also its NodePorts and outbound traffic."""
     from minik8s.componentbase.health import HealthServer
 
-    most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))  # a range of ports takes a socket for each
+    _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))  # a range of ports takes a socket for each
     relays = []
     server = HealthServer.of(options)
     listener = None

@@ -23,7 +23,7 @@ _CONNECT_SECONDS = 30.0
 _OFFLINE_ADDRESS = "127.64.0.1"
 
 
-class _Servers(Balancer):
+class _HostResolvers(Balancer):
     """A balancer over the resolvers in ``resolv.conf``, reread for each flow because the host may change networks."""
 
     def choices(self, client_ip: str) -> list[Endpoint]:
@@ -32,19 +32,19 @@ class _Servers(Balancer):
 
 
 class _EgressRelay(TcpRelay):
+    """Relays each redirected TCP connection to its original destination."""
+
     async def _connect(self, client: asyncio.StreamWriter) -> tuple[asyncio.StreamReader, asyncio.StreamWriter] | None:
-        wanted, port = _original_destination(client)
-        # Refuse connections to the relay itself, and from pods to the host's loopback.
-        if (wanted, port) == client.get_extra_info("sockname") or not _may_reach(
-            client.get_extra_info("peername")[0], wanted
-        ):
+        destination, port = _original_destination(client)
+        is_to_relay = (destination, port) == client.get_extra_info("sockname")
+        if is_to_relay or not _may_reach(client.get_extra_info("peername")[0], destination):
             return None
         try:
             async with asyncio.timeout(_CONNECT_SECONDS):
-                if wanted == ROOTLESS_HOST_ADDRESS:
-                    own = _machine_address()
-                    return await MACHINE.open_connection(own, port, local_addr=(own, 0))
-                return await MACHINE.open_connection(wanted, port)
+                if destination == ROOTLESS_HOST_ADDRESS:
+                    machine = _machine_address()
+                    return await MACHINE.open_connection(machine, port, local_addr=(machine, 0))
+                return await MACHINE.open_connection(destination, port)
         except OSError:
             return None
 
@@ -61,26 +61,28 @@ def _machine_address() -> str:
 
 
 def _may_reach(client: str, address: str) -> bool:
-    """Return whether a client may connect to ``address``. Only loopback clients (the API server calling webhooks) reach
-    loopback.
+    """Return whether a client may connect to ``address``.
+
+    Only loopback clients, such as the API server calling a webhook, reach the host's loopback.
     """
     ip = ipaddress.ip_address(address)
-    return not (ip.is_unspecified or ip.is_multicast) and (
-        not ip.is_loopback or ipaddress.ip_address(client).is_loopback
-    )
+    if ip.is_unspecified or ip.is_multicast:
+        return False
+    return not ip.is_loopback or ipaddress.ip_address(client).is_loopback
 
 
 def _original_destination(client: asyncio.StreamWriter) -> tuple[str, int]:
     """Return a redirected connection's original destination (``SO_ORIGINAL_DST``)."""
     with client.get_extra_info("socket").dup() as accepted:
-        found = accepted.getsockopt(socket.SOL_IP, _SO_ORIGINAL_DST, 16)
-    port, address = struct.unpack_from("!2xH4s", found)
+        sockaddr = accepted.getsockopt(socket.SOL_IP, _SO_ORIGINAL_DST, 16)
+    port, address = struct.unpack_from("!2xH4s", sockaddr)
     return socket.inet_ntoa(address), port
 
 
 async def start_egress(network: Network, port: int) -> list[TcpRelay | UdpRelay]:
-    streams = _EgressRelay(Balancer(MACHINE.monotonic))
-    questions = UdpRelay(_Servers(MACHINE.monotonic), MACHINE)
-    await streams.start_on(await network.listen(socket.SOCK_STREAM, "0.0.0.0", port))
-    await questions.start_on(await network.listen(socket.SOCK_DGRAM, "0.0.0.0", port))
-    return [streams, questions]
+    """Start the TCP and DNS relays on ``port`` in the cluster's network namespace, and return them."""
+    tcp = _EgressRelay(Balancer(MACHINE.monotonic))
+    dns = UdpRelay(_HostResolvers(MACHINE.monotonic), MACHINE)
+    await tcp.start_on(await network.listen(socket.SOCK_STREAM, "0.0.0.0", port))
+    await dns.start_on(await network.listen(socket.SOCK_DGRAM, "0.0.0.0", port))
+    return [tcp, dns]

@@ -18,11 +18,12 @@ class Network(World):
     """
 
     def __init__(self, path: str | Executor) -> None:
-        self._inside = ThreadPoolExecutor(1, "network", netns.enter, (path,)) if isinstance(path, str) else path
+        self._executor = ThreadPoolExecutor(1, "network", netns.enter, (path,)) if isinstance(path, str) else path
 
     async def _socket(self, kind: int, host: str) -> socket.socket:
-        make = (socket.AF_INET6 if ":" in host else socket.AF_INET, kind | socket.SOCK_NONBLOCK)
-        return await asyncio.get_running_loop().run_in_executor(self._inside, socket.socket, *make)
+        family = socket.AF_INET6 if ":" in host else socket.AF_INET
+        loop = asyncio.get_running_loop()
+        return await loop.run_in_executor(self._executor, socket.socket, family, kind | socket.SOCK_NONBLOCK)
 
     async def listen(self, kind: int, host: str, port: int) -> socket.socket:
         """Return a socket of type ``kind`` (such as ``socket.SOCK_STREAM``) bound in the namespace."""
@@ -32,21 +33,21 @@ class Network(World):
         return listener
 
     async def connect(self, protocol: Any, host: str, port: int, **options: Any) -> Any:
-        made = await self.connected(socket.SOCK_STREAM, host, port)
+        sock = await self.connected(socket.SOCK_STREAM, host, port)
         if options.get("ssl"):
             options.setdefault("server_hostname", host)
-        return await asyncio.get_running_loop().create_connection(protocol, sock=made, **options)
+        return await asyncio.get_running_loop().create_connection(protocol, sock=sock, **options)
 
     async def connect_datagrams(self, protocol: Any, host: str, port: int) -> Any:
-        made = await self.connected(socket.SOCK_DGRAM, host, port)
-        return await asyncio.get_running_loop().create_datagram_endpoint(protocol, sock=made)
+        sock = await self.connected(socket.SOCK_DGRAM, host, port)
+        return await asyncio.get_running_loop().create_datagram_endpoint(protocol, sock=sock)
 
     async def connected(self, kind: int, host: str, port: int) -> socket.socket:
         """Return a non-blocking socket of type ``kind`` in the namespace, connected to the IP address ``host``."""
-        made = await self._socket(kind, host)
+        sock = await self._socket(kind, host)
         try:
-            await asyncio.get_running_loop().sock_connect(made, (host, port))
+            await asyncio.get_running_loop().sock_connect(sock, (host, port))
         except BaseException:
-            made.close()
+            sock.close()
             raise
-        return made
+        return sock

@@ -20,15 +20,16 @@ Lead = Callable[[str, int], TcpRelay | UdpRelay]
 
 def listeners(services: Sequence[Object]) -> dict[Listener, int]:
     """Map each host address to listen on to the NodePort that it forwards to."""
-    found: dict[Listener, int] = {}
-    for port in (port for service in services for port in service_ports(service) if port.node_port):
-        if port.protocol == "sctp":
-            continue
-        found[port.protocol, "127.0.0.1", port.node_port] = port.node_port
-        for ip in port.load_balancer_ips:
-            if ip.startswith("127."):
-                found[port.protocol, ip, port.port] = port.node_port
-    return found
+    node_ports: dict[Listener, int] = {}
+    for service in services:
+        for port in service_ports(service):
+            if not port.node_port or port.protocol == "sctp":
+                continue
+            node_ports[port.protocol, "127.0.0.1", port.node_port] = port.node_port
+            for ip in port.load_balancer_ips:
+                if ip.startswith("127."):
+                    node_ports[port.protocol, ip, port.port] = port.node_port
+    return node_ports
 
 
 async def publish(kubeconfig: str, lead: Lead) -> None:
@@ -41,20 +42,21 @@ async def publish(kubeconfig: str, lead: Lead) -> None:
         await first_failure(services.run(), _follow(services, changed, lead))
 
 
-async def _follow(services: Informer, changed: asyncio.Event, lead: Lead) -> None:
+async def _follow(services: Informer, changed: asyncio.Event, make_relay: Lead) -> None:
+    """Start and stop relays after each change of the Services. A listener that failed to open is not retried."""
     relays: dict[Listener, tuple[int, TcpRelay | UdpRelay | None]] = {}
     try:
         while True:
             await changed.wait()
             changed.clear()
             wanted = listeners(services.list())
-            for listener, (target, relay) in list(relays.items()):
-                if wanted.get(listener) != target:
+            for listener, (node_port, relay) in list(relays.items()):
+                if wanted.get(listener) != node_port:
                     del relays[listener]
                     if relay:
                         await relay.stop()
             for listener in wanted.keys() - relays.keys():
-                relays[listener] = (wanted[listener], await _open(listener, lead(listener[0], wanted[listener])))
+                relays[listener] = (wanted[listener], await _open(listener, make_relay(listener[0], wanted[listener])))
     finally:
         await asyncio.gather(*(relay.stop() for _, relay in relays.values() if relay))
 

@@ -22,7 +22,7 @@ from tests.proxy.test_rules import DATA, WEB, endpoint
 def test_table_matches_the_golden_file(name: str) -> None:
     tracker, settings = scenario(yaml.safe_load((DATA / f"{name}.yaml").read_text()))
     ports = [(port, tracker.endpoints(key, port)) for key in sorted(tracker.services()) for port in tracker.ports(key)]
-    wanted = Table.of(part(port, endpoints, settings) for port, endpoints in ports)
+    wanted = Table.from_parts(part(port, endpoints, settings) for port, endpoints in ports)
     text = whole(wanted, settings, service_cidrs=["172.30.0.0/16" if settings.family == 4 else "fd00:10:96::/112"])
     golden = DATA / f"{name}.nft"
     if os.environ.get("UPDATE_GOLDEN"):
@@ -31,7 +31,7 @@ def test_table_matches_the_golden_file(name: str) -> None:
 
 
 def table(*endpoints: Endpoint, port: ServicePort = WEB) -> Table:
-    return Table.of([part(port, endpoints, Settings())])
+    return Table.from_parts([part(port, endpoints, Settings())])
 
 
 def test_endpoint_change_rewrites_only_the_balancing_rule() -> None:
@@ -63,7 +63,7 @@ def test_first_service_wins_a_conflicting_address_and_port() -> None:
         ServicePort(f"default/{name}", "", "tcp", ip, 80, external_ips=("203.0.113.9",))
         for name, ip in (("a", "10.96.0.1"), ("b", "10.96.0.2"))
     )
-    both = Table.of(part(port, [endpoint(1)], Settings()) for port in (first, second))
+    both = Table.from_parts(part(port, [endpoint(1)], Settings()) for port in (first, second))
     assert both.elements[names.SERVICE_IPS, "203.0.113.9 . tcp . 80"] == f" : goto external-{names.of_port(first)}"
 
 
