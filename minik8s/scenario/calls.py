@@ -16,9 +16,9 @@ _CONCURRENCY = 16
 
 
 async def retried(call: Callable[[], Awaitable[_T]], timeout: float, *, ignore: tuple[int, ...] = ()) -> _T | None:
-    """Make a call, and repeat it after a lost connection, a 429 or a 5xx. Raises ScenarioError after ``timeout`` seconds.
+    """Make a call, and repeat it after a lost connection, a 429 or a 5xx, for up to ``timeout`` seconds.
 
-    A response with a status code in ``ignore`` gives None. Any other error raises ApiError.
+    Raises ScenarioError after that. A status code in ``ignore`` gives None, and any other error raises ApiError.
     """
     deadline = current_world().monotonic() + timeout
     delays = _RETRY.delays()
@@ -36,7 +36,7 @@ async def retried(call: Callable[[], Awaitable[_T]], timeout: float, *, ignore: 
 
 
 async def for_each(items: Iterable[_T], call: Callable[[_T], Awaitable[object]], rate: float | None = None) -> None:
-    """Call ``call(item)`` for a few items at a time, starting at most ``rate`` a second. The first error ends all calls."""
+    """Call ``call(item)`` for a few items at a time, at most ``rate`` a second. The first error ends all calls."""
     queue = enumerate(items)
     began = current_world().monotonic()
 

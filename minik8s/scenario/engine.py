@@ -56,7 +56,7 @@ class Run:
         self._observer = Observer(client, self.namespaces, self.result)
         failer = failer or AnnotationFailer(client)
         self._steps = Steps(client, self._observer, self.namespaces, failer, scenario.timeout, on_progress)
-        self._spaces = client.resource("v1", "namespaces")
+        self._namespace_api = client.resource("v1", "namespaces")
 
     async def execute(self, *, keep: bool = False) -> Result:
         """Perform all steps and return the result. Raises ScenarioError.
@@ -68,7 +68,8 @@ class Run:
             await self._check()
             try:
                 await for_each(self.namespaces, self._create_namespace)
-                async with _running(self._sample, *((self._time_calls, self._time_lists) if self._probe else ())):
+                probes = [self._time_calls, self._time_lists] if self._probe else []
+                async with _running(self._sample, *probes):
                     for step in self._scenario.steps:
                         await self._perform(step.action)
             except ApiError as error:
@@ -85,12 +86,12 @@ class Run:
         except ApiError as error:
             raise ScenarioError(str(error)) from None
         await self._observer.wait_synced()
-        has = len(self._observer.nodes)
-        needs = self._scenario.hollowNodes
-        if has < needs:
+        available = len(self._observer.nodes)
+        needed = self._scenario.hollowNodes
+        if available < needed:
             raise ScenarioError(
-                f"the scenario needs {needs} hollow node{'s' if needs > 1 else ''}, and the cluster has {has}: "
-                f"add them with mk8s up --hollow-nodes {needs}"
+                f"the scenario needs {needed} hollow node{'s' if needed > 1 else ''}, and the cluster has {available}: "
+                f"add them with mk8s up --hollow-nodes {needed}"
             )
         for step in self._scenario.steps:
             if isinstance(step.action, model.Drain):
@@ -98,7 +99,7 @@ class Run:
 
     async def _create_namespace(self, name: str) -> None:
         namespace = {"metadata": {"name": name, "labels": {_LABEL: self._scenario.name}}}
-        await retried(partial(self._spaces.create, namespace), self._scenario.timeout, ignore=(409,))
+        await retried(partial(self._namespace_api.create, namespace), self._scenario.timeout, ignore=(409,))
 
     async def _perform(self, action: model.Action) -> None:
         step = StepResult(title(action), self._observer.now(), error="interrupted")
@@ -134,16 +135,18 @@ class Run:
             latencies.append(Latency(self._observer.now(), self._observer.now() - began))
 
     async def _time_calls(self) -> None:
-        maps = self._client.resource("v1", "configmaps")
+        """Time reads and writes of one ConfigMap in turn, until cancelled."""
+        config_maps = self._client.resource("v1", "configmaps")
         namespace = self.namespaces[0]
         calls = self.result.calls
-        await self._timed(partial(maps.create, {"metadata": {"name": "scenario-probe"}}, namespace), calls)
+        await self._timed(partial(config_maps.create, {"metadata": {"name": "scenario-probe"}}, namespace), calls)
         for count in itertools.count():
             await asyncio.sleep(_CALL_SECONDS)
-            write = partial(maps.patch, "scenario-probe", {"data": {"count": str(count)}}, namespace)
-            await self._timed(write if count % 2 else partial(maps.get, "scenario-probe", namespace), calls)
+            write = partial(config_maps.patch, "scenario-probe", {"data": {"count": str(count)}}, namespace)
+            await self._timed(write if count % 2 else partial(config_maps.get, "scenario-probe", namespace), calls)
 
     async def _time_lists(self) -> None:
+        """Time a list of each namespace's pods in turn, until cancelled."""
         pods = self._client.resource("v1", "pods")
         for namespace in itertools.cycle(self.namespaces):
             # The response is not decoded: that would stall this loop, and with it the other measurements.
@@ -158,7 +161,7 @@ class Run:
             await self._steps.recover()
             await self._steps.uncordon()
             if not keep:
-                await for_each(self.namespaces, partial(self._delete, self._spaces))
+                await for_each(self.namespaces, partial(self._delete, self._namespace_api))
                 for resource, name in reversed(self._steps.changes.objects):
                     await self._delete(resource, name)
                 await self._await_namespaces_gone()
@@ -170,34 +173,36 @@ class Run:
     def leftovers(self) -> list[str]:
         """Return the ``kubectl`` arguments that undo whatever a kept or unfinished run has left in the cluster."""
         changes = self._steps.changes
-        return [
-            *([f"annotate nodes -l {hollow.LABEL} {hollow.FAILED}-"] if changes.failed else []),
-            *([f"uncordon {' '.join(changes.cordoned)}"] if changes.cordoned else []),
-            f"delete namespaces -l {_LABEL}={self._scenario.name}",
-            *(f"delete {resource.plural} {shlex.quote(name)}" for resource, name in changes.objects),
-        ]
+        commands = []
+        if changes.failed:
+            commands.append(f"annotate nodes -l {hollow.LABEL} {hollow.FAILED}-")
+        if changes.cordoned:
+            commands.append(f"uncordon {' '.join(changes.cordoned)}")
+        commands.append(f"delete namespaces -l {_LABEL}={self._scenario.name}")
+        return commands + [f"delete {resource.plural} {shlex.quote(name)}" for resource, name in changes.objects]
 
     async def _delete(self, resource: ResourceClient, name: str) -> None:
         await retried(partial(resource.delete, name), self._scenario.timeout, ignore=(403, 404, 409))
 
     async def _await_namespaces_gone(self) -> None:
+        """Wait until the namespaces are gone. The deadline restarts whenever fewer pods and namespaces remain."""
         pods = self._observer.pods
-        left = list(self.namespaces)
+        remaining = list(self.namespaces)
         timeout = self._scenario.timeout
         total = len(pods)
-        least = None
+        fewest_objects = None
         deadline = 0.0
-        while left:
+        while remaining:
             self._on_progress("pods removed", max(0, total - len(pods)), total)
-            if least is None or len(pods) + len(left) < least:
-                least = len(pods) + len(left)
+            if fewest_objects is None or len(pods) + len(remaining) < fewest_objects:
+                fewest_objects = len(pods) + len(remaining)
                 deadline = current_world().monotonic() + max(timeout, 60.0)
             elif current_world().monotonic() > deadline:
-                raise ScenarioError(f"namespace {left[-1]} is still terminating")
-            if await retried(partial(self._spaces.get, left[-1]), timeout, ignore=(404,)):
+                raise ScenarioError(f"namespace {remaining[-1]} is still terminating")
+            if await retried(partial(self._namespace_api.get, remaining[-1]), timeout, ignore=(404,)):
                 await asyncio.sleep(_POLL_SECONDS)
             else:
-                left.pop()
+                remaining.pop()
 
 
 @contextlib.asynccontextmanager

@@ -19,16 +19,18 @@ def load(path: str | os.PathLike[str]) -> Scenario:
     name = os.fspath(path)
     try:
         data = reader.read_stream(sys.stdin.buffer, name) if name == "-" else reader.read_bytes(path)
-        found = reader.documents(data, name)
+        documents = reader.documents(data, name)
     except reader.ReadError as error:
         raise ScenarioError(str(error)) from None
-    if not found or not isinstance(found[0].value, dict) or found[0].value.get("kind") != "Scenario":
+    if not documents or not isinstance(documents[0].value, dict) or documents[0].value.get("kind") != "Scenario":
         raise ScenarioError(
             f"{name} is not a scenario: it needs kind: Scenario, a name and steps; see docs/user/scenarios.md"
         )
-    if len(found) > 1:
-        raise ScenarioError(f"{name}:{found[1].line}: a second document: put other objects into a createObjects step")
-    return _validated(found[0], name)
+    if len(documents) > 1:
+        raise ScenarioError(
+            f"{name}:{documents[1].line}: a second document: put other objects into a createObjects step"
+        )
+    return _validated(documents[0], name)
 
 
 def _validated(document: reader.Document, name: str) -> Scenario:
@@ -38,31 +40,35 @@ def _validated(document: reader.Document, name: str) -> Scenario:
     try:
         return Scenario.model_validate(document.value)
     except ValidationError as error:
-        raise ScenarioError("\n".join(_describe(one, document, name) for one in error.errors()[:_MAX_ERRORS])) from None
+        raise ScenarioError(
+            "\n".join(_describe(detail, document, name) for detail in error.errors()[:_MAX_ERRORS])
+        ) from None
 
 
 def _describe(error: Any, document: reader.Document, name: str) -> str:
-    place = [step for step in error["loc"] if step != "[key]"]
+    """Format one of pydantic's errors as ``file:line: path: reason``."""
+    location = [step for step in error["loc"] if step != "[key]"]
     reason = str(error["msg"]).removeprefix("Value error, ").replace("Input should be", "must be")
-    if not place:
+    if not location:
         return f"{name}: {reason}"
     if error["type"] == "extra_forbidden":
-        known = _fields(place[:-1])
-        near = difflib.get_close_matches(str(place[-1]), known, 1)
-        reason = f"unknown field; {f'did you mean {near[0]}? ' if near else ''}valid fields: {', '.join(known)}"
+        known = _fields(location[:-1])
+        close_matches = difflib.get_close_matches(str(location[-1]), known, 1)
+        hint = f"did you mean {close_matches[0]}? " if close_matches else ""
+        reason = f"unknown field; {hint}valid fields: {', '.join(known)}"
     elif error["type"] == "missing":
         reason = "is required"
     elif error["type"] == "model_type":
-        reason = f"must be a mapping with the fields {', '.join(_fields(place))}"
-    path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in place).removeprefix(".")
-    return f"{name}:{document.line_of(*place)}: {path}: {reason}"
+        reason = f"must be a mapping with the fields {', '.join(_fields(location))}"
+    path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in location).removeprefix(".")
+    return f"{name}:{document.line_of(*location)}: {path}: {reason}"
 
 
-def _fields(place: list[Any]) -> list[str]:
-    """Return the fields of the model at the path ``place``."""
+def _fields(location: list[Any]) -> list[str]:
+    """Return the fields of the model at a path in the file."""
     model: Any = Scenario
-    for step in place:
+    for step in location:
         if isinstance(step, str):
-            inner = get_args(model.model_fields[step].annotation)
-            model = next(part for part in inner if isinstance(part, type) and issubclass(part, BaseModel))
+            annotated_types = get_args(model.model_fields[step].annotation)
+            model = next(part for part in annotated_types if isinstance(part, type) and issubclass(part, BaseModel))
     return list(model.model_fields)

@@ -44,8 +44,10 @@ def objects(step: Create, workload: Workload) -> list[Object]:
         "Job": {"parallelism": step.replicas, "completions": step.replicas},
     }
     specs[step.kind] = {**by_kind[step.kind], "template": _template(step, workload)}
-    about = {"name": workload.name, "namespace": workload.namespace}
-    return [{"apiVersion": RESOURCES[kind][0], "kind": kind, "metadata": about, "spec": specs[kind]} for kind in specs]
+    metadata = {"name": workload.name, "namespace": workload.namespace}
+    return [
+        {"apiVersion": RESOURCES[kind][0], "kind": kind, "metadata": metadata, "spec": specs[kind]} for kind in specs
+    ]
 
 
 def roll_patch(revision: int) -> Object:

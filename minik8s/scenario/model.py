@@ -23,8 +23,8 @@ def _seconds(value: Any) -> float:
 
 def _checked_by(check: Callable[[str], list[str]]) -> AfterValidator:
     def validate(text: str) -> str:
-        if wrong := check(text):
-            raise ValueError(f"{text!r}: {wrong[0]}")
+        if errors := check(text):
+            raise ValueError(f"{text!r}: {errors[0]}")
         return text
 
     return AfterValidator(validate)
@@ -36,14 +36,14 @@ def _quantity(text: str) -> str:
     return text
 
 
-def _behavior(given: dict[str, str]) -> dict[str, str]:
-    Behavior().overridden({hollow.PREFIX + name: value for name, value in given.items()})
-    return given
+def _behavior(behavior: dict[str, str]) -> dict[str, str]:
+    Behavior().overridden({hollow.PREFIX + name: value for name, value in behavior.items()})
+    return behavior
 
 
 def _manifest(obj: dict[str, Any]) -> dict[str, Any]:
-    about = obj.get("metadata")
-    fields = (obj.get("apiVersion"), obj.get("kind"), about.get("name") if isinstance(about, dict) else None)
+    metadata = obj.get("metadata")
+    fields = (obj.get("apiVersion"), obj.get("kind"), metadata.get("name") if isinstance(metadata, dict) else None)
     if not all(isinstance(field, str) and field for field in fields):
         raise ValueError("an object needs apiVersion, kind and metadata.name")
     return obj
@@ -94,7 +94,7 @@ class Create(_Model):
 
 
 class CreateObjects(_Model):
-    """Create objects of any kind as written. With ``copies``, each is created that often, as NAME-1, NAME-2 and so on."""
+    """Create objects of any kind as written. With ``copies``, each is created that often: NAME-1, NAME-2 and so on."""
 
     objects: Annotated[list[Annotated[dict[str, Any], AfterValidator(_manifest)]], Field(min_length=1)]
     copies: _Count | None = None
@@ -149,8 +149,12 @@ class Wait(_Model):
 Action = Create | CreateObjects | Scale | Roll | Churn | Drain | Fail | Wait
 
 
+def _expand_wait(value: Any) -> Any:
+    return value if isinstance(value, dict | Wait | None) else {"duration": value}
+
+
 class Step(_Model):
-    """One step of a scenario, with exactly one of these fields. ``wait: 10s`` is short for ``wait: {duration: 10s}``."""
+    """One step of a scenario, with exactly one of these fields. ``wait: 10s`` means ``wait: {duration: 10s}``."""
 
     create: Create | None = None
     createObjects: CreateObjects | None = None
@@ -159,9 +163,7 @@ class Step(_Model):
     churn: Churn | None = None
     drain: Drain | None = None
     fail: Fail | None = None
-    wait: Annotated[
-        Wait | None, BeforeValidator(lambda v: v if isinstance(v, dict | Wait | None) else {"duration": v})
-    ] = None
+    wait: Annotated[Wait | None, BeforeValidator(_expand_wait)] = None
 
     @model_validator(mode="after")
     def _one_action(self) -> Self:
@@ -193,8 +195,8 @@ class Scenario(_Model):
     def _known_workloads(self) -> Self:
         kinds: dict[str, str] = {}
         for index, step in enumerate(self.steps):
-            if wrong := _misuse(step.action, kinds):
-                raise ValueError(f"steps[{index}]: {wrong}")
+            if error := _misuse(step.action, kinds):
+                raise ValueError(f"steps[{index}]: {error}")
             if step.create:
                 kinds[step.create.name] = step.create.kind
         return self

@@ -71,8 +71,8 @@ class Observer:
         self.settled = Counter[tuple[str, str]]()
         self._counts = Counter[str]()
         self._starting: dict[str, float] = {}  # UID -> when the pod was created
-        only = next(iter(namespaces)) if len(namespaces) == 1 else None
-        self._pods = Informer(client.resource("v1", "pods"), namespace=only, transform=self._slim_pod)
+        only_namespace = next(iter(namespaces)) if len(namespaces) == 1 else None
+        self._pods = Informer(client.resource("v1", "pods"), namespace=only_namespace, transform=self._slim_pod)
         self._pods.on(self._pod_changed, lambda old, new: self._pod_changed(new), self._pod_deleted)
         self._nodes = Informer(client.resource("v1", "nodes"), label_selector=hollow.LABEL, transform=_slim_node)
         self._nodes.on(self._node_changed, lambda old, new: self._node_changed(new), self._node_deleted)
@@ -104,9 +104,10 @@ class Observer:
     # --- pods
 
     def _slim_pod(self, pod: Object) -> Object:
-        about = pod["metadata"]
-        record = _record(pod) if about["namespace"] in self._namespaces else None
-        return {"metadata": {field: about[field] for field in _IDENTITY}, "record": record}
+        """Reduce a pod to its identity and its :class:`Pod` record, which is None outside the scenario's namespaces."""
+        metadata = pod["metadata"]
+        record = _record(pod) if metadata["namespace"] in self._namespaces else None
+        return {"metadata": {field: metadata[field] for field in _IDENTITY}, "record": record}
 
     def _pod_changed(self, slim: Object) -> None:
         pod: Pod | None = slim["record"]
@@ -131,6 +132,7 @@ class Observer:
             self._count(pod, -1)
 
     def _count(self, pod: Pod, sign: int) -> None:
+        """Add a pod to the counters, or with a ``sign`` of -1 take it out."""
         self._counts[pod.state] += sign
         self.live[pod.group] += sign * (pod.state != "failed")
         self.settled[pod.group, pod.revision] += sign * pod.settled
@@ -148,39 +150,42 @@ class Observer:
 
 
 def _record(pod: Object) -> Pod:
-    about = pod["metadata"]
+    metadata = pod["metadata"]
     status = pod.get("status") or {}
-    labels = about.get("labels") or {}
+    labels = metadata.get("labels") or {}
     containers = status.get("containerStatuses") or ()
-    if about.get("deletionTimestamp"):
+    if metadata.get("deletionTimestamp"):
         state = "terminating"
     elif status.get("phase") in ("Succeeded", "Failed"):
         state = status["phase"].lower()
     else:
         state = "ready" if meta.condition_is_true(pod, "Ready") else "unready"
     return Pod(
-        about["namespace"],
-        about["name"],
-        about["uid"],
-        labels.get(GROUP, ""),
-        labels.get(REVISION, ""),
-        pod["spec"].get("nodeName", ""),
-        state,
-        sum(container["restartCount"] for container in containers),
-        _problem(pod) if state == "unready" else "",
-        about["creationTimestamp"],
-        pod["spec"].get("restartPolicy") != "Always",
+        namespace=metadata["namespace"],
+        name=metadata["name"],
+        uid=metadata["uid"],
+        group=labels.get(GROUP, ""),
+        revision=labels.get(REVISION, ""),
+        node=pod["spec"].get("nodeName", ""),
+        state=state,
+        restarts=sum(container["restartCount"] for container in containers),
+        problem=_problem(pod) if state == "unready" else "",
+        created=metadata["creationTimestamp"],
+        of_job=pod["spec"].get("restartPolicy") != "Always",
     )
 
 
 def _problem(pod: Object) -> str:
+    """Return why a pod is not ready: a container's waiting reason, or else the scheduler's message."""
     waiting = (c["state"].get("waiting") for c in (pod.get("status") or {}).get("containerStatuses") or ())
     reason: str = next((state.get("reason", "") for state in waiting if state), "")
     return reason or (meta.get_condition(pod, "PodScheduled") or {}).get("message", "")
 
 
 def _slim_node(node: Object) -> Object:
-    about = node["metadata"]
-    zone = (about.get("labels") or {}).get("topology.kubernetes.io/zone", "")
-    record = Node(about["name"], zone, meta.condition_is_true(node, "Ready"), bool(node["spec"].get("unschedulable")))
-    return {"metadata": {field: about[field] for field in _IDENTITY if field in about}, "record": record}
+    metadata = node["metadata"]
+    zone = (metadata.get("labels") or {}).get("topology.kubernetes.io/zone", "")
+    record = Node(
+        metadata["name"], zone, meta.condition_is_true(node, "Ready"), bool(node["spec"].get("unschedulable"))
+    )
+    return {"metadata": {field: metadata[field] for field in _IDENTITY if field in metadata}, "record": record}

@@ -15,6 +15,8 @@ _BOTTOM = 26
 #: From the Okabe-Ito palette, which is safe for colour blindness.
 _COLORS = ("#0072b2", "#d55e00", "#009e73")
 _MIN_LABELLED_BAND = 14
+_X_TICKS = 8
+_Y_TICKS = 4
 
 
 def plot(title: str, series: Mapping[str, Points], bands: Points, end: float, *, counts: bool = False) -> str:
@@ -26,7 +28,7 @@ def plot(title: str, series: Mapping[str, Points], bands: Points, end: float, *,
     values = [value for points in series.values() for _, value in points]
     if not values:
         return ""
-    y_step = max(_tick_step(max(values) or 1, 4), 1 if counts else 0)
+    y_step = max(_tick_step(max(values) or 1, _Y_TICKS), 1 if counts else 0)
     top = y_step * max(1, math.ceil(max(values) / y_step))
 
     def x(time: float) -> float:
@@ -45,8 +47,8 @@ def plot(title: str, series: Mapping[str, Points], bands: Points, end: float, *,
     for value in _ticks(top, y_step):
         parts.append(f'<path class="grid" d="M{_LEFT} {y(value)}H{x(end)}"/>')
         parts.append(_text(_LEFT - 6, y(value) + 4, "end", f"{value:,.10g}"))
-    unit, suffix = next((u, s) for u, s in ((3600, "h"), (60, "min"), (1, "s")) if end >= 8 * u or u == 1)
-    for value in _ticks(end / unit, _tick_step(end / unit, 8)):
+    unit, suffix = _time_unit(end)
+    for value in _ticks(end / unit, _tick_step(end / unit, _X_TICKS)):
         parts.append(_text(x(value * unit), _HEIGHT - 8, "middle", f"{value:.10g} {suffix}"))
     legend = ""
     for color, (name, points) in zip(_COLORS, series.items(), strict=False):
@@ -56,9 +58,20 @@ def plot(title: str, series: Mapping[str, Points], bands: Points, end: float, *,
     return f"<figure><figcaption><b>{escape(title)}</b>{legend}</figcaption>{image}</figure>"
 
 
+def _time_unit(end: float) -> tuple[int, str]:
+    """Return the seconds and the name of the largest unit that gives the time axis enough ticks."""
+    for seconds, name in ((3600, "h"), (60, "min")):
+        if end >= _X_TICKS * seconds:
+            return seconds, name
+    return 1, "s"
+
+
 def _series(points: Points, color: str, *, dots: bool) -> str:
     """Draw a line, or with ``dots`` single points, for measurements that have gaps between them."""
-    path = "".join(f"M{x} {y}h0" if dots else f"{'L' if n else 'M'}{x} {y}" for n, (x, y) in enumerate(points))
+    if dots:
+        path = "".join(f"M{x} {y}h0" for x, y in points)
+    else:
+        path = "".join(f"{'L' if index else 'M'}{x} {y}" for index, (x, y) in enumerate(points))
     return f'<path d="{path}" fill="none" stroke="{color}" stroke-width="{5 if dots else 2}" stroke-linecap="round"/>'
 
 
@@ -67,7 +80,7 @@ def _text(x: float, y: float, anchor: str, text: str) -> str:
 
 
 def _tick_step(most: float, ticks: int) -> float:
-    """Return the smallest of 1, 2, 5, 10, 20 and so on, up or down, that divides ``most`` into at most ``ticks`` parts."""
+    """Return the smallest step of 1, 2 or 5 times a power of ten that covers ``most`` in ``ticks`` parts."""
     power = 10.0 ** math.floor(math.log10(most / ticks))
     return next(power * factor for factor in (1, 2, 5, 10) if power * factor * ticks >= most * (1 - 1e-9))
 

@@ -21,8 +21,8 @@ svg { width: 100% } text { font-size: 12px; fill: currentColor; opacity: .75 }
 """
 _COLUMNS = ("", "Step", "Took", "Pods started", "Pod start p50", "Pod start p99", "API call p99", "List p99")
 _METHOD = (
-    "Pod start is the time from a pod's creation until a watch first shows it Ready. API calls are reads and writes of one "
-    "ConfigMap, and lists are of one namespace's pods; both are timed by the client, retries included. Upstream's "
+    "Pod start is the time from a pod's creation until a watch first shows it Ready. API calls are reads and writes of "
+    "one ConfigMap, and lists are of one namespace's pods; both are timed by the client, retries included. Upstream's "
     "objectives for p99 are 5 s for a pod start at a moderate rate, 1 s for a call and 30 s for a list."
 )
 
@@ -33,16 +33,19 @@ def render(result: Result) -> str:
     last = result.steps[-1]
     end = max(samples[-1].time, 0.1)
     outcome = f'<span class="error">stopped in step {len(result.steps)}</span>' if last.error else "completed"
+    nodes = samples[0].nodes_ready + samples[0].nodes_unready
+    most_ready = max(sample.ready for sample in samples)
     summary = (
-        f"{outcome} after {seconds(end)}, on {samples[0].nodes_ready + samples[0].nodes_unready:,} hollow nodes. "
-        f"It created {samples[-1].created:,} pods, of which at most {max(s.ready for s in samples):,} were Ready at once."
+        f"{outcome} after {seconds(end)}, on {nodes:,} hollow nodes. "
+        f"It created {samples[-1].created:,} pods, of which at most {most_ready:,} were Ready at once."
     )
     head = "".join(f"<th>{column}</th>" for column in _COLUMNS)
     rows = "".join(_row(number, step, result) for number, step in enumerate(result.steps, 1))
     return (
         '<!doctype html>\n<html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width">'
         f"<title>Scenario {escape(result.name)}</title><style>{_STYLE}</style><h1>Scenario {escape(result.name)}</h1>\n"
-        f"<p>The run {summary}</p>\n<table><tr>{head}</tr>{rows}</table>\n{_plots(result, end)}\n<footer>{_METHOD}</footer></html>\n"
+        f"<p>The run {summary}</p>\n<table><tr>{head}</tr>{rows}</table>\n"
+        f"{_plots(result, end)}\n<footer>{_METHOD}</footer></html>\n"
     )
 
 
@@ -90,10 +93,12 @@ def _plots(result: Result, end: float) -> str:
 def _percentiles(latencies: Sequence[Latency], percent: float, end: float, scale: int) -> Points:
     """Return a percentile of the latencies, times ``scale``, for each slice of the run that has any."""
     width = end / _BUCKETS
-    slices = itertools.groupby((one for one in latencies if one.time <= end), lambda one: int(one.time / width))
-    return [
-        ((index + 0.5) * width, scale * percentile([one.seconds for one in ones], percent)) for index, ones in slices
-    ]
+    in_run = (latency for latency in latencies if latency.time <= end)
+    points = []
+    for index, bucket in itertools.groupby(in_run, lambda latency: int(latency.time / width)):
+        value = percentile([latency.seconds for latency in bucket], percent)
+        points.append(((index + 0.5) * width, scale * value))
+    return points
 
 
 def _rates(samples: Sequence[Sample], field: str, end: float) -> Points:

@@ -38,7 +38,7 @@ class StepResult:
 
     def during(self, latencies: Sequence[Latency]) -> list[float]:
         """Return the seconds of the measurements that ended during this step."""
-        return [one.seconds for one in latencies if self.began < one.time <= self.ended]
+        return [latency.seconds for latency in latencies if self.began < latency.time <= self.ended]
 
 
 @dataclass

@@ -19,7 +19,9 @@ from minik8s.scenario.observer import Observer, Pod
 #: Receives what a step is doing, how much of it is done, and how much there is.
 OnProgress = Callable[[str, int, int], None]
 
-_GONE, _EXISTS = (404, 409), (409,)  # a conflict means that the name belongs to a newer pod
+#: Status codes to ignore. For a deletion by uid, a conflict means that the name belongs to a newer pod.
+_GONE = (404, 409)
+_EXISTS = (409,)
 #: Conditions are checked at most this often, however many objects change.
 _CHECK_SECONDS = 0.05
 _PROGRESS_STEPS = 200
@@ -155,13 +157,13 @@ class Steps:
 
         async def create(resource: ResourceClient, namespaced: bool, obj: Object, index: int) -> None:
             nonlocal done
-            about = {**obj["metadata"], "name": obj["metadata"]["name"] + suffixes[index]}
-            about["namespace"] = self._namespaces[index % len(self._namespaces)] if namespaced else ""
+            metadata = {**obj["metadata"], "name": obj["metadata"]["name"] + suffixes[index]}
+            metadata["namespace"] = self._namespaces[index % len(self._namespaces)] if namespaced else ""
             if not namespaced:
-                if await retried(partial(resource.get, about["name"]), self._timeout, ignore=(404,)):
-                    raise ScenarioError(f"{obj['kind']} {about['name']} exists already, and is not the scenario's")
-                self.changes.objects.append((resource, about["name"]))
-            await retried(partial(resource.create, {**obj, "metadata": about}), self._timeout, ignore=_EXISTS)
+                if await retried(partial(resource.get, metadata["name"]), self._timeout, ignore=(404,)):
+                    raise ScenarioError(f"{obj['kind']} {metadata['name']} exists already, and is not the scenario's")
+                self.changes.objects.append((resource, metadata["name"]))
+            await retried(partial(resource.create, {**obj, "metadata": metadata}), self._timeout, ignore=_EXISTS)
             done += 1
             self._on_progress("objects created", done, len(step.objects) * len(suffixes))
 
@@ -195,9 +197,8 @@ class Steps:
             pod = next(victims)
             if pod is not None:
                 deleted.add(pod.uid)
-                await retried(
-                    partial(self._pods.delete, pod.name, pod.namespace, uid=pod.uid), self._timeout, ignore=_GONE
-                )
+                call = partial(self._pods.delete, pod.name, pod.namespace, uid=pod.uid)
+                await retried(call, self._timeout, ignore=_GONE)
             self._on_progress("pods deleted", len(deleted), total)
 
         # A cluster that cannot keep up gets fewer deletions, and not a longer step.
@@ -222,7 +223,7 @@ class Steps:
     # --- nodes
 
     def select(self, step: model.Drain) -> list[str]:
-        """Return the names of the nodes that a ``drain`` or ``fail`` step acts on. Raises ScenarioError if there are too few."""
+        """Return the names of the nodes that a ``drain`` or ``fail`` step acts on. Raises ScenarioError if too few."""
         nodes = self._observer.nodes.values()
         names = sorted((n.name for n in nodes if step.zone in ("", n.zone)), key=lambda name: (len(name), name))
         if not names:
@@ -233,23 +234,23 @@ class Steps:
         return names[: step.nodes]
 
     async def _drain(self, step: model.Drain) -> None:
+        """Cordon the nodes, evict the scenario's pods from them, wait for the replacements, and uncordon."""
         names = self.select(step)
         self.changes.cordoned = [name for name in names if not self._observer.nodes[name].cordoned]
         await for_each(self.changes.cordoned, partial(self._set_unschedulable, True))
         drained = set(names)
-        staying = {name for name, g in self._groups.items() if g.step.kind == "DaemonSet"}
-        pods = [p for p in self._observer.pods.values() if p.node in drained and p.group and p.group not in staying]
+        daemon_sets = {name for name, g in self._groups.items() if g.step.kind == "DaemonSet"}
+        pods = [p for p in self._observer.pods.values() if p.node in drained and p.group and p.group not in daemon_sets]
         pods = [pod for pod in pods if pod.state != "succeeded"]
         done = 0
 
         async def evict(pod: Pod) -> None:
             nonlocal done
-            about = {"name": pod.name, "namespace": pod.namespace}
+            metadata = {"name": pod.name, "namespace": pod.namespace}
             options = {"preconditions": {"uid": pod.uid}}
-            body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": about, "deleteOptions": options}
-            await retried(
-                partial(self._pods.create, body, name=pod.name, subresource="eviction"), self._timeout, ignore=_GONE
-            )
+            body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": metadata, "deleteOptions": options}
+            call = partial(self._pods.create, body, name=pod.name, subresource="eviction")
+            await retried(call, self._timeout, ignore=_GONE)
             done += 1
             self._on_progress("pods evicted", done, len(pods))
 
@@ -261,9 +262,8 @@ class Steps:
         await self.uncordon()
 
     async def _set_unschedulable(self, value: bool | None, node: str) -> None:
-        await retried(
-            partial(self._nodes.patch, node, {"spec": {"unschedulable": value}}), self._timeout, ignore=(404,)
-        )
+        call = partial(self._nodes.patch, node, {"spec": {"unschedulable": value}})
+        await retried(call, self._timeout, ignore=(404,))
 
     async def uncordon(self) -> None:
         """Uncordon the nodes that a ``drain`` step has cordoned."""
@@ -311,7 +311,7 @@ class Steps:
         return done, total
 
     async def _settle(self, groups: list[_Group] | None = None) -> None:
-        """Wait until the groups, or all, have exactly their pods, ready and of the current revision. A Job's must succeed."""
+        """Wait until the groups, or all, have exactly their pods, ready at the current revision or else succeeded."""
         chosen = [g for g in self._groups.values() if g.step.kind != "Job"] if groups is None else groups
         what = "pods succeeded" if groups and groups[0].step.kind == "Job" else "pods ready"
         await self._until(what, partial(self._settled, chosen))
@@ -320,11 +320,12 @@ class Steps:
         await self._until("pods gone", lambda: (sum(uid not in self._observer.pods for uid in uids), len(uids)))
 
     async def _until(self, what: str, measure: Callable[[], tuple[int, int]]) -> None:
-        """Wait until ``measure()`` returns two equal numbers. Raises ScenarioError if the gap between them does not
-        shrink within the timeout.
+        """Wait until ``measure()`` returns two equal numbers, done and total.
+
+        Raises ScenarioError if the gap between them does not shrink within the timeout.
         """
         changed = self._observer.changed
-        least = None
+        smallest_gap = None
         deadline = 0.0
         while True:
             changed.clear()
@@ -332,8 +333,8 @@ class Steps:
             self._on_progress(what, done, total)
             if done == total:
                 return
-            if least is None or total - done < least:
-                least = total - done
+            if smallest_gap is None or total - done < smallest_gap:
+                smallest_gap = total - done
                 deadline = current_world().monotonic() + self._timeout
             elif current_world().monotonic() >= deadline:
                 raise ScenarioError(f"{done} of {total} {what}, and no progress for {self._timeout:g}s{self._cause()}")

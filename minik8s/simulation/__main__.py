@@ -25,11 +25,11 @@ from minik8s.simulation.scenarios import Settings, Summary, simulate
 from minik8s.simulation.simulation import DEFAULT_START
 
 _COMMAND = ("mk8s", "scenario", "simulate")
-_BROKEN = 1
-_BAD_INPUT = 2
+_EXIT_VIOLATION = 1
+_EXIT_BAD_INPUT = 2
 
 
-def _faults(text: str) -> tuple[str, ...]:
+def _parse_faults(text: str) -> tuple[str, ...]:
     kinds = {"all": KINDS, "none": ()}.get(text, tuple(text.split(",")))
     if unknown := [kind for kind in kinds if kind not in KINDS]:
         raise argparse.ArgumentTypeError(
@@ -38,7 +38,7 @@ def _faults(text: str) -> tuple[str, ...]:
     return tuple(kind for kind in KINDS if kind in kinds)
 
 
-def _start(text: str) -> datetime:
+def _parse_start(text: str) -> datetime:
     try:
         start = datetime.fromisoformat(text)
     except ValueError:
@@ -50,7 +50,7 @@ def _start(text: str) -> datetime:
 
 class _Parser(argparse.ArgumentParser):
     def error(self, message: str) -> NoReturn:
-        self.exit(_BAD_INPUT, f"error: {printable(message.removeprefix('argument '))}\n")
+        self.exit(_EXIT_BAD_INPUT, f"error: {printable(message.removeprefix('argument '))}\n")
 
 
 def _parse(argv: list[str] | None) -> argparse.Namespace:
@@ -59,8 +59,8 @@ def _parse(argv: list[str] | None) -> argparse.Namespace:
     parser.add_argument("--trace", action="store_true")
     for name, default in (("--seed", 0), ("--seeds", 1), ("--etcd", 0), ("--apiservers", 0)):
         parser.add_argument(name, type=int, default=default)
-    parser.add_argument("--faults", type=_faults, default=KINDS)
-    parser.add_argument("--start", type=_start, default=DEFAULT_START)
+    parser.add_argument("--faults", type=_parse_faults, default=KINDS)
+    parser.add_argument("--start", type=_parse_start, default=DEFAULT_START)
     options = parser.parse_args(argv)
     if options.seed < 0 or options.seeds < 1:
         parser.error("--seed must be at least 0, and --seeds at least 1")
@@ -69,11 +69,13 @@ def _parse(argv: list[str] | None) -> argparse.Namespace:
     return options
 
 
-def _repeat(file: str, seed: int, settings: Settings) -> str:
+def _repeat_command(file: str, seed: int, settings: Settings) -> str:
     """Return the command that runs one seed again and prints its trace."""
     flags = [f"--{name}={count}" for name in ("etcd", "apiservers") if (count := getattr(settings, name))]
-    flags += [f"--faults={','.join(settings.faults) or 'none'}"] if settings.faults != KINDS else []
-    flags += [f"--start={settings.start.isoformat()}"] if settings.start != DEFAULT_START else []
+    if settings.faults != KINDS:
+        flags.append(f"--faults={','.join(settings.faults) or 'none'}")
+    if settings.start != DEFAULT_START:
+        flags.append(f"--start={settings.start.isoformat()}")
     return printable(shlex.join([*_COMMAND, file, "--seed", str(seed), *flags, "--trace"]))
 
 
@@ -85,38 +87,44 @@ def _print_trace(line: str) -> None:
         _terminate(signal.SIGPIPE, None)
 
 
-def _say(text: str) -> None:
+def _report(text: str) -> None:
     print("\n".join(map(printable, text.splitlines())), file=sys.stderr, flush=True)
 
 
 def _describe(seed: int, summary: Summary) -> str:
-    shape = summary.topology
+    topology = summary.topology
+    sizes = f"nodes={topology.nodes} etcd={topology.etcd} apiservers={topology.apiservers}"
     return (
         f"seed {seed}: no guarantee broken ({summary.faults} faults, {summary.writes} writes, "
-        f"{summary.seconds:.0f} virtual seconds; nodes={shape.nodes} etcd={shape.etcd} apiservers={shape.apiservers})"
+        f"{summary.seconds:.0f} virtual seconds; {sizes})"
     )
 
 
 def _run_one(options: argparse.Namespace, scenario: Scenario, settings: Settings) -> int:
+    """Run one seed in this process, report its outcome, and return the exit code."""
     seed = options.seed
     trace = _print_trace if options.trace else None
-    repeat = _repeat(options.file, seed, settings)
-    on_phase = (lambda title: None) if trace else (lambda title: _say(f"done: {title}"))
+    repeat = _repeat_command(options.file, seed, settings)
+
+    def on_phase(title: str) -> None:
+        if not trace:  # which has such lines of its own
+            _report(f"done: {title}")
+
     try:
         summary = simulate(scenario, seed, settings, trace=trace, repeat=repeat, on_phase=on_phase)
     except Violation as violation:
         sys.stdout.flush()
-        _say(str(violation))
-        return _BROKEN
+        _report(str(violation))
+        return _EXIT_VIOLATION
     sys.stdout.flush()
-    _say(_describe(seed, summary))
+    _report(_describe(seed, summary))
     return 0
 
 
-def _attempt(file: str, scenario: Scenario, settings: Settings, seed: int) -> str:
+def _run_in_worker(file: str, scenario: Scenario, settings: Settings, seed: int) -> str:
     """Run one of many seeds in a worker, and return the text of its violation; empty if there is none."""
     try:
-        simulate(scenario, seed, settings, repeat=_repeat(file, seed, settings))
+        simulate(scenario, seed, settings, repeat=_repeat_command(file, seed, settings))
     except Violation as violation:
         return str(violation)
     finally:
@@ -135,22 +143,25 @@ def _outcomes(options: argparse.Namespace, scenario: Scenario, settings: Setting
     seeds = range(options.seed, options.seed + options.seeds)
     workers = min(system.cpu_count(), len(seeds))
     with multiprocessing.get_context("fork" if system.LINUX else "spawn").Pool(workers, _prepare_worker) as pool:
-        yield from pool.imap(partial(_attempt, options.file, scenario, settings), seeds)
+        yield from pool.imap(partial(_run_in_worker, options.file, scenario, settings), seeds)
         pool.close()
         pool.join()
 
 
 def _run_many(options: argparse.Namespace, scenario: Scenario, settings: Settings) -> int:
+    """Run a range of seeds in worker processes, report violations and progress, and return the exit code."""
     began = time.monotonic()
     broken = 0
-    step = max(1, min(options.seeds // 10, 50))
+    report_every = max(1, min(options.seeds // 10, 50))
     for done, outcome in enumerate(_outcomes(options, scenario, settings), 1):
         if outcome:
             broken += 1
-            _say(outcome)
-        if not done % step or done == options.seeds:
-            _say(f"{done} of {options.seeds} seeds run, {broken} broke a guarantee ({time.monotonic() - began:.0f} s)")
-    return _BROKEN if broken else 0
+            _report(outcome)
+        if not done % report_every or done == options.seeds:
+            _report(
+                f"{done} of {options.seeds} seeds run, {broken} broke a guarantee ({time.monotonic() - began:.0f} s)"
+            )
+    return _EXIT_VIOLATION if broken else 0
 
 
 def _terminate(number: int, frame: object) -> None:
@@ -176,8 +187,8 @@ def main(argv: list[str] | None = None) -> int:
             raise ScenarioError(str(error)) from None
         return (_run_one if options.seeds == 1 else _run_many)(options, scenario, settings)
     except ScenarioError as error:
-        _say(f"error: {error}")
-        return _BAD_INPUT
+        _report(f"error: {error}")
+        return _EXIT_BAD_INPUT
 
 
 if __name__ == "__main__":

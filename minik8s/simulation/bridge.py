@@ -31,8 +31,9 @@ _STEP_SECONDS = 0.005
 
 
 class Bridge:
-    """A listener that only the holder of ``kubeconfig``, a file in ``folder``, can use. It serves ``url`` until
-    ``close``.
+    """A real listener at ``url`` that forwards to the simulated API server, until ``close``.
+
+    Only the holder of ``kubeconfig``, a file in ``folder``, can use it.
     """
 
     def __init__(self, simulation: Simulation, folder: Path) -> None:
@@ -41,12 +42,12 @@ class Bridge:
         self._inbox: queue.SimpleQueue[Callable[[], object]] = queue.SimpleQueue()
         self._awake = asyncio.Event()
         self._paced_until = 0.0
-        self._outside: set[_Outside] = set()
+        self._outside: set[_ProgramConnection] = set()
         self._connected = threading.Event()
         self._closed = False
-        self._real = BackgroundLoop()
+        self._real_loop = BackgroundLoop()
         pki = _certificates(folder / "pki")
-        self._server = self._real.run(self._listen(pki))
+        self._server = self._real_loop.run(self._listen(pki))
         self.url = f"https://127.0.0.1:{self._server.sockets[0].getsockname()[1]}"
         self.kubeconfig = folder / "kubeconfig"
         document = kubeconfig.render(kubeconfig.Access("simulation", self.url, "admin", "admin"), pki)
@@ -56,15 +57,19 @@ class Bridge:
         self._process.spawn(self._pace())
         self._driver = threading.Thread(target=self._drive, name="mk8s-simulation", daemon=True)
         self._driver.start()
-        self._own_tasks = _threads_and_children()
+        self._initial_threads_and_children = _threads_and_children()
 
     def _waits_for_program(self, deadline: float) -> bool:
-        """Return whether a wait whose virtual time is up goes on, because a real program is attached and the real
-        ``deadline`` has not passed. If so, virtual time keeps pace with real time for the next second.
+        """Return whether a wait that has timed out in virtual time should go on, for the sake of a real program.
 
-        A program is attached while it is connected. Before that it can only be seen as a new thread or child process.
+        It should while a program is attached and the real ``deadline`` has not passed; virtual time then keeps pace
+        with real time for the next second. A program is attached while it is connected. Before that it can only be
+        seen as a new thread or child process.
         """
-        if time.monotonic() >= deadline or not (self._outside or _threads_and_children() - self._own_tasks):
+        if time.monotonic() >= deadline:
+            return False
+        is_attached = self._outside or _threads_and_children() - self._initial_threads_and_children
+        if not is_attached:
             return False
         self._simulation.loop.call_soon_threadsafe(self._wake, context=self._process.context())
         return True
@@ -73,17 +78,19 @@ class Bridge:
         context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=pki.certificate("ca"))
         context.load_cert_chain(pki.certificate("server"), pki.key("server"))
         context.verify_mode = ssl.CERT_REQUIRED
-        return await asyncio.get_running_loop().create_server(lambda: _Outside(self), "127.0.0.1", 0, ssl=context)
+        return await asyncio.get_running_loop().create_server(
+            lambda: _ProgramConnection(self), "127.0.0.1", 0, ssl=context
+        )
 
     def close(self) -> None:
         """Close the port and its connections."""
         self._closed = True
         self._connected.set()
         self._driver.join()
-        self._real.run(self._hang_up())
-        self._real.close()
+        self._real_loop.run(self._close_connections())
+        self._real_loop.close()
 
-    async def _hang_up(self) -> None:
+    async def _close_connections(self) -> None:
         self._server.close()
         for outside in list(self._outside):
             outside.transport.abort()
@@ -95,6 +102,7 @@ class Bridge:
         self._simulation.loop.call_soon_threadsafe(self._wake, context=self._process.context())
 
     def _wake(self) -> None:
+        """Make virtual time keep pace with real time for the next second."""
         self._paced_until = self._simulation.loop.now + _PACED_SECONDS
         self._awake.set()
 
@@ -120,7 +128,7 @@ class Bridge:
             time.sleep(max(0.001, began + 2 * _STEP_SECONDS - time.monotonic()))
 
 
-class _Outside(asyncio.Protocol):
+class _ProgramConnection(asyncio.Protocol):
     """A real program's connection. It runs on the real loop."""
 
     transport: Any
@@ -128,7 +136,7 @@ class _Outside(asyncio.Protocol):
     def __init__(self, bridge: Bridge) -> None:
         self._bridge = bridge
         self._loop = asyncio.get_running_loop()
-        self._inside = _Inside(bridge, self)
+        self._inside = _ServerConnection(bridge, self)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = transport
@@ -152,14 +160,14 @@ class _Outside(asyncio.Protocol):
             self._loop.call_soon_threadsafe(_forward, self.transport, data)
 
 
-class _Inside(asyncio.Protocol):
+class _ServerConnection(asyncio.Protocol):
     """The connection to the API server on behalf of a real program. It runs in the simulation."""
 
-    def __init__(self, bridge: Bridge, outside: _Outside) -> None:
+    def __init__(self, bridge: Bridge, outside: _ProgramConnection) -> None:
         self._bridge = bridge
         self._outside = outside
         self._transport: Any = None
-        self._early: list[bytes | None] = []
+        self._pending: list[bytes | None] = []
 
     async def connect(self) -> None:
         server = urlsplit(self._bridge._simulation.client.config.server)
@@ -170,13 +178,13 @@ class _Inside(asyncio.Protocol):
         except OSError:
             self._outside.send(None)
             return
-        for data in self._early:
+        for data in self._pending:
             self.send(data)
 
     def send(self, data: bytes | None) -> None:
         """Write to the API server, or with None close the connection."""
         if self._transport is None:
-            self._early.append(data)
+            self._pending.append(data)
         else:
             _forward(self._transport, data)
 

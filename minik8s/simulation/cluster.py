@@ -52,7 +52,7 @@ class SimulatedCluster(Cluster):
         self.trace: list[str] = []
         self._simulation = Simulation(seed, Topology(nodes, etcd, apiservers), start=start, trace=self.trace.append)
         self._random = Random(f"{seed}/names")
-        self._background = _Driver(self._simulation)  # type: ignore[assignment]
+        self._background = _SimulationDriver(self._simulation)  # type: ignore[assignment]
         self._kept = _Folder(self._simulation.folder)  # type: ignore[assignment]
         self.namespace = "default"
         self.own = None
@@ -107,7 +107,8 @@ class SimulatedCluster(Cluster):
             elif self._waits_for_program(real_deadline):
                 self.sleep(_POLL_SECONDS)
             else:
-                raise NotInTime(f"not within {timeout:g} s{what and f': {what}'}; the last result was {last!r}")
+                subject = f": {what}" if what else ""
+                raise NotInTime(f"not within {timeout:g} s{subject}; the last result was {last!r}")
 
     @cached_property
     def clock(self) -> Clock:
@@ -118,15 +119,15 @@ class SimulatedCluster(Cluster):
     def fresh_namespace(self, name: str = "test") -> Iterator[str]:
         """Create a namespace named after ``name`` and the seed, and make it the default in the block."""
         readable = re.sub(r"[^a-z0-9]+", "-", name.lower()).strip("-")[:40].strip("-") or "test"
-        made = f"{readable}-{self._random.randbytes(3).hex()}"
-        before = self.namespace
-        self.run(self._make_namespace(made))
-        self.namespace = made
+        namespace = f"{readable}-{self._random.randbytes(3).hex()}"
+        previous = self.namespace
+        self.run(self._make_namespace(namespace))
+        self.namespace = namespace
         try:
-            yield made
+            yield namespace
         finally:
-            self.namespace = before
-            self._background.spawn(self.client.resource("v1", "namespaces").delete(made))
+            self.namespace = previous
+            self._background.spawn(self.client.resource("v1", "namespaces").delete(namespace))
 
     # -- processes and faults --
 
@@ -142,12 +143,12 @@ class SimulatedCluster(Cluster):
 
     def kill(self, component: str, number: int = signal.SIGKILL) -> int:
         """Send a signal to a component, and return which of its runs got it. One that exits restarts after a second."""
-        found = self._component(component)
-        if not found.running:
+        target = self._component(component)
+        if not target.running:
             raise ClusterError(f"{component} is not running; the components are {', '.join(self.components)}")
         self._simulation.note(f"kill {component} with {signal.Signals(number).name}")
-        self._call(lambda: found.signal(number))
-        return found.runs
+        self._call(lambda: target.signal(number))
+        return target.runs
 
     def reboot(self, node: str) -> None:
         """Restart a node's kubelet, and wait until it runs again. A hollow node then adopts its pods."""
@@ -180,6 +181,8 @@ class SimulatedCluster(Cluster):
             self.run(injected.__aexit__(None, None, None))
 
     def _call(self, action: Callable[[], _T]) -> _T:
+        """Call a function inside the simulation, and return its result."""
+
         async def call() -> _T:
             return action()
 
@@ -230,11 +233,11 @@ class SimulatedCluster(Cluster):
 
 
 class _Objects(Objects):
-    """Extends ``wait_for`` past its virtual timeout for as long as ``goes_on(real deadline)`` is true."""
+    """Extends ``wait_for`` past its virtual timeout for as long as ``should_continue(real deadline)`` is true."""
 
-    def __init__(self, client: Client, cache: str, goes_on: Callable[[float], bool]) -> None:
+    def __init__(self, client: Client, cache: str, should_continue: Callable[[float], bool]) -> None:
         super().__init__(client, cache)
-        self._goes_on = goes_on
+        self._should_continue = should_continue
 
     async def _watch(self, resource: Any, name: str, namespace: str | None, wait: Any, timeout: float) -> Object:
         real_deadline = time.monotonic() + timeout
@@ -242,17 +245,19 @@ class _Objects(Objects):
             try:
                 return await super()._watch(resource, name, namespace, wait, timeout)
             except TimeoutError:
-                if not self._goes_on(real_deadline):
+                if not self._should_continue(real_deadline):
                     raise
             timeout = _ATTACHED_SECONDS
 
 
 class _Folder:
+    """Stands in for the directory that a real :class:`Cluster` keeps its files in."""
+
     def __init__(self, folder: Path) -> None:
         self.folder = folder
 
 
-class _Driver:
+class _SimulationDriver:
     """Runs the coroutines of :class:`Cluster`'s methods in the simulation, in place of its background loop."""
 
     def __init__(self, simulation: Simulation) -> None:
@@ -276,6 +281,8 @@ class _Driver:
 
 
 class _Clock(Clock):
+    """The simulated wall clock."""
+
     def __init__(self, simulation: Simulation) -> None:
         self._simulation = simulation
 

@@ -60,8 +60,9 @@ _USERS = {
 
 @dataclass(frozen=True)
 class Topology:
-    """The numbers of nodes, store members and API servers, and their addresses. ``controller_flags`` override the
-    controller manager's.
+    """The numbers of nodes, store members and API servers, and their addresses.
+
+    ``controller_flags`` override the controller manager's.
     """
 
     nodes: int = 3
@@ -106,7 +107,9 @@ class Site:
     seed: int
 
 
-class _Numbered(Component):
+class _SiteComponent(Component):
+    """A component of a :class:`Site`. ``number`` tells apart those of one kind."""
+
     def __init__(self, site: Site, name: str, address: str, number: int = 0) -> None:
         super().__init__(name, address, site.loop, site.network, site.seed)
         self._site = site
@@ -116,17 +119,18 @@ class _Numbered(Component):
         """Return the flags of a leader-elected component that, as under ``mk8s up``, has no standby."""
         process.environ[IDENTITY_VARIABLE] = self.name
         path = self._site.folder / f"{self.name}.kubeconfig"
+        url = self._site.topology.client_config("", server).server
         document = {
             "current-context": "simulation",
             "contexts": [{"name": "simulation", "context": {"cluster": "simulation", "user": self.name}}],
-            "clusters": [{"name": "simulation", "cluster": {"server": self._site.topology.client_config("", server).server}}],
+            "clusters": [{"name": "simulation", "cluster": {"server": url}}],
             "users": [{"name": self.name, "user": {"token": self.name}}],
         }  # fmt: skip
         path.write_bytes(orjson.dumps(document))
         return {"kubeconfig": str(path), **_ELECTION}
 
 
-class StoreMember(_Numbered):
+class StoreMember(_SiteComponent):
     """A member of the store. Every crash is a power cut: ``disk`` loses what was not synced."""
 
     disk: Disk
@@ -169,7 +173,7 @@ class StoreMember(_Numbered):
         await etcd.serve(config)
 
 
-class ApiServer(_Numbered):
+class ApiServer(_SiteComponent):
     """An API server."""
 
     def main(self, process: Process) -> Coroutine[Any, Any, Any]:
@@ -194,7 +198,7 @@ class ApiServer(_Numbered):
         return apiserver.run(options, process)
 
 
-class Scheduler(_Numbered):
+class Scheduler(_SiteComponent):
     """The scheduler."""
 
     def main(self, process: Process) -> Coroutine[Any, Any, Any]:
@@ -202,7 +206,7 @@ class Scheduler(_Numbered):
         return scheduler.run(scheduler_options.read(flags_of(**self._leader_flags(process, 0))), process)
 
 
-class Controllers(_Numbered):
+class Controllers(_SiteComponent):
     """The controller manager."""
 
     def main(self, process: Process) -> Coroutine[Any, Any, Any]:
@@ -222,7 +226,7 @@ class Controllers(_Numbered):
         return controllers.run(options, process)
 
 
-class Kubelet(_Numbered):
+class Kubelet(_SiteComponent):
     """The hollow kubelet of one node. ``nodes`` belongs to its latest run."""
 
     nodes: HollowNodes | None = None

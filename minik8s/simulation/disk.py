@@ -46,7 +46,7 @@ class Disk(StoreEnvironment):
             interrupt()
         if self._process.alive:
             self._process.loop.now += self.sync_seconds
-        self._unsynced = [write for write in self._unsynced if write[0] != fd]
+        self._unsynced = [(other, offset, size) for other, offset, size in self._unsynced if other != fd]
 
     def copy_surviving(self, folder: Path, random: Random) -> int:
         """Copy the state after a power cut to a new directory, and return the number of unsynced bytes that were lost.
@@ -58,13 +58,13 @@ class Disk(StoreEnvironment):
             return 0
         # Lock files describe the running process, and LMDB's uncommitted transaction is in its memory.
         shutil.copytree(self.folder, folder, ignore=shutil.ignore_patterns("*lock"), dirs_exist_ok=True)
-        names = {path.stat().st_ino: path.relative_to(self.folder) for path in self.folder.rglob("*")}
-        chance = random.choice((0.5, 1.0))
+        paths_by_inode = {path.stat().st_ino: path.relative_to(self.folder) for path in self.folder.rglob("*")}
+        loss_chance = random.choice((0.5, 1.0))
         lost = 0
         for fd, offset, size in self._unsynced:
-            with (folder / names[os.fstat(fd).st_ino]).open("r+b") as file:
+            with (folder / paths_by_inode[os.fstat(fd).st_ino]).open("r+b") as file:
                 for sector in range(offset - offset % _SECTOR, offset + size, _SECTOR):
-                    if random.random() < chance:
+                    if random.random() < loss_chance:
                         start = max(sector, offset)
                         end = min(sector + _SECTOR, offset + size)
                         lost += os.pwrite(file.fileno(), bytes(end - start), start)

@@ -26,6 +26,12 @@ _MEAN_WRITES = 20
 _MEAN_IDLE_SECONDS = 30.0
 #: With more faults at once, little would work that a further one could disturb.
 _MAX_OVERLAP = 3
+#: How likely a fault is to hit the component whose write is in flight, and to hit either that or the controllers.
+_WRITER_CHANCE = 0.3
+_WRITER_OR_CONTROLLERS_CHANCE = 0.5
+#: How likely a delay is to hit only watches, and then to include that of pods.
+_WATCH_DELAY_CHANCE = 0.75
+_POD_WATCH_CHANCE = 0.6
 
 
 class Faults:
@@ -43,8 +49,8 @@ class Faults:
         self._weights = {kind: self._random.random() ** 2 + 0.05 for kind in KINDS}
         self._components = {component.name: component for component in components}
         self._members = [component for component in components if isinstance(component, StoreMember)]
-        #: The function that ends each fault that still lasts.
-        self._lasting: dict[tuple[int, str], Callable[[], object]] = {}
+        #: The function that ends each active fault, by the fault's number and description.
+        self._active: dict[tuple[int, str], Callable[[], object]] = {}
 
     @contextlib.asynccontextmanager
     async def injected(self, kinds: Sequence[str] = KINDS) -> AsyncIterator[None]:
@@ -64,58 +70,60 @@ class Faults:
         try:
             while True:
                 (kind,) = self._random.choices(kinds, weights)
-                request = await self._some_write()
-                victim = self._victim(request)
-                if victim.running and len(self._lasting) < _MAX_OVERLAP:
+                request = await self._await_random_write()
+                victim = self._choose_victim(request)
+                if victim.running and len(self._active) < _MAX_OVERLAP:
                     self.count += 1
                     getattr(self, f"_{kind}")(victim, request)
         finally:
             for member in self._members:
                 member.disk.during_sync = None
-            for fault in list(self._lasting):
+            for fault in list(self._active):
                 self._end(fault)
 
-    async def _some_write(self) -> Request | None:
-        """Wait for a random one of the next writes, other than heartbeats and events, and return it while it is in
-        flight. Return None if the cluster is idle for long.
+    async def _await_random_write(self) -> Request | None:
+        """Wait for a random one of the next writes, and return it while it is in flight.
+
+        Heartbeats and events do not count. Return None if the cluster is idle for long.
         """
-        found: asyncio.Future[Request] = self._loop.create_future()
+        chosen: asyncio.Future[Request] = self._loop.create_future()
         skip = int(self._random.expovariate(1 / _MEAN_WRITES))
         timeout = self._random.expovariate(1 / _MEAN_IDLE_SECONDS)
 
-        def seen(request: Request) -> None:
+        def on_request(request: Request) -> None:
             nonlocal skip
             if request.method != "GET" and not request.is_heartbeat and "/events" not in request.target:
                 skip -= 1
-                if skip < 0 and not found.done():
-                    found.set_result(request)
+                if skip < 0 and not chosen.done():
+                    chosen.set_result(request)
 
-        self._traffic.on_request.append(seen)
+        self._traffic.on_request.append(on_request)
         try:
-            await asyncio.wait([found], timeout=timeout)
+            await asyncio.wait([chosen], timeout=timeout)
         finally:
-            self._traffic.on_request.remove(seen)
-        return found.result() if found.done() else None
+            self._traffic.on_request.remove(on_request)
+        return chosen.result() if chosen.done() else None
 
-    def _victim(self, request: Request | None) -> Component:
+    def _choose_victim(self, request: Request | None) -> Component:
         """Pick the writer, the controllers, or a component of any kind."""
         chance = self._random.random()
-        if request is not None and chance < 0.3 and request.socket.host.name in self._components:
+        if request is not None and chance < _WRITER_CHANCE and request.socket.host.name in self._components:
             return self._components[request.socket.host.name]
         everyone = list(self._components.values())
-        kind = Controllers if chance < 0.5 else self._random.choice(list(dict.fromkeys(map(type, everyone))))
+        kinds = list(dict.fromkeys(map(type, everyone)))
+        kind = Controllers if chance < _WRITER_OR_CONTROLLERS_CHANCE else self._random.choice(kinds)
         return self._random.choice([component for component in everyone if type(component) is kind])
 
-    def _begin(self, what: str, longest: float, repair: Callable[[], object]) -> None:
+    def _begin(self, description: str, max_seconds: float, repair: Callable[[], object]) -> None:
         """Trace a fault, and schedule its end. Short faults are more common than long ones."""
-        seconds = longest * math.exp(-4 * self._random.random() ** 2)
+        seconds = max_seconds * math.exp(-4 * self._random.random() ** 2)
 
-        self._note(f"fault {what} for {seconds:.3f} s")
-        self._lasting[self.count, what] = repair
-        self._loop.call_later(seconds, self._end, (self.count, what), context=Context())
+        self._note(f"fault {description} for {seconds:.3f} s")
+        self._active[self.count, description] = repair
+        self._loop.call_later(seconds, self._end, (self.count, description), context=Context())
 
     def _end(self, fault: tuple[int, str]) -> None:
-        if (repair := self._lasting.pop(fault, None)) is not None:
+        if (repair := self._active.pop(fault, None)) is not None:
             repair()
 
     def _crash(self, victim: Component, request: Request | None) -> None:
@@ -128,31 +136,39 @@ class Faults:
         self._begin(f"pause {victim.name}", _OUTAGE_SECONDS, lambda: self._loop.resume(process))
 
     def _partition(self, victim: Component, request: Request | None) -> None:
+        """Cut the victim off from all other components, or only from the store's members."""
         others = list(self._components.values())
-        what = victim.name
+        description = victim.name
         if isinstance(victim, ApiServer | StoreMember) and len(self._members) > 1 and self._random.random() < 0.5:
             # Clients still reach it, so it may serve them stale data.
             others = list(self._members)
-            what = f"{victim.name} from the store"
+            description = f"{victim.name} from the store"
         heal = self._network.partition([victim.address], [other.address for other in others])
-        self._begin(f"partition {what}", _NODE_OUTAGE_SECONDS if isinstance(victim, Kubelet) else _OUTAGE_SECONDS, heal)
+        self._begin(
+            f"partition {description}", _NODE_OUTAGE_SECONDS if isinstance(victim, Kubelet) else _OUTAGE_SECONDS, heal
+        )
 
     def _delay(self, victim: Component, request: Request | None) -> None:
+        """Hold back some of the victim's watches, or slow down all of its traffic."""
         watches = self._traffic.watches(victim.address)
-        if watches and self._random.random() < 0.75:
+        if watches and self._random.random() < _WATCH_DELAY_CHANCE:
             self._delay_watches(victim, watches)
             return
         slow = self._network.slow
-        most = self._random.choice((0.02, 0.2, 2.0))
-        slow[victim.address] = most
-        self._begin(f"delay {victim.name} by up to {most:g} s", _OUTAGE_SECONDS, lambda: slow.pop(victim.address, None))
+        max_delay = self._random.choice((0.02, 0.2, 2.0))
+        slow[victim.address] = max_delay
+        self._begin(
+            f"delay {victim.name} by up to {max_delay:g} s", _OUTAGE_SECONDS, lambda: slow.pop(victim.address, None)
+        )
 
     def _delay_watches(self, victim: Component, watches: list[Request]) -> None:
         """Hold back the events of some kinds, so that one cache is stale while the others are current."""
-        kinds = sorted({_watched(watch) for watch in watches})
+        kinds = sorted({_watched_resource(watch) for watch in watches})
         share = self._random.choice((0.0, 0.3))
-        held = [kind for kind in kinds if self._random.random() < (0.6 if kind == "pods" else share)] or kinds
-        sockets = [watch.socket for watch in watches if _watched(watch) in held]
+        held = [
+            kind for kind in kinds if self._random.random() < (_POD_WATCH_CHANCE if kind == "pods" else share)
+        ] or kinds
+        sockets = [watch.socket for watch in watches if _watched_resource(watch) in held]
         for socket in sockets:
             socket.pause_reading()
         names = "all kinds" if held == kinds else ",".join(held)
@@ -164,6 +180,7 @@ class Faults:
         self._begin(f"delay {victim.name}'s watches of {names}", _OUTAGE_SECONDS, release)
 
     def _reset(self, victim: Component, request: Request | None) -> None:
+        """Lose the response to the write in flight, or reset all of the victim's connections."""
         if request is not None and self._random.random() < 0.5:
             # The request is already on its way, so it is applied, but its sender never learns that.
             self._note(f"fault lose the response to {request.socket.host.name}'s {request.method} {request.target}")
@@ -175,6 +192,7 @@ class Faults:
                 socket.reset()
 
     def _disk(self, victim: Component, request: Request | None) -> None:
+        """Slow down a store member's disk, or cut the power of one member or all during its next sync."""
         member = self._random.choice(self._members)
         disk = member.disk
         chance = self._random.random()
@@ -185,12 +203,12 @@ class Faults:
         victims = self._members if chance < 0.5 else [member]
 
         def cut_power() -> None:
-            for one in victims:
-                if one.running:
-                    self._crash(one, None)
+            for target in victims:
+                if target.running:
+                    self._crash(target, None)
 
         disk.during_sync = cut_power
 
 
-def _watched(watch: Request) -> str:
+def _watched_resource(watch: Request) -> str:
     return watch.target.partition("?")[0].rpartition("/")[2]

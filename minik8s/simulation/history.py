@@ -29,7 +29,9 @@ class Change(NamedTuple):
     @property
     def type(self) -> str:
         """The type of its watch event."""
-        return "DELETED" if self.new is None else "ADDED" if self.old is None else "MODIFIED"
+        if self.new is None:
+            return "DELETED"
+        return "ADDED" if self.old is None else "MODIFIED"
 
 
 class History:
@@ -49,8 +51,8 @@ class History:
 
     def list(self, kind: str, namespace: str | None = None) -> list[Object]:
         """Return the objects of a kind, in one namespace or in all."""
-        found = self.objects[kind].values()
-        return [obj for obj in found if namespace is None or meta.namespace(obj) == namespace]
+        objects = self.objects[kind].values()
+        return [obj for obj in objects if namespace is None or meta.namespace(obj) == namespace]
 
     def everything(self) -> Iterable[Object]:
         """Return the objects of all kinds."""
@@ -64,6 +66,7 @@ class History:
                     self._apply(event)
 
     def _apply(self, event: Event) -> None:
+        """Apply one store event, and notify the listeners if it is about an API object."""
         key = event.kv.key
         revision = event.kv.mod_revision
         if revision not in (self.revision, self.revision + 1):
@@ -90,6 +93,7 @@ class History:
 
 
 def _qualified(obj: Object) -> str:
+    """Return an object's kind, with its group if it is a custom one."""
     group = obj["apiVersion"].rpartition("/")[0]
     kind = str(obj["kind"])
     return f"{kind}.{group}" if "." in group and not group.endswith(".k8s.io") else kind

@@ -28,30 +28,30 @@ class LogCollector(logging.Handler):
         super().__init__()
         self._components = components
         self._on_error = on_error
-        self._others: list[logging.Handler] = []
-        self._others_level = logging.WARNING
+        self._original_handlers: list[logging.Handler] = []
+        self._original_level = logging.WARNING
 
     @contextlib.contextmanager
     def installed(self) -> Iterator[None]:
         """Replace the root logger's handlers during the block. They still get the records of all other code."""
         root = logging.getLogger()
-        self._others = root.handlers
-        self._others_level = root.level
+        self._original_handlers = root.handlers
+        self._original_level = root.level
         root.handlers = [self]
         root.setLevel(min(root.level, logging.INFO))
         try:
             yield
         finally:
-            root.handlers = self._others
-            root.setLevel(self._others_level)
+            root.handlers = self._original_handlers
+            root.setLevel(self._original_level)
 
     def emit(self, record: logging.LogRecord) -> None:
         """Store a component's record, and pass on any other."""
         process = OWNER.get()
         component = self._components.get(process.name) if process is not None else None
         if component is None:
-            for handler in self._others:
-                if record.levelno >= max(handler.level, self._others_level):
+            for handler in self._original_handlers:
+                if record.levelno >= max(handler.level, self._original_level):
                     handler.handle(record)
             return
         if not process.alive:

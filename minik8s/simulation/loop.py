@@ -97,11 +97,15 @@ class VirtualTimeLoop(asyncio.AbstractEventLoop):
 
     call_soon_threadsafe = call_soon  # type: ignore[assignment]
 
-    def call_later(self, delay: float, callback: Any, *args: Any, context: Context | None = None) -> Any:  # type: ignore[override]
+    def call_later(  # type: ignore[override]
+        self, delay: float, callback: Any, *args: Any, context: Context | None = None
+    ) -> Any:
         """Schedule a callback ``delay`` virtual seconds from now."""
         return self.call_at(self.now + delay, callback, *args, context=context)
 
-    def call_at(self, when: float, callback: Any, *args: Any, context: Context | None = None) -> Any:  # type: ignore[override]
+    def call_at(  # type: ignore[override]
+        self, when: float, callback: Any, *args: Any, context: Context | None = None
+    ) -> Any:
         """Schedule a callback at a loop time. Callbacks of the same time run in the order of their scheduling."""
         handle = Handle(callback, args, copy_context() if context is None else context, when)
         heapq.heappush(self._timers, (when, next(self._sequence), handle))
@@ -151,6 +155,7 @@ class VirtualTimeLoop(asyncio.AbstractEventLoop):
             raise RuntimeError("the simulation is already running: a coroutine inside it must not block on it")
         task = self.create_task(work, context=context)
         task.add_done_callback(self._stop, context=_NO_OWNER)
+        # Take the place of a loop that may be running in this thread.
         outer = asyncio._get_running_loop()
         hooks = sys.get_asyncgen_hooks()
         outer_task = asyncio.current_task(outer) if outer is not None else None
@@ -190,6 +195,7 @@ class VirtualTimeLoop(asyncio.AbstractEventLoop):
         self._stopping = True
 
     def _run_callbacks(self) -> None:
+        """Run ready callbacks, and the next timer whenever there is none, until the loop is told to stop."""
         ready = self._ready
         suspended = self._suspended
         spins = 0
@@ -214,6 +220,7 @@ class VirtualTimeLoop(asyncio.AbstractEventLoop):
                 self._on_error(handle.context.get(OWNER), "exception in a callback", error)
 
     def _next_timer(self) -> Handle:
+        """Advance the clock to the earliest timer that is not cancelled, and return it."""
         timers = self._timers
         self._fired += 1
         if not self._fired % _INTERVAL:

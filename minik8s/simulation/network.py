@@ -76,7 +76,8 @@ class Socket(asyncio.Transport):
     peer: "Socket"
 
     def __init__(self, network: "Network", host: Host, context: Context, random: Random, ends: list[Address]) -> None:
-        super().__init__({"sockname": ends[0], "peername": ends[1]})
+        local, remote = ends
+        super().__init__({"sockname": local, "peername": remote})
         self.host = host
         self.tap: Callable[[bytes], None] | None = None
         #: Nothing is delivered to this end before this loop time.
@@ -85,11 +86,11 @@ class Socket(asyncio.Transport):
         self._loop = network.loop
         self._context = context
         self._random = random
-        self._link = (ends[1][0], ends[0][0])
+        self._link = (remote[0], local[0])  # the hosts that incoming data travels between
         self._protocol: Any = None
-        self._inbox: deque[tuple[float, bytes | str]] = deque()
+        self._inbox: deque[tuple[float, bytes | str]] = deque()  # segments in transit, each with its arrival time
         self._last_due = 0.0
-        self._doomed = False
+        self._resets_on_data = False
         self._opened = False
         self._scheduled = False
         self._paused = False
@@ -119,9 +120,10 @@ class Socket(asyncio.Transport):
 
     def lose_response(self) -> None:
         """Break the connection when the next data arrives at this end, instead of delivering it."""
-        self._doomed = True
+        self._resets_on_data = True
 
     def _end(self, segment: str | None, error: OSError | None) -> None:
+        """Close this end, send the peer a last control ``segment`` if any, and pass ``error`` to the protocol."""
         if self._closed:
             return
         self._closed = True
@@ -134,6 +136,7 @@ class Socket(asyncio.Transport):
         self.tap = None
 
     def _enqueue(self, segment: bytes | str) -> None:
+        """Put a segment in transit to this end. It never overtakes an earlier one."""
         due = self._loop.now + self._network.latency(self._link, self._random)
         due = max(due, self._last_due)
         self._last_due = due
@@ -147,6 +150,7 @@ class Socket(asyncio.Transport):
             self._loop.call_at(max(self._inbox[0][0], self.held_until), self._deliver, context=self._context)
 
     def _deliver(self) -> None:
+        """Pass the segments that have arrived to the protocol, unless the link is cut or reading is paused."""
         self._scheduled = False
         inbox = self._inbox
         now = self._loop.now
@@ -154,12 +158,12 @@ class Socket(asyncio.Transport):
             self._network.stuck[self] = None
             return
         while inbox and inbox[0][0] <= now and self.held_until <= now and not self._paused:
-            segment = inbox.popleft()[1]
+            _, segment = inbox.popleft()
             if self._closed:  # data for a closed socket is answered with a reset
                 inbox.clear()
                 if not self.peer._closed:
                     self.peer._enqueue(_RST)
-            elif self._doomed:
+            elif self._resets_on_data:
                 self.reset()
             elif isinstance(segment, bytes):
                 self._protocol.data_received(segment)
@@ -234,8 +238,8 @@ class Network:
     def latency(self, link: tuple[str, str], random: Random) -> float:
         """Draw the delay of one segment."""
         delay = _LATENCY + _JITTER * random.random()
-        if self.slow and (most := self.slow.get(link[0]) or self.slow.get(link[1])):
-            delay += most * random.random() ** 4  # most segments are only a little late
+        if self.slow and (max_extra := self.slow.get(link[0]) or self.slow.get(link[1])):
+            delay += max_extra * random.random() ** 4  # most segments are only a little late
         return delay
 
     def bind(self, host: Host, port: int) -> Listener:
@@ -251,10 +255,14 @@ class Network:
         """Connect from a host, and return the transport and the protocol. Raises ConnectionRefusedError if nothing
         listens at ``to``, and waits for as long as a partition is in the way.
         """
-        to = (host.address, to[1]) if to[0] in ("127.0.0.1", "localhost") else to
+        address, port = to
+        if address in ("127.0.0.1", "localhost"):
+            address = host.address
+        to = (address, port)
+        link = (host.address, address)
         random = Random(self._random.getrandbits(32)) if host.alive else Random(0)
-        await asyncio.sleep(2 * self.latency((host.address, to[0]), random))
-        while (host.address, to[0]) in self.cut:
+        await asyncio.sleep(2 * self.latency(link, random))
+        while link in self.cut:
             await asyncio.sleep(_SYN_RETRY_SECONDS)
         listener = self.listeners.get(to)
         if not host.alive or listener is None or listener.accepting is None:

@@ -60,8 +60,10 @@ def simulated_cluster(request: pytest.FixtureRequest) -> "Iterator[SimulatedClus
     marker = request.node.get_closest_marker("simulation")
     arguments = dict(marker.kwargs) if marker else {}
     if marker and (marker.args or set(arguments) - set(_ARGUMENTS)):
-        wrong = ", ".join(map(str, (*marker.args, *sorted(set(arguments) - set(_ARGUMENTS)))))
-        pytest.fail(f"@pytest.mark.simulation takes the keywords {', '.join(_ARGUMENTS)}, not {wrong}", pytrace=False)
+        unexpected = ", ".join(map(str, (*marker.args, *sorted(set(arguments) - set(_ARGUMENTS)))))
+        pytest.fail(
+            f"@pytest.mark.simulation takes the keywords {', '.join(_ARGUMENTS)}, not {unexpected}", pytrace=False
+        )
     cluster = _start(request.config, arguments, [str(request.config.cwd_relative_nodeid(request.node.nodeid))])
     with cluster:
         yield cluster

@@ -5,6 +5,7 @@ strike during each, and after each the cluster must settle.
 """
 
 import asyncio
+import itertools
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -24,7 +25,7 @@ from minik8s.simulation.faults import KINDS
 from minik8s.simulation.simulation import DEFAULT_START, Simulation
 
 _WORKLOADS = ("Deployment", "StatefulSet", "DaemonSet", "CronJob", "Job", "Service")
-_POLICIES = ("Background", "Background", "Foreground", "Orphan")
+_PROPAGATION_POLICIES = ("Background", "Background", "Foreground", "Orphan")
 #: Faults go on for this long after the last deletion was requested.
 _DELETION_SECONDS = 5.0
 #: Under faults, a step may stall for this much longer than its file allows: two of upstream's five-minute timeouts.
@@ -98,6 +99,8 @@ class _Partitioner:
 
 
 class _Phases:
+    """The three phases of one run: the steps, the deletion of the workloads, and that of the namespaces."""
+
     def __init__(
         self, simulation: Simulation, scenario: Scenario, faults: Sequence[str], on_phase: Callable[[str], object]
     ) -> None:
@@ -132,12 +135,12 @@ class _Phases:
                 Guarantee.PROGRESS, f"{error}\nIf it also fails with --faults=none, the file is at fault."
             ) from None
         await simulation.settle(rest=not self._crashes_at_random())
-        workloads = [
-            obj for kind in _WORKLOADS for space in run.namespaces for obj in simulation.history.list(kind, space)
-        ]
+        workloads = []
+        for kind, namespace in itertools.product(_WORKLOADS, run.namespaces):
+            workloads += simulation.history.list(kind, namespace)
         await self._delete("delete the workloads", [obj for obj in workloads if not meta.controller_of(obj)])
-        spaces = simulation.history.objects["Namespace"]
-        await self._delete("delete the namespaces", [spaces[name] for name in run.namespaces if name in spaces])
+        existing = simulation.history.objects["Namespace"]
+        await self._delete("delete the namespaces", [existing[name] for name in run.namespaces if name in existing])
 
     def _crashes_at_random(self) -> bool:
         return any(step.create and "crash-rate" in step.create.behavior for step in self._scenario.steps)
@@ -149,7 +152,7 @@ class _Phases:
             for obj in objects:
                 resource = resources.by_kind(obj["apiVersion"], obj["kind"])
                 assert resource is not None, "it is a built-in kind"
-                policy = self._random.choice(_POLICIES) if resource.namespaced else None
+                policy = self._random.choice(_PROPAGATION_POLICIES) if resource.namespaced else None
                 api = simulation.client.resource(resource.api_version, resource.plural)
                 call = partial(api.delete, meta.name(obj), meta.namespace(obj) or None, propagation_policy=policy)
                 await retried(call, self._scenario.timeout, ignore=(404, 409))

@@ -46,7 +46,7 @@ _SETTLE_SECONDS = 900.0
 #: A cluster that has rested for this long will do nothing more. Unmet expectations, a failed node's pods and a
 #: container's back-off wait for five minutes, a failed Job's next pod for ten.
 _LONGEST_TIMER_SECONDS = 630.0
-_LOOKS = 10
+_CHECKS_PER_QUIET_PERIOD = 10
 _VERIFY_SECONDS = 600.0
 #: Enough for the clean-up code of all processes.
 _STOP_SECONDS = 60.0
@@ -80,7 +80,7 @@ class Simulation:
         self._closing = False
         self._lock = threading.RLock()
         self._deferred: Violation | None = None
-        self._guests: list[Process] = []
+        self._client_processes: list[Process] = []
         try:
             self._build(start)
             self.run(self._start())
@@ -89,8 +89,10 @@ class Simulation:
             raise
 
     def _build(self, start: datetime) -> None:
-        self.folder = Path(self._cleanup.enter_context(tempfile.TemporaryDirectory("", "mk8s-simulation-", _scratch())))
-        self.loop = Loop(self._failed)  # type: ignore[abstract]  # the other methods are for real sockets and pipes
+        self.folder = Path(
+            self._cleanup.enter_context(tempfile.TemporaryDirectory("", "mk8s-simulation-", _scratch_directory()))
+        )
+        self.loop = Loop(self._on_error)  # type: ignore[abstract]  # the other methods are for real sockets and pipes
         self.loop.epoch = start.timestamp()
         self.loop.on_interval = lambda: gc.collect(0)
         self.network = Network(self.loop, Random(f"{self.seed}/network"))
@@ -100,9 +102,10 @@ class Simulation:
         self.components = {component.name: component for component in components.build(site)}
         for component in self.components.values():
             component.note = self.note
-        self._logs = LogCollector(self.components, self._failed)
+        self._logs = LogCollector(self.components, self._on_error)
         self.faults = Faults(site, list(self.components.values()), self.traffic, self.note)
-        self._user, self._observer = self.new_process("client"), self.new_process("observer")
+        self._user = self.new_process("client")
+        self._observer = self.new_process("observer")
         self.client = Client(self.topology.client_config("admin"), user_agent="mk8s-simulation")
         self._build_invariants()
         self._cleanup.callback(self._stop_processes)
@@ -112,7 +115,10 @@ class Simulation:
         self.history = history
         if self._trace is not None:
             history.listeners.append(self._trace_change)
-        self._durability, self._rest, budgets = Durability(history), Rest(history), Budgets(history)
+        # Each invariant registers itself as a listener of the history.
+        self._durability = Durability(history)
+        self._rest = Rest(history)
+        budgets = Budgets(history)
         AtMostOne(history, [component for component in self.components.values() if isinstance(component, Kubelet)])
         JobCounts(history)
         clients = [Client(self.topology.client_config("admin", n)) for n in range(self.topology.apiservers)]
@@ -122,9 +128,9 @@ class Simulation:
 
     def new_process(self, name: str) -> Process:
         """Return a process for a client on a host of its own, which no seeded fault picks. It ends with ``close``."""
-        address = f"10.0.0.{len(self._guests) + 1}"
-        self._guests.append(Process(name, address, self.loop, self.network, f"{self.seed}/{address}"))
-        return self._guests[-1]
+        address = f"10.0.0.{len(self._client_processes) + 1}"
+        self._client_processes.append(Process(name, address, self.loop, self.network, f"{self.seed}/{address}"))
+        return self._client_processes[-1]
 
     # -- running --
 
@@ -207,9 +213,8 @@ class Simulation:
 
     def _is_ready(self) -> bool:
         objects = self.history.objects
-        nodes = [
-            n for n in objects["Node"].values() if meta.condition_is_true(n, "Ready") and not n["spec"].get("taints")
-        ]
+        ready = [node for node in objects["Node"].values() if meta.condition_is_true(node, "Ready")]
+        nodes = [node for node in ready if not node["spec"].get("taints")]
         leading = "kube-system/kube-scheduler" in objects["Lease"]
         return len(nodes) == self.topology.nodes and leading and "default/default" in objects["ServiceAccount"]
 
@@ -248,14 +253,14 @@ class Simulation:
         Call it once the faults have stopped. Raises Violation if that takes more than 15 virtual minutes.
         """
         began = self.loop.now
-        active = began
+        last_active = began
         while True:
             activity = await self._watch_activity(until_active=rest)
-            active = self.loop.now if activity else active
+            last_active = self.loop.now if activity else last_active
             problem = self._final_problem(activity if rest else "")
             if problem is None:
                 break
-            if self.loop.now > min(began + _SETTLE_SECONDS, active + _LONGEST_TIMER_SECONDS):
+            if self.loop.now > min(began + _SETTLE_SECONDS, last_active + _LONGEST_TIMER_SECONDS):
                 raise problem
         await self._observer.spawn(self._durability.verify())
         self.note("settled")
@@ -263,13 +268,14 @@ class Simulation:
     async def _watch_activity(self, *, until_active: bool) -> str:
         """Describe the cluster's activity in the next quiet period; empty if there is none."""
         self._rest.reset()
-        for _ in range(_LOOKS):
-            await asyncio.sleep(QUIET_SECONDS / _LOOKS)
+        for _ in range(_CHECKS_PER_QUIET_PERIOD):
+            await asyncio.sleep(QUIET_SECONDS / _CHECKS_PER_QUIET_PERIOD)
             if until_active and self._rest.activity():
                 break
         return self._rest.activity()
 
     def _final_problem(self, activity: str) -> Violation | None:
+        """Return the first guarantee about the final state that does not hold now, if any."""
         if activity:
             return Violation(Guarantee.REST, activity)
         missing = next(filter(None, (probe.missing() for probe in self._probes)), None)
@@ -279,7 +285,8 @@ class Simulation:
         if change.kind != "Lease" or change.type != "MODIFIED":
             self.note(trace.line(change))
 
-    def _failed(self, process: Process | None, message: str, error: BaseException | None) -> None:
+    def _on_error(self, process: Process | None, message: str, error: BaseException | None) -> None:
+        """Stop the run with a Violation for an exception that no component handled."""
         if self._closing or (process is not None and not process.alive):
             return
         if not isinstance(error, Violation):
@@ -299,7 +306,7 @@ class Simulation:
         async def stop() -> None:
             for component in self.components.values():
                 component.stop()
-            for process in self._guests:
+            for process in self._client_processes:
                 process.crash()
             await asyncio.sleep(_STOP_SECONDS)
 
@@ -334,7 +341,7 @@ def _clear_route_caches() -> None:
             value.cache_clear()
 
 
-def _scratch() -> str | None:
+def _scratch_directory() -> str | None:
     """Return the directory for the store's files: a RAM disk if there is one with room, else the default."""
     usable = os.access(_RAM_DISK, os.W_OK) and shutil.disk_usage(_RAM_DISK).free >= _RAM_DISK_BYTES
     return _RAM_DISK if usable and "TMPDIR" not in os.environ else None

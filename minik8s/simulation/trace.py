@@ -16,11 +16,19 @@ def line(change: Change) -> str:
     return printable(" ".join((str(change.revision), change.type, change.kind, meta.key(change.obj), *facts)))
 
 
+def _section(obj: Object, name: str) -> Object:
+    """Return an object's spec or status. In a custom resource these may be of any type."""
+    section = obj.get(name)
+    return section if isinstance(section, dict) else {}
+
+
 def _facts(kind: str, obj: Object) -> Iterator[str]:
+    """Yield the words that sum up an object's state."""
     if kind == "Event":
         yield f"{obj.get('reason')}: {str(obj.get('message') or '')[:_MESSAGE_LENGTH]}"
         return
-    spec, status = (part if isinstance(part := obj.get(name), dict) else {} for name in ("spec", "status"))
+    spec = _section(obj, "spec")
+    status = _section(obj, "status")
     if "nodeName" in spec:
         yield f"node={spec['nodeName']}"
     if "replicas" in spec:

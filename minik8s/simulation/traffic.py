@@ -7,6 +7,8 @@ from minik8s.simulation.components import API_PORT
 from minik8s.simulation.network import Socket
 
 _METHODS = (b"GET ", b"PUT ", b"POST ", b"PATCH ", b"DELETE ")
+#: Closed connections are forgotten when there are this many more entries than twice the open ones.
+_PRUNE_SLACK = 1024
 
 
 class Request(NamedTuple):
@@ -19,7 +21,8 @@ class Request(NamedTuple):
     @property
     def is_heartbeat(self) -> bool:
         """Whether it is one of those that an idle cluster makes: for a Lease or a Node's status."""
-        return "/leases" in self.target or self.target.startswith("/api/v1/nodes/") and "/status" in self.target  # noqa: RUF021
+        is_node_status = self.target.startswith("/api/v1/nodes/") and "/status" in self.target
+        return is_node_status or "/leases" in self.target
 
     @property
     def is_watch(self) -> bool:
@@ -28,15 +31,17 @@ class Request(NamedTuple):
 
 
 class Traffic:
-    """Calls each of ``on_request`` when a request is sent, and each of ``on_written`` with the request and the
-    response's body when a server acknowledges a write.
+    """Reports API requests to listeners.
+
+    ``on_request`` gets each request when it is sent. ``on_written`` gets a write and its response's body when a server
+    acknowledges it.
     """
 
     def __init__(self) -> None:
         self.on_request: list[Callable[[Request], None]] = []
         self.on_written: list[Callable[[Request, bytes], None]] = []
-        self._latest: dict[Socket, Request] = {}
-        self._prune_at = 1024
+        self._latest: dict[Socket, Request] = {}  # the last request of each connection
+        self._prune_at = _PRUNE_SLACK
 
     def tap(self, client: Socket, server: Socket) -> None:
         """Observe a new connection, if it leads to an API server."""
@@ -57,7 +62,7 @@ class Traffic:
         self._latest[client] = request
         if len(self._latest) > self._prune_at:
             self._latest = {socket: last for socket, last in self._latest.items() if not socket.is_closing()}
-            self._prune_at = 1024 + 2 * len(self._latest)
+            self._prune_at = _PRUNE_SLACK + 2 * len(self._latest)
         for listener in list(self.on_request):
             listener(request)
 

@@ -45,6 +45,8 @@ def _status(obj: Object, field: str) -> int:
 
 
 class _State:
+    """The cluster's final objects. Each check is a generator of problems."""
+
     def __init__(self, history: History) -> None:
         self._history = history
         self._all = history.everything()
@@ -62,14 +64,16 @@ class _State:
         )  # fmt: skip
 
     def _live(self, kind: str) -> list[Object]:
+        """Return the objects of a kind that are not terminating, nor in a terminating namespace."""
         namespaces = self._history.objects["Namespace"]
-        found = (obj for obj in self._history.list(kind) if not meta.is_deleting(obj))
-        return [obj for obj in found if not meta.is_deleting(namespaces.get(meta.namespace(obj), obj))]
+        objects = (obj for obj in self._history.list(kind) if not meta.is_deleting(obj))
+        return [obj for obj in objects if not meta.is_deleting(namespaces.get(meta.namespace(obj), obj))]
 
     def _pods_of(self, owner: Object) -> list[Object]:
         return self._children[meta.uid(owner), "Pod"]
 
     def orphans(self) -> Iterator[str]:
+        """Yield the objects that outlive their owner, namespace or node."""
         uids = {meta.uid(obj) for obj in self._all}
         objects = self._history.objects
         custom = {definition["spec"]["names"]["kind"] for definition in objects["CustomResourceDefinition"].values()}
@@ -87,9 +91,10 @@ class _State:
                 yield f"{describe(pod)} outlives its node, {node}"
 
     def stuck(self) -> Iterator[str]:
+        """Yield the terminating objects that nothing outside the cluster's control holds up."""
         deleting = [obj for obj in self._all if meta.is_deleting(obj)]
         free = [obj for obj in deleting if not self._is_held(obj)]
-        # Containers last, since they are the consequence.
+        # An object that waits for others comes last, since its being stuck is only a consequence.
         for obj in sorted(free, key=_waits_for_others):
             if len(free) == len(deleting) or not _waits_for_others(obj):
                 finalizers = ", ".join(obj["metadata"].get("finalizers") or ["no finalizer"])
@@ -103,10 +108,7 @@ class _State:
             node = obj["spec"].get("nodeName")
             return node in self._history.objects["Node"] and node not in self._ready_nodes
         if obj["kind"] == "PersistentVolumeClaim":
-            volumes = (
-                v for pod in self._history.list("Pod", meta.namespace(obj)) for v in pod["spec"].get("volumes", ())
-            )
-            return any(v.get("persistentVolumeClaim", {}).get("claimName") == meta.name(obj) for v in volumes)
+            return any(_mounts(pod, obj) for pod in self._history.list("Pod", meta.namespace(obj)))
         return bool(obj["kind"] == "PersistentVolume" and phase(obj) == "Bound")
 
     def _replica_sets(self) -> Iterator[str]:
@@ -119,44 +121,44 @@ class _State:
 
     def _deployments(self) -> Iterator[str]:
         for owner in self._live("Deployment"):
-            sets = self._children[meta.uid(owner), "ReplicaSet"]
-            total, ready = (sum(_status(one, field) for one in sets) for field in ("replicas", "readyReplicas"))
+            replica_sets = self._children[meta.uid(owner), "ReplicaSet"]
+            total = sum(_status(replica_set, "replicas") for replica_set in replica_sets)
+            ready = sum(_status(replica_set, "readyReplicas") for replica_set in replica_sets)
             yield from _compare(owner, replicas=total, readyReplicas=ready, observedGeneration=_generation(owner))
             wanted = owner["spec"]["replicas"]
-            asked = sum(one["spec"]["replicas"] for one in sets)
-            blocked = asked != ready or owner["spec"].get("paused") or self._has_terminating(sets)
+            requested = sum(replica_set["spec"]["replicas"] for replica_set in replica_sets)
+            blocked = requested != ready or owner["spec"].get("paused") or self._has_terminating(replica_sets)
             if not blocked and wanted != _status(owner, "updatedReplicas"):
                 yield f"{describe(owner)} has {_status(owner, 'updatedReplicas')} updated pods, not {wanted}"
 
-    def _has_terminating(self, sets: list[Object]) -> bool:
-        return any(meta.is_deleting(pod) for one in sets for pod in self._pods_of(one))
+    def _has_terminating(self, replica_sets: list[Object]) -> bool:
+        return any(meta.is_deleting(pod) for replica_set in replica_sets for pod in self._pods_of(replica_set))
 
     def _stateful_sets(self) -> Iterator[str]:
         for owner in self._live("StatefulSet"):
             pods = self._pods_of(owner)
             wanted = owner["spec"]["replicas"]
-            if all(map(is_healthy, pods)) and len(pods) != wanted and meta.uid(owner) not in self._refused:
-                yield f"{describe(owner)} has {len(pods)} pods, not {wanted}"
+            yield from self._pod_count(owner, wanted)
             yield from _compare(owner, replicas=len(pods), observedGeneration=_generation(owner))
 
     def _daemon_sets(self) -> Iterator[str]:
         for owner in self._live("DaemonSet"):
             yield from _compare(owner, observedGeneration=_generation(owner))
-            pods = self._pods_of(owner)
-            wanted = _status(owner, "desiredNumberScheduled")
-            all_up = len(self._ready_nodes) == len(self._history.objects["Node"])
-            if all_up and all(map(is_healthy, pods)) and len(pods) != wanted and meta.uid(owner) not in self._refused:
-                yield f"{describe(owner)} has {len(pods)} pods, not {wanted}"
+            if len(self._ready_nodes) == len(self._history.objects["Node"]):
+                yield from self._pod_count(owner, _status(owner, "desiredNumberScheduled"))
+
+    def _pod_count(self, owner: Object, wanted: int) -> Iterator[str]:
+        """Yield a wrong number of pods, unless an unhealthy pod or a refusal explains it."""
+        pods = self._pods_of(owner)
+        is_excused = meta.uid(owner) in self._refused or not all(map(is_healthy, pods))
+        if len(pods) != wanted and not is_excused:
+            yield f"{describe(owner)} has {len(pods)} pods, not {wanted}"
 
     def _jobs(self) -> Iterator[str]:
         for job in self._live("Job"):
             spec = job["spec"]
-            if (
-                spec.get("suspend")
-                or "managedBy" in spec
-                or not spec.get("parallelism")
-                or meta.uid(job) in self._refused
-            ):
+            is_paused = spec.get("suspend") or not spec.get("parallelism")
+            if is_paused or "managedBy" in spec or meta.uid(job) in self._refused:
                 continue
             finished = meta.condition_is_true(job, "Complete") or meta.condition_is_true(job, "Failed")
             if not finished and all(phase(pod) in ("Succeeded", "Failed") for pod in self._pods_of(job)):
@@ -188,14 +190,9 @@ class _State:
             if not spec.get("selector") or spec.get("publishNotReadyAddresses") or spec["type"] == "ExternalName":
                 continue
             pods = self._history.list("Pod", meta.namespace(service))
-            wanted = sorted(
-                meta.name(p) for p in pods if spec["selector"].items() <= meta.labels(p).items() and is_healthy(p)
-            )
-            slices = self._children[meta.uid(service), "EndpointSlice"]
-            endpoints = (endpoint for one in slices for endpoint in one.get("endpoints") or ())
-            listed = sorted(
-                endpoint["targetRef"]["name"] for endpoint in endpoints if endpoint["conditions"].get("ready")
-            )
+            matching = (pod for pod in pods if spec["selector"].items() <= meta.labels(pod).items())
+            wanted = sorted(meta.name(pod) for pod in matching if is_healthy(pod))
+            listed = sorted(_ready_targets(self._children[meta.uid(service), "EndpointSlice"]))
             if listed != wanted:
                 yield f"the ready endpoints of {describe(service)} are {listed}, but its ready pods are {wanted}"
 
@@ -203,6 +200,18 @@ class _State:
         for budget in self._live("PodDisruptionBudget"):
             if (meta.get_condition(budget, "DisruptionAllowed") or {}).get("reason") != "SyncFailed":
                 yield from _compare(budget, currentHealthy=sum(map(is_healthy, selected(self._history, budget))))
+
+
+def _mounts(pod: Object, claim: Object) -> bool:
+    volumes = pod["spec"].get("volumes", ())
+    return any(volume.get("persistentVolumeClaim", {}).get("claimName") == meta.name(claim) for volume in volumes)
+
+
+def _ready_targets(slices: list[Object]) -> Iterator[str]:
+    for endpoint_slice in slices:
+        for endpoint in endpoint_slice.get("endpoints") or ():
+            if endpoint["conditions"].get("ready"):
+                yield endpoint["targetRef"]["name"]
 
 
 def _is_refusal(message: str) -> bool:
@@ -214,12 +223,13 @@ def _generation(obj: Object) -> int:
 
 
 def _waits_for_others(obj: Object) -> bool:
-    return obj["kind"] in ("Namespace", "CustomResourceDefinition") or meta.has_finalizer(
-        obj, meta.FOREGROUND_FINALIZER
-    )
+    """Return whether an object's deletion waits for that of its contents or dependents."""
+    has_contents = obj["kind"] in ("Namespace", "CustomResourceDefinition")
+    return has_contents or meta.has_finalizer(obj, meta.FOREGROUND_FINALIZER)
 
 
 def _compare(obj: Object, **actual: int) -> Iterator[str]:
+    """Yield each counter in an object's status that differs from its actual value."""
     for field, value in actual.items():
         if _status(obj, field) != value:
             yield f"{describe(obj)} reports {field} {_status(obj, field)}, not {value}"

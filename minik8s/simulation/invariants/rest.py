@@ -17,13 +17,14 @@ class Rest:
     """Records API activity since the last ``reset``, to check that all controllers become idle."""
 
     def __init__(self, history: History) -> None:
-        self._written = ""
+        self._last_write = ""
         self._requests: Counter[tuple[str, str, str]] | None = None
         history.listeners.append(self._changed)
 
     def reset(self) -> None:
         """Forget the activity so far."""
-        self._written, self._requests = "", Counter()
+        self._last_write = ""
+        self._requests = Counter()
 
     def requested(self, request: Request) -> None:
         """Count a request."""
@@ -31,19 +32,21 @@ class Rest:
             self._requests[request.socket.host.name, request.method, request.target.partition("?")[0]] += 1
 
     def _changed(self, change: Change) -> None:
-        if change.kind in ("Lease", "Event"):
-            return
-        if not (
-            change.kind == "Node" and change.old and change.new and _node_state(change.old) == _node_state(change.new)
-        ):
-            self._written = f"{describe(change.obj)} is still being written (revision {change.revision})"
+        if change.kind not in ("Lease", "Event") and not _is_node_heartbeat(change):
+            self._last_write = f"{describe(change.obj)} is still being written (revision {change.revision})"
 
     def activity(self) -> str:
         """Describe why the cluster has not rested since ``reset``; empty if it has."""
         for (client, method, path), count in (self._requests or Counter()).most_common(1):
             if count > _MAX_REPEATS:
                 return f"{client} sent {method} {path} {count} times within {QUIET_SECONDS:g} s"
-        return self._written
+        return self._last_write
+
+
+def _is_node_heartbeat(change: Change) -> bool:
+    if change.kind != "Node" or not change.old or not change.new:
+        return False
+    return _node_state(change.old) == _node_state(change.new)
 
 
 def _node_state(node: Object) -> tuple[object, ...]:

@@ -3,6 +3,7 @@
 import asyncio
 from bisect import bisect_right
 from collections import defaultdict
+from typing import NamedTuple
 
 import orjson
 
@@ -35,10 +36,10 @@ class Durability:
             obj = orjson.loads(body)
         except orjson.JSONDecodeError:  # a large response, sent in pieces
             return
-        about = obj.get("metadata") or {}
-        if about.get("uid") and about.get("resourceVersion"):
-            revision = int(about["resourceVersion"])
-            self._awaited[revision].append((about["uid"], describe(obj)))
+        metadata = obj.get("metadata") or {}
+        if metadata.get("uid") and metadata.get("resourceVersion"):
+            revision = int(metadata["resourceVersion"])
+            self._awaited[revision].append((metadata["uid"], describe(obj)))
             if revision <= self._complete:
                 self._compare(revision)
 
@@ -68,56 +69,77 @@ class Durability:
                 current = (await history.store.get(FIRST_KEY, count_only=True)).revision
                 if current < promised:
                     raise Violation(Guarantee.DURABILITY, f"the store is back at revision {current} from {promised}")
-                found = await history.store.get(FIRST_KEY, range_end=END, revision=revision)
+                snapshot = await history.store.get(FIRST_KEY, range_end=END, revision=revision)
                 break
             except (Compacted, EtcdError):
                 await asyncio.sleep(_RETRY_SECONDS)
-        stored = {kv.key: (kv.mod_revision, kv.value) for kv in found.kvs}
+        stored = {kv.key: (kv.mod_revision, kv.value) for kv in snapshot.kvs}
         if stored != expected:
             key = min(key for key in stored | expected if stored.get(key) != expected.get(key))
-            was, now = (f"from revision {side[key][0]}" if key in side else "absent" for side in (expected, stored))
+            was = _describe_version(expected.get(key))
+            now = _describe_version(stored.get(key))
             raise Violation(Guarantee.DURABILITY, f"at revision {revision}, {key.decode()} was {was} and now is {now}")
         self._compare_up_to(revision)
 
 
+def _describe_version(entry: tuple[int, bytes] | None) -> str:
+    return "absent" if entry is None else f"from revision {entry[0]}"
+
+
+class _Event(NamedTuple):
+    """A watch event. ``name`` is the object's ``namespace/name``, and empty for a bookmark."""
+
+    revision: int
+    type: str
+    name: str
+
+    def __str__(self) -> str:
+        return f"{self.revision} {self.type} {self.name}"
+
+
 class WatchProbe:
-    """Watches one kind through an API server, resuming as an informer does, and compares each event with the history."""
+    """Watches one kind through an API server as an informer does, and compares each event with the history."""
 
     def __init__(self, history: History, client: Client, kind: str, plural: str) -> None:
         self._history = history
         self._kind = kind
         self._api = client.resource("v1", plural)
         self._server = client.config.server
-        self._expected: list[tuple[int, str, str]] = []  # revision, type and name
+        self._expected: list[_Event] = []
         #: Events that the history has not reached yet: the watch's revision before each, and the event.
-        self._received: list[tuple[int, tuple[int, str, str]]] = []
+        self._received: list[tuple[int, _Event]] = []
         self._revision = 0
         history.listeners.append(self._changed)
 
     def _changed(self, change: Change) -> None:
         if change.kind == self._kind:
-            self._expected.append((change.revision, change.type, meta.key(change.obj)))
+            self._expected.append(_Event(change.revision, change.type, meta.key(change.obj)))
         self._compare()
 
-    def _next_after(self, revision: int) -> tuple[int, str, str] | None:
-        index = bisect_right(self._expected, revision, key=lambda event: event[0])
+    def _next_after(self, revision: int) -> _Event | None:
+        index = bisect_right(self._expected, revision, key=lambda event: event.revision)
         return self._expected[index] if index < len(self._expected) else None
 
     def _compare(self) -> None:
-        while self._received and self._received[0][1][0] <= self._history.revision:
-            before, event = self._received.pop(0)
+        """Check the received events that the history has caught up with. Raises Violation."""
+        while self._received:
+            before, event = self._received[0]
+            if event.revision > self._history.revision:
+                return
+            del self._received[0]
             expected = self._next_after(before)
-            if event[1] == "BOOKMARK" and (expected is None or expected[0] > event[0]):
+            if event.type == "BOOKMARK" and (expected is None or expected.revision > event.revision):
                 continue
             if event != expected:
-                got, wanted = (" ".join(map(str, one or ("nothing",))) for one in (event, expected))
-                detail = f"after revision {before}, a watch of {self._api.plural} at {self._server} got {got}"
-                raise Violation(Guarantee.WATCH, f"{detail}, where the store has {wanted}")
+                detail = f"after revision {before}, a watch of {self._api.plural} at {self._server} got {event}"
+                raise Violation(Guarantee.WATCH, f"{detail}, where the store has {expected or 'nothing'}")
 
     def missing(self) -> str | None:
         """Describe the first change that the watch has not delivered yet, if any."""
         event = self._next_after(self._revision)
-        return event and f"a watch at {self._server} never got {event[1]} {self._kind} {event[2]} (revision {event[0]})"
+        if event is None:
+            return None
+        return f"a watch at {self._server} never got {event.type} {self._kind} {event.name} (revision {event.revision})"
 
     async def run(self) -> None:
         """Watch until cancelled. Raises Violation for an event that is not the store's next one."""
@@ -136,6 +158,6 @@ class WatchProbe:
         async for event in self._api.watch(resource_version=str(self._revision), timeout_seconds=_WATCH_SECONDS):
             revision = int(event.object["metadata"]["resourceVersion"])
             name = "" if event.type == "BOOKMARK" else meta.key(event.object)
-            self._received.append((self._revision, (revision, event.type, name)))
+            self._received.append((self._revision, _Event(revision, event.type, name)))
             self._revision = revision
             self._compare()

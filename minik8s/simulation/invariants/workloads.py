@@ -65,18 +65,19 @@ class AtMostOne:
                     raise Violation(Guarantee.AT_MOST_ONE, f"{describe(pod)} runs on {node}, and still on {other}")
 
     def _runs(self, node: str, uid: str) -> bool:
+        """Return whether a node's runtime has a running container of the pod with this uid."""
         component = self._kubelets.get(node)
         if component is None or not component.running or component.nodes is None:
             return False
         kubelet = component.nodes.kubelets.get(node)
         if kubelet is None:
             return False
-        sandboxes = {s.id for s in _at_once(kubelet.runtime.list_pod_sandbox()) if s.metadata.uid == uid}
-        containers = _at_once(kubelet.runtime.list_containers())
+        sandboxes = {s.id for s in _run_without_waiting(kubelet.runtime.list_pod_sandbox()) if s.metadata.uid == uid}
+        containers = _run_without_waiting(kubelet.runtime.list_containers())
         return any(c.state is ContainerState.RUNNING and c.pod_sandbox_id in sandboxes for c in containers)
 
 
-def _at_once(call: Coroutine[Any, Any, _T]) -> _T:
+def _run_without_waiting(call: Coroutine[Any, Any, _T]) -> _T:
     """Return the result of a hollow runtime's call, which never waits."""
     try:
         call.send(None)
@@ -103,9 +104,11 @@ class Budgets:
     def requested(self, request: Request) -> None:
         """Note which pod a request tries to evict or to delete."""
         parts = unquote(request.target.partition("?")[0]).split("/")
-        if len(parts) < 7 or parts[5] != "pods":
-            return
-        key = f"{parts[4]}/{parts[6]}"
+        match parts:  # /api/v1/namespaces/NAMESPACE/pods/NAME[/SUBRESOURCE]
+            case [_, _, _, _, namespace, "pods", name, *_]:
+                key = f"{namespace}/{name}"
+            case _:
+                return
         if request.method == "DELETE":  # budgets do not bind a plain deletion, which may overtake an eviction
             self._requested[key] = self._deleted_mark(key)
         elif parts[-1] == "eviction" and self._requested.get(key) != self._deleted_mark(key):
@@ -129,6 +132,7 @@ class Budgets:
             self._update(budget, evicted)
 
     def _update(self, budget: Object, evicted: Object | None) -> None:
+        """Charge an eviction to a budget's allowance, then raise the allowance to the pods that it can spare now."""
         uid = meta.uid(budget)
         pods = selected(self._history, budget)
         healthy = sum(map(is_healthy, pods))
@@ -144,17 +148,18 @@ class Budgets:
 
 
 def _desired_healthy(budget: Object) -> int:
+    """Return how many healthy pods a PodDisruptionBudget requires."""
     spec = budget["spec"]
     status = budget.get("status") or {}
-    least = spec.get("minAvailable")
-    most = spec.get("maxUnavailable")
-    if isinstance(least, int):
-        return least
+    min_available = spec.get("minAvailable")
+    max_unavailable = spec.get("maxUnavailable")
+    if isinstance(min_available, int):
+        return min_available
     # The pods' scale may come from any controller's scale subresource, so take the budget's word for it.
     scale = int(status.get("expectedPods") or 0)
-    given = least if most is None else most
-    count = math.ceil(scale * int(given[:-1]) / 100) if isinstance(given, str) else given or 0
-    return count if most is None else max(0, scale - count)
+    amount = min_available if max_unavailable is None else max_unavailable
+    count = math.ceil(scale * int(amount[:-1]) / 100) if isinstance(amount, str) else amount or 0
+    return count if max_unavailable is None else max(0, scale - count)
 
 
 class JobCounts:
