@@ -1,4 +1,4 @@
-"""Compares an object as it was opened in the editor with what others have made of it since."""
+"""Finds the changes by others, since an object was opened in the editor, that an edit would overwrite."""
 
 from collections.abc import Iterator
 from typing import Any, NamedTuple
@@ -33,24 +33,32 @@ def _editable(obj: Object) -> Object:
 
 
 def _lost(field: str, opened: Any, live: Any, result: Any) -> Iterator[Conflict]:
+    """Yield the conflicts at or below one field, descending into maps and into lists of named items."""
     if live in (opened, result):
         return
     versions = opened, live, result
     if live is not None and all(isinstance(version, dict | None) for version in versions):
-        maps = [version or {} for version in versions]
-        for key in sorted({*maps[0], *maps[1]}):
-            yield from _lost(f"{field}.{key}" if field else key, *(each.get(key) for each in maps))
+        for key, values in _by_key(opened or {}, live, result or {}):
+            yield from _lost(f"{field}.{key}" if field else key, *values)
         return
+
     if live is not None and all(isinstance(version, list | None) for version in versions):
         lists = [version or [] for version in versions]
         if _keeps_items(*lists):
             return
-        if all(map(_is_named, lists)) and _by_name(lists[0]) != _by_name(lists[1]):
-            maps = [_by_name(items) for items in lists]
-            for name in sorted({*maps[0], *maps[1]}):
-                yield from _lost(f"{field}[{name}]", *(each.get(name) for each in maps))
-            return
+        if all(map(_is_named, lists)):
+            opened_items, live_items, result_items = map(_by_name, lists)
+            if opened_items != live_items:  # otherwise only their order differs
+                for name, values in _by_key(opened_items, live_items, result_items):
+                    yield from _lost(f"{field}[{name}]", *values)
+                return
     yield Conflict(field, opened, live, result)
+
+
+def _by_key(opened: Object, live: Object, result: Object) -> Iterator[tuple[str, tuple[Any, Any, Any]]]:
+    """Yield each key of ``opened`` or ``live``, with its value in the three versions."""
+    for key in sorted({*opened, *live}):
+        yield key, (opened.get(key), live.get(key), result.get(key))
 
 
 def _keeps_items(opened: list[Any], live: list[Any], result: list[Any]) -> bool:
@@ -62,6 +70,7 @@ def _keeps_items(opened: list[Any], live: list[Any], result: list[Any]) -> bool:
 
 
 def _is_named(items: list[Any]) -> bool:
+    """Return whether all items have distinct names, as containers do."""
     names = {item["name"] for item in items if isinstance(item, dict) and isinstance(item.get("name"), str)}
     return len(names) == len(items)
 

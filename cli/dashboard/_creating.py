@@ -24,14 +24,14 @@ async def create(session: Session, text: str, namespace: str) -> list[dict[str, 
     if not objects:
         raise CliError("the YAML holds no object")
     vars(session).pop("mapper", None)  # it discovers kinds only once, and the gateway runs for long
-    defined = set()
+    new_kinds = set()  # defined by CRDs in this text, so their objects cannot have a dry run
     for obj in objects:
         if missing := manifests.missing_type(obj):
             raise CliError(f"the YAML is not a Kubernetes object: {missing}")
         if obj["kind"] == "Secret":
             _secrets.refuse_placeholders(obj)
         obj["metadata"] = {k: v for k, v in (obj.get("metadata") or {}).items() if k not in _SET_BY_SERVER}
-        if obj["kind"] in defined:
+        if obj["kind"] in new_kinds:
             continue
         try:
             checked = await _post(session, obj, namespace, dry_run="All")
@@ -40,11 +40,12 @@ async def create(session: Session, text: str, namespace: str) -> list[dict[str, 
                 raise CliError(f"nothing was created: {error.message}") from None
             checked = {}
         if checked.get("kind") == "CustomResourceDefinition":
-            defined.add(checked["spec"]["names"]["kind"])
+            new_kinds.add(checked["spec"]["names"]["kind"])
     return [await _create_one(session, obj, namespace) for obj in objects]
 
 
 async def _create_one(session: Session, obj: Object, namespace: str) -> dict[str, Any]:
+    """Create an object, and return its reference with the error, if any."""
     failure = ""
     try:
         obj = await _post(session, obj, namespace, dry_run="")

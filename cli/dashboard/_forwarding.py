@@ -54,8 +54,8 @@ async def _target(session: Session, path: str, port: str) -> tuple[Object, int]:
     obj = await session.client.json("GET", path)
     service = obj if obj["kind"] == "Service" else None
     pods = [obj] if obj["kind"] == "Pod" else []
-    if given := obj["spec"].get("selector"):
-        selector = from_set(given) if service else from_label_selector(given)
+    if spec_selector := obj["spec"].get("selector"):
+        selector = from_set(spec_selector) if service else from_label_selector(spec_selector)
         listed = await session.client.resource("v1", "pods").list(meta.namespace(obj), label_selector=str(selector))
         pods = listed["items"]
     running = [pod for pod in pods if pod["status"].get("phase") == "Running" and not meta.is_deleting(pod)]

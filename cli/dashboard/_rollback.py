@@ -17,14 +17,16 @@ async def history(session: Session, path: str) -> list[dict[str, Any]]:
     """Return the revisions that differ from the workload's template, newest first, each with the ``diff`` to it."""
     workload = await session.client.json("GET", path)
     current = dump_yaml(workload["spec"]["template"]).splitlines()
-    found = []
-    for number, kept in reversed((await revisions(session, workload)).items()):
-        template = restored_template(kept)
-        if diff := list(difflib.unified_diff(current, dump_yaml(template).splitlines(), lineterm=""))[2:]:
+    entries = []
+    for number, snapshot in reversed((await revisions(session, workload)).items()):
+        template = restored_template(snapshot)
+        lines = difflib.unified_diff(current, dump_yaml(template).splitlines(), lineterm="")
+        diff = list(lines)[2:]  # without the file names
+        if diff:
             images = ", ".join(container["image"] for container in template["spec"]["containers"])
-            cause = meta.annotations(kept).get(CHANGE_CAUSE) or images
-            found.append({"number": number, "cause": cause, "diff": diff})
-    return found
+            cause = meta.annotations(snapshot).get(CHANGE_CAUSE) or images
+            entries.append({"number": number, "cause": cause, "diff": diff})
+    return entries
 
 
 async def roll_back(session: Session, path: str, revision: int) -> None:
@@ -32,9 +34,9 @@ async def roll_back(session: Session, path: str, revision: int) -> None:
     workload = await session.client.json("GET", path)
     if workload["spec"].get("paused"):
         raise CliError(f"It is paused. Resume it first: mk8s rollout resume {Ref.of(workload).arguments}")
-    kept = (await revisions(session, workload)).get(revision)
-    if kept is None:
+    snapshot = (await revisions(session, workload)).get(revision)
+    if snapshot is None:
         raise CliError(f"revision {revision} is no longer in the history")
-    patch = undo_patch(workload, kept)
+    patch = undo_patch(workload, snapshot)
     params = {"fieldManager": "mk8s-dashboard"}
     await session.client.request("PATCH", path, body=patch, content_type=JSON_PATCH, params=params)

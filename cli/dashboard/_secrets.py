@@ -102,9 +102,9 @@ def conceal_message(message: str, secret: Object) -> str:
 
 def refuse_placeholders(written: Object) -> None:
     """Raise CliError if a manifest or patch would store a placeholder in place of the value that it stands for."""
-    if found := _PLACEHOLDER.search(orjson.dumps(written).decode()):
+    if match := _PLACEHOLDER.search(orjson.dumps(written).decode()):
         raise CliError(
-            f"{found[0]} only stands for a value, and cannot be stored: "
+            f"{match[0]} only stands for a value, and cannot be stored: "
             "write the value under stringData, or remove the line"
         )
 

@@ -13,7 +13,7 @@ import contextlib
 import logging
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from functools import partial
-from typing import Any, cast
+from typing import Any, NamedTuple, cast
 
 import orjson
 from starlette.websockets import WebSocket, WebSocketDisconnect
@@ -38,6 +38,11 @@ _EXEC_PROTOCOLS = ["v5.channel.k8s.io", "v4.channel.k8s.io"]
 _MAX_INPUT = 4096
 
 _Input = asyncio.Queue[tuple[int, bytes]]
+
+
+class _RunningCall(NamedTuple):
+    task: asyncio.Task[None]
+    shell_input: _Input
 
 
 class Calls:
@@ -67,31 +72,33 @@ class Calls:
     async def serve(self, socket: WebSocket) -> None:
         """Accept the WebSocket and serve it until it closes. Then cancel its calls, which ends their shells."""
         await socket.accept()
-        running: dict[int, tuple[asyncio.Task[None], _Input]] = {}
+        running: dict[int, _RunningCall] = {}
         try:
             # Not iter_text(), which raises if a reply has failed before the disconnect is received.
             while (received := await socket.receive())["type"] == "websocket.receive":
                 message = orjson.loads(received["text"])
                 number = message["id"]
                 if "call" in message:
-                    typed: _Input = asyncio.Queue(_MAX_INPUT)
-                    task = asyncio.create_task(self._run(socket, message, typed))
-                    running[number] = task, typed
+                    shell_input: _Input = asyncio.Queue(_MAX_INPUT)
+                    task = asyncio.create_task(self._run(socket, message, shell_input))
+                    running[number] = _RunningCall(task, shell_input)
                     task.add_done_callback(partial(running.pop, number))
                 elif number not in running:
                     continue  # it has just ended
                 elif "input" in message:
                     with contextlib.suppress(asyncio.QueueFull):
-                        running[number][1].put_nowait((message["channel"], message["input"].encode()))
+                        running[number].shell_input.put_nowait((message["channel"], message["input"].encode()))
                 else:
-                    running[number][0].cancel()
+                    running[number].task.cancel()
         finally:
             tasks = [task for task, _ in running.values()]
             for task in tasks:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
 
-    async def _run(self, socket: WebSocket, message: dict[str, Any], typed: _Input) -> None:
+    async def _run(self, socket: WebSocket, message: dict[str, Any], shell_input: _Input) -> None:
+        """Run one call, and send its data and its end or error to the page."""
+
         async def reply(kind: bytes, payload: bytes = b"") -> None:
             with contextlib.suppress(WebSocketDisconnect, RuntimeError):  # the tab was closed: serve() will cancel us
                 await socket.send_bytes(b"%d %b\n%b" % (message["id"], kind, payload))
@@ -100,7 +107,7 @@ class Calls:
         arguments = message.get("arguments", {})
         streaming: dict[str, Callable[..., AsyncGenerator[bytes, None]]] = {
             "stream": self._stream,
-            "exec": partial(self._exec, typed),
+            "exec": partial(self._exec, shell_input),
             "forward": partial(_forwarding.forward, self._session),
         }
         try:
@@ -154,22 +161,22 @@ class Calls:
             "droppedSpans": trace["droppedSpans"],
         }
 
-    async def _request(self, method: str, path: str, **how: Any) -> bytes:
-        content = (await self._client.request(method, path, **how)).content
+    async def _request(self, method: str, path: str, **options: Any) -> bytes:
+        content = (await self._client.request(method, path, **options)).content
         return _secrets.conceal_response(content) if _secrets.holds_secrets(path) else content
 
-    def _stream(self, path: str, **how: Any) -> AsyncGenerator[bytes, None]:
-        chunks = cast(AsyncGenerator[bytes, None], self._client.stream(path, **how))
+    def _stream(self, path: str, **options: Any) -> AsyncGenerator[bytes, None]:
+        chunks = cast(AsyncGenerator[bytes, None], self._client.stream(path, **options))
         return _secrets.conceal_watch(chunks) if _secrets.holds_secrets(path) else chunks
 
-    async def _exec(self, typed: _Input, path: str, params: dict[str, Any]) -> AsyncGenerator[bytes, None]:
+    async def _exec(self, shell_input: _Input, path: str, params: dict[str, Any]) -> AsyncGenerator[bytes, None]:
         """Run a command in a container and yield its output, each piece preceded by its channel number."""
         async with streams.connect(self._client, path, params, _EXEC_PROTOCOLS) as channels:
 
             async def forward() -> None:
                 with contextlib.suppress(OSError):  # the reader reports a broken connection
                     while True:
-                        await channels.send(*await typed.get())
+                        await channels.send(*await shell_input.get())
 
             forwarding = asyncio.create_task(forward())
             try:

@@ -26,12 +26,12 @@ _NOT_COMPARED = ("managedFields", "resourceVersion", "generation")
 
 async def read(client: Client, path: str) -> str:
     """Return the object at ``path`` as YAML, without its managed fields, and without its values if it is a Secret."""
-    return dump_yaml(_shown(path, await client.json("GET", path)))
+    return dump_yaml(_for_display(path, await client.json("GET", path)))
 
 
 async def changed_since(client: Client, path: str, opened: str) -> list[str]:
     """Return the fields that have been changed in the cluster since the object was read as ``opened``."""
-    return _conflicts.changed_fields(_parse(opened), _shown(path, await client.json("GET", path)))
+    return _conflicts.changed_fields(_parse(opened), _for_display(path, await client.json("GET", path)))
 
 
 async def review(client: Client, path: str, opened: str, edited: str) -> dict[str, Any]:
@@ -52,8 +52,8 @@ async def apply(
     """
     original = _parse(opened)
     patch, content_type = _patch(original, _parse(edited))
-    secret = _secrets.holds_secrets(path)
-    if secret:
+    is_secret = _secrets.holds_secrets(path)
+    if is_secret:
         _secrets.refuse_placeholders(patch)
 
     async def send(live: Object, dry_run: str) -> Object:
@@ -61,12 +61,12 @@ async def apply(
         params = {"dryRun": dry_run, "fieldManager": "mk8s-dashboard", "fieldValidation": "Strict"}
         body = {**patch, "metadata": metadata}
         result = await client.json("PATCH", path, body=body, content_type=content_type, params=params)
-        return _shown(path, result, live)
+        return _for_display(path, result, live)
 
     for _ in range(_ATTEMPTS):
         live = await client.json("GET", path)
         try:
-            before = _shown(path, live)
+            before = _for_display(path, live)
             after = await send(live, "All")
             diff = _diff(before, after)
             conflicts = _describe_conflicts(original, before, after)
@@ -77,23 +77,23 @@ async def apply(
         except ApiError as error:
             if error.conflict:
                 continue
-            if secret:
+            if is_secret:
                 raise ApiError(error.code, {"message": _secrets.conceal_message(error.message, live)}) from None
             raise
     raise CliError("the object keeps changing; try again")
 
 
-def _shown(path: str, obj: Object, earlier: Object | None = None) -> Object:
+def _for_display(path: str, obj: Object, earlier: Object | None = None) -> Object:
     return without_managed_fields(_secrets.conceal(obj, earlier) if _secrets.holds_secrets(path) else obj)
 
 
 def _describe_conflicts(opened: Object, live: Object, result: Object) -> list[str]:
-    def spelled(value: Any) -> str:
+    def show(value: Any) -> str:
         return "absent" if value is None else json.dumps(value, ensure_ascii=False)
 
     sentences = [
-        f"{each.field} was {spelled(each.opened)}, is now {spelled(each.live)}, and would become {spelled(each.edited)}"
-        for each in _conflicts.conflicts(opened, live, result)
+        f"{c.field} was {show(c.opened)}, is now {show(c.live)}, and would become {show(c.edited)}"
+        for c in _conflicts.conflicts(opened, live, result)
     ]
     if live["metadata"].get("uid") != opened["metadata"].get("uid"):
         sentences.insert(0, "The object was deleted and created again, and your edit would change the new one")

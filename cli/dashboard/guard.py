@@ -15,6 +15,9 @@ from starlette.requests import HTTPConnection
 
 _LOOPBACK = ("127.0.0.1", "localhost")
 _SOCKETS = Path("/proc/net/tcp")
+_ENDS_AND_STATE = slice(1, 4)
+_UID_COLUMN = 7
+_ESTABLISHED = "01"
 
 
 class Guard:
@@ -54,12 +57,12 @@ def _same_origin(connection: HTTPConnection) -> bool:
 
 
 def _owner(client_port: int, server_port: int) -> int | None:
-    """Return the user id that owns the client's end of a loopback connection, or None if the kernel does not list it."""
+    """Return the id of the user who owns the client's end of a loopback connection; None if it is not listed."""
     address = int.from_bytes(socket.inet_aton("127.0.0.1"), sys.byteorder)
     ends = [f"{address:08X}:{port:04X}" for port in (client_port, server_port)]
     try:
         rows = map(str.split, _SOCKETS.read_text().splitlines())
     except OSError:
         return None
-    # State 01 is ESTABLISHED. A socket that its process has closed is listed as root's.
-    return next((int(row[7]) for row in rows if row[1:4] == [*ends, "01"]), None)
+    # The state matters, because a socket that its process has closed is listed as root's.
+    return next((int(row[_UID_COLUMN]) for row in rows if row[_ENDS_AND_STATE] == [*ends, _ESTABLISHED]), None)

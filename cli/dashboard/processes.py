@@ -75,5 +75,5 @@ async def _describe(
     elif health and (answer := await health.ask(process, _TIMEOUT)) != "ok":
         state = "Not ready"
         detail = answer
-    kept = {key: row[key] for key in ("name", "pid", "restarts", "age")}
-    return {**kept, "state": state, "detail": detail, "lastExit": row["last_exit"], "memory": memory(row["pid"])}
+    unchanged = {key: row[key] for key in ("name", "pid", "restarts", "age")}
+    return {**unchanged, "state": state, "detail": detail, "lastExit": row["last_exit"], "memory": memory(row["pid"])}
