@@ -120,13 +120,13 @@ def test_cached_response_ttl_decreases(monkeypatch: pytest.MonkeyPatch, tmp_path
     query = dnslib.DNSRecord.question("example.com")
     (answer,) = addresses("192.0.2.1", "192.0.2.2", ttl=20)(query)
     key = (bytes(query.pack())[2:], False)
-    asks._remember(key, answer)
+    asks._store(key, answer)
     now[0] += 12
-    remembered = asks._remembered(key)
+    remembered = asks._cached(key)
     assert remembered is not None
     assert [record.ttl for record in dnslib.DNSRecord.parse(remembered).rr] == [8, 8]
     now[0] += 8
-    assert asks._remembered(key) is None
+    assert asks._cached(key) is None
 
 
 async def test_external_name_cname_is_resolved_upstream(served: Served) -> None:

@@ -124,7 +124,7 @@ async def test_stale_chains_of_an_earlier_proxy_are_flushed_then_deleted(
     await node.serve(A)
     assert "drop" not in node.run("nft", "list", "chain", "ip", "kube-proxy", old)
     assert "affinity-old" not in node.run("nft", "list", "table", "ip", "kube-proxy")
-    monkeypatch.setattr("minik8s.proxy.nftables.syncer._STALE", 0.0)
+    monkeypatch.setattr("minik8s.proxy.nftables.syncer._STALE_CHAIN_SECONDS", 0.0)
     await node.endpoints(B)
     assert old not in node.run("nft", "list", "table", "ip", "kube-proxy")
 
