@@ -3,11 +3,13 @@
 import asyncio
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
+from itertools import chain
 
 from minik8s.apimachinery import meta
 from minik8s.diagnosis._facts.graph import Edge, Relation, Vertex
 from minik8s.diagnosis._facts.store import settled
-from minik8s.diagnosis._rules.table import Observation, Role, Weight, observe
+from minik8s.diagnosis._rules.evidence import Weight
+from minik8s.diagnosis._rules.table import Observation, Role, observe
 from minik8s.diagnosis.model import Finding, Hop, Ref
 
 #: How many objects away from the start the graph is explored.
@@ -81,8 +83,12 @@ def _identity(observation: Observation) -> tuple[object, ...]:
     """Return what two observations have in common if they are of the same fault, reached in different ways."""
     finding = observation.finding
     # One field of a policy or Service may stop several clients.
-    what = finding.field if finding.field and finding.edge else finding.message
-    return finding.cluster, finding.path[-1], finding.reason, what
+    fault = finding.field if finding.field and finding.edge else finding.message
+    return finding.cluster, finding.path[-1], finding.reason, fault
+
+
+def _of_weight(weight: Weight, observations: list[Observation]) -> list[Observation]:
+    return [observation for observation in observations if observation.weight is weight]
 
 
 class Ranking:
@@ -91,90 +97,104 @@ class Ranking:
     def __init__(self, graph: Graph, subject: Ref | None) -> None:
         self._graph = graph
         self._subject = subject
+        edges = chain.from_iterable(graph.edges.values())
+        self._similar = {edge.target.ref: edge.similar for edge in edges if edge.similar}
+
+        # Widen the search step by step, so that each vertex is reached by its most direct relation.
         owned = graph.search(dict.fromkeys(graph.roots), _owns)
-        self._own = {each.ref for each in owned} if subject else set()
         near = graph.search(owned, lambda _, edge: edge.relation in (Relation.DEPENDS, Relation.BESIDE))
         exposed = graph.search(near, lambda _, edge: edge.relation is not Relation.USED_BY)
         self._parents = graph.search(exposed, lambda *_: True)
-        self._similar = {
-            edge.target.ref: edge.similar for edges in graph.edges.values() for edge in edges if edge.similar
-        }
+        self._own = {vertex.ref for vertex in owned} if subject else set()
 
-        def matters(each: Observation) -> bool:
-            is_about_traffic = bool(each.finding.hop) or each.vertex.ref.kind == "Service"
-            return each.vertex in near or subject in each.named or (each.vertex in exposed and is_about_traffic)
+        def matters(observation: Observation) -> bool:
+            vertex = observation.vertex
+            is_about_traffic = bool(observation.finding.hop) or vertex.ref.kind == "Service"
+            return vertex in near or subject in observation.named or (vertex in exposed and is_about_traffic)
 
         self._observed = {vertex: list(filter(matters, graph.observed[vertex])) for vertex in self._parents}
-        self._all = [each for observed in self._observed.values() for each in observed]
+        self._all = list(chain.from_iterable(self._observed.values()))
         self._same: dict[object, list[Observation]] = {}
-        for each in self._all:
-            self._same.setdefault(_identity(each), []).append(each)
+        for observation in self._all:
+            self._same.setdefault(_identity(observation), []).append(observation)
+
         #: What each effect is explained by.
         self._because: dict[Observation, Observation] = {}
-        # Echoes go first, so that none is left as the root of pods that wait for each other.
-        effects = [each for each in self._all if each.rule.is_effect]
-        for effect in sorted(effects, key=lambda each: not each.rule.is_echo):
-            if explanation := next((each for each in self._candidates(effect) if self._root(each) is not effect), None):
-                self._because[effect] = explanation
+        self._explain_effects()
         #: Each reported root with its effects, by its identity.
-        self._groups: dict[object, list[Observation]] = {}
-        roots = [self._root(each) for each in self._all if self._is_felt(each) or self._is_confirmed(each)]
+        self._groups = self._group_by_root()
+
+    def _explain_effects(self) -> None:
+        """Link each effect to its best explanation that does not lead back to it."""
+        effects = [observation for observation in self._all if observation.rule.is_effect]
+        # Echoes go first, so that none is left as the root of pods that wait for each other.
+        for effect in sorted(effects, key=lambda effect: not effect.rule.is_echo):
+            acyclic = (candidate for candidate in self._candidates(effect) if self._root(candidate) is not effect)
+            if explanation := next(acyclic, None):
+                self._because[effect] = explanation
+
+    def _group_by_root(self) -> dict[object, list[Observation]]:
+        """Group the effects under their roots. Of equal roots, one that explains something and is nearest stays."""
+        reported = [seen for seen in self._all if self._is_felt(seen) or self._is_confirmed(seen)]
+        roots = dict.fromkeys(map(self._root, reported))
         explaining = set(self._because.values())
-        for root in sorted(dict.fromkeys(roots), key=lambda each: (each not in explaining, len(self._path(each)))):
-            self._groups.setdefault(_identity(root), [root])
+        groups: dict[object, list[Observation]] = {}
+        for root in sorted(roots, key=lambda root: (root not in explaining, len(self._path(root)))):
+            groups.setdefault(_identity(root), [root])
         for effect in self._because:
-            self._groups.get(_identity(self._root(effect)), []).append(effect)
+            groups.get(_identity(self._root(effect)), []).append(effect)
+        return groups
 
-    def _is_felt(self, each: Observation) -> bool:
+    def _is_felt(self, observation: Observation) -> bool:
         """Return whether an observation is reported even if no symptom depends on it."""
-        if each.rule.role is Role.NOTE or (each.rule.refines and each.rule.is_proximate):
+        if observation.rule.role is Role.NOTE or (observation.rule.refines and observation.rule.is_proximate):
             return False
-        return each.weight is Weight.FIRM or (each.weight is Weight.SUSPECT and not self._own.isdisjoint(each.named))
+        return observation.weight is Weight.FIRM or (
+            observation.weight is Weight.SUSPECT and not self._own.isdisjoint(observation.named)
+        )
 
-    def _is_confirmed(self, each: Observation) -> bool:
+    def _is_confirmed(self, effect: Observation) -> bool:
         """Return whether an error in a log, which alone is only noted, meets a suspect on the way of a request."""
-        return each.rule.role is Role.SYMPTOM and bool(each.finding.log and self._root(each).finding.hop)
+        return effect.rule.role is Role.SYMPTOM and bool(effect.finding.log and self._root(effect).finding.hop)
 
-    def _root(self, each: Observation) -> Observation:
-        while each in self._because:
-            each = self._because[each]
-        return each
+    def _root(self, observation: Observation) -> Observation:
+        while observation in self._because:
+            observation = self._because[observation]
+        return observation
 
     def _candidates(self, effect: Observation) -> list[Observation]:
         """Return what may explain an effect, the most convincing first, and of those the nearest."""
-        own = [
-            each for each in self._observed[effect.vertex] if each.rule.role is Role.CAUSE and not each.rule.is_effect
-        ]
-        vertices = list(self._graph.dependencies(effect.vertex))[1:]
-        deeper = [each for v in vertices for each in self._observed[v] if each.rule.role is not Role.NOTE]
-        causes = [each for each in (*own, *deeper) if each.rule.role is Role.CAUSE and not each.rule.is_proximate]
-        effects = sorted(
-            (each for each in deeper if each.rule.is_effect), key=lambda each: each.finding.reason in _STARTING
-        )
-        candidates = [each for each in (*causes, *effects) if each.weight is Weight.FIRM]
-        candidates += [each for each in causes if each.weight is Weight.SUSPECT]
+        own = [o for o in self._observed[effect.vertex] if o.rule.role is Role.CAUSE and not o.rule.is_effect]
+        _, *vertices = self._graph.dependencies(effect.vertex)
+        deeper = list(chain.from_iterable(map(self._observed.__getitem__, vertices)))
+        causes = [o for o in (*own, *deeper) if o.rule.role is Role.CAUSE and not o.rule.is_proximate]
+        effects = sorted((o for o in deeper if o.rule.is_effect), key=lambda o: o.finding.reason in _STARTING)
+
+        candidates = _of_weight(Weight.FIRM, causes + effects) + _of_weight(Weight.SUSPECT, causes)
         if effect.rule.role is Role.SYMPTOM:  # a proximate cause is a better answer than these
-            candidates += [each for each in own if each.rule.is_proximate]
-            # A log that points at none of them says more than a hint.
-            candidates += [each for each in causes if each.weight is Weight.HINT and not effect.finding.log]
+            candidates += [o for o in own if o.rule.is_proximate]
+            if not effect.finding.log:  # a log that points at none of them says more than a hint
+                candidates += _of_weight(Weight.HINT, causes)
         return candidates
 
-    def _path(self, each: Observation) -> list[Ref]:
-        refs = [each.finding.path[-1]]
-        vertex: Vertex | None = each.vertex
+    def _path(self, observation: Observation) -> list[Ref]:
+        """Return the objects from a root of the graph to an observation's object."""
+        refs = [observation.finding.path[-1]]
+        vertex: Vertex | None = observation.vertex
         while vertex:
             refs.append(vertex.ref)
             vertex = self._parents[vertex]
         return list(dict.fromkeys(reversed(refs)))
 
-    def _placed(self, each: Observation) -> Finding:
+    def _placed(self, observation: Observation) -> Finding:
         """Return an observation's finding with its path. What lies beyond the object at fault is affected by it."""
-        path = self._path(each)
-        end = path.index(each.finding.path[-1]) + 1
+        path = self._path(observation)
+        end = path.index(observation.finding.path[-1]) + 1
         similar = self._similar.get(path[end - 1], 0) if end > 1 else 0
-        return replace(each.finding, path=tuple(path[:end]), affects=tuple(path[end:]), similar=similar)
+        return replace(observation.finding, path=tuple(path[:end]), affects=tuple(path[end:]), similar=similar)
 
     def _order(self, group: list[Observation], needed: _Parents) -> tuple[object, ...]:
+        """Return the sort key of a group. ``needed`` has what the graph's roots depend on."""
         root = group[0]
         kind = root.finding.path[-1].kind
         dependencies = self._graph.dependencies(root.vertex)
@@ -217,33 +237,35 @@ class Ranking:
 
     def notes(self, *, with_namespaces: bool = False) -> list[str]:
         """Return the notes, and before them the suspects that explain nothing."""
-        reported = [each for group in self._groups.values() for each in group]
+        reported = list(chain.from_iterable(self._groups.values()))
         identities = set(map(_identity, reported))
-        troubled = {each.vertex.ref for each in reported}
+        troubled = {observation.vertex.ref for observation in reported}
         notes = []
-        for each in sorted(self._all, key=lambda each: each.rule.role is Role.NOTE):
-            is_said = _identity(each) in identities or each in self._because
-            is_echo = each.rule.is_echo and (each.rule.role is not Role.NOTE or each.vertex.ref in troubled)
-            if not (is_said or is_echo or (each.rule.refines and each.rule.is_proximate)):
-                ref = each.finding.path[-1]
-                cluster = each.finding.cluster and f"cluster {each.finding.cluster}"
+        for observation in sorted(self._all, key=lambda o: o.rule.role is Role.NOTE):
+            rule = observation.rule
+            finding = observation.finding
+            is_reported = _identity(observation) in identities or observation in self._because
+            is_echo = rule.is_echo and (rule.role is not Role.NOTE or observation.vertex.ref in troubled)
+            if not (is_reported or is_echo or (rule.refines and rule.is_proximate)):
+                ref = finding.path[-1]
+                cluster = finding.cluster and f"cluster {finding.cluster}"
                 where = [cluster, ref.namespace if with_namespaces else "", "" if ref == self._subject else str(ref)]
-                notes.append(": ".join(filter(None, [*where, each.finding.message])))
+                notes.append(": ".join(filter(None, [*where, finding.message])))
         return list(dict.fromkeys(notes))
 
     def hops(self, vertex: Vertex) -> list[Hop]:
         """Return the hops at a vertex, of which those with a finding have failed."""
         hops = list(vertex.hops())
-        for each in self._observed[vertex]:
-            name = each.finding.hop
+        for observation in self._observed[vertex]:
+            name = observation.finding.hop
             # A socket's own hop says what is known of it.
             is_shown = any(
                 hop.name == name and (name == "socket" or hop.state == "failed") and hop.message for hop in hops
             )
-            if name and _identity(each) in self._groups and not is_shown:
+            if name and _identity(observation) in self._groups and not is_shown:
                 hops = [hop for hop in hops if hop.name != name]
-                ref = each.finding.path[-1]
-                hops.append(Hop(name, ref, "failed", f"{ref}: {each.finding.message}"))
+                ref = observation.finding.path[-1]
+                hops.append(Hop(name, ref, "failed", f"{ref}: {observation.finding.message}"))
         return sorted((hop for hop in hops if hop.message), key=lambda hop: _HOP_ORDER.index(hop.name))
 
 

@@ -43,4 +43,4 @@ def killing_probe(pod: Object, status: Object, events: list[Object]) -> str:
 def probe_failure(status: Object, events: list[Object], probe: str) -> str:
     """Return the message of the last failure of a container's ``liveness``, ``readiness`` or ``startup`` probe."""
     pod = {"kind": "Pod", "metadata": {"name": ""}, "spec": {}}
-    return _container(pod, status, events).said(f"^{probe} probe (failed|errored)")
+    return _container(pod, status, events).event_message(f"^{probe} probe (failed|errored)")

@@ -227,11 +227,7 @@ class Diagnosis:
             "subject": self.subject.to_json(),
             "healthy": self.healthy,
             "summary": self.summary,
-            "findings": [finding.to_json() for finding in self.findings],
-            "notes": list(self.notes),
-            "unread": list(self.unread),
-            "checked": list(self.checked),
-            "unchecked": list(self.unchecked),
+            **_shared_json(self),
             "hops": [hop.to_json() for hop in self.hops],
         }
 
@@ -268,15 +264,7 @@ class Survey:
 
     def to_json(self) -> Object:
         """Return the survey as JSON data, as the bare ``mk8s why -o json`` prints it."""
-        return {
-            "namespace": self.namespace,
-            "healthy": self.healthy,
-            "findings": [finding.to_json() for finding in self.findings],
-            "notes": list(self.notes),
-            "unread": list(self.unread),
-            "checked": list(self.checked),
-            "unchecked": list(self.unchecked),
-        }
+        return {"namespace": self.namespace, "healthy": self.healthy, **_shared_json(self)}
 
     def text(self) -> str:
         """Return the survey as ``mk8s why`` prints it, with control characters escaped and no final newline."""
@@ -286,6 +274,11 @@ class Survey:
         else:
             headline = f"Nothing is wrong in {'what could be read of ' if self.unread else ''}{where}."
         return _text([headline], self, with_namespaces=not self.namespace)
+
+
+def _shared_json(result: Diagnosis | Survey) -> Object:
+    remarks = {name: list(getattr(result, name)) for name in ("notes", "unread", "checked", "unchecked")}
+    return {"findings": [finding.to_json() for finding in result.findings], **remarks}
 
 
 def _problems(findings: Iterable[Finding]) -> str:
@@ -303,7 +296,7 @@ def _text(head: list[str], result: Diagnosis | Survey, *, with_namespaces: bool 
     remarks += _listed("Not checked", result.unchecked)
     remarks += [f"Could not read {what}" for what in result.unread]
     lines += ["", *remarks] if remarks else []
-    return "\n".join(_CONTROL.sub(lambda found: ascii(found[0])[1:-1], line) for line in lines)
+    return "\n".join(_CONTROL.sub(lambda match: ascii(match[0])[1:-1], line) for line in lines)
 
 
 def _listed(title: str, items: tuple[str, ...]) -> list[str]:
@@ -348,14 +341,14 @@ def _symptom_lines(symptom: Finding) -> list[str]:
 
 
 def _node_lines(verdicts: tuple[NodeVerdict, ...]) -> Iterator[str]:
-    said = {v: ", ".join(v.reasons) + (f" ({v.detail})" if v.detail else "") for v in verdicts}
-    rows = sorted((name, said[verdict]) for verdict in verdicts for name in verdict.names)
+    texts = {v: ", ".join(v.reasons) + (f" ({v.detail})" if v.detail else "") for v in verdicts}
+    rows = sorted((name, texts[verdict]) for verdict in verdicts for name in verdict.names)
     if len(rows) == sum(verdict.count for verdict in verdicts) <= _NODE_LINES:
         width = max((len(name) for name, _ in rows), default=0)
         yield from (f"{name:{width}}  {text}" for name, text in rows)
         return
     for verdict in verdicts:
-        yield f"{verdict.count} node{'' if verdict.count == 1 else 's'}: {said[verdict]}"
+        yield f"{verdict.count} node{'' if verdict.count == 1 else 's'}: {texts[verdict]}"
         shown = sorted(verdict.names, key=lambda name: (len(name), name))[:_NODE_NAMES]  # node-2 before node-10
         unnamed = verdict.count - len(shown)
         names = ", ".join(shown) + (f" and {unnamed} more" if unnamed else "")

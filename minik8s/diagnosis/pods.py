@@ -30,8 +30,8 @@ def findings(pod: Object, events: list[Object], now: float) -> list[Finding]:
     vertex = Pod(Facts.given(now, pod, events), pod)
     if vertex.stage is not Stage.PAST:
         return judge(vertex)
-    failing = [each for each in vertex.containers if each.state in (State.BLOCKED, State.CRASHING)]
-    waiting = [each for each in vertex.containers if each.state in (State.UNREADY, State.INITIALIZING)]
+    failing = [container for container in vertex.containers if container.state in (State.BLOCKED, State.CRASHING)]
+    waiting = [container for container in vertex.containers if container.state in (State.UNREADY, State.INITIALIZING)]
     return [finding for each in failing or waiting for finding in judge(each)[:1]]
 
 

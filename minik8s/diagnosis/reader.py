@@ -40,7 +40,7 @@ class _Listing:
 
     def __init__(self, objects: list[Object]) -> None:
         self.objects = objects
-        self.by_name = {(meta.namespace(each), meta.name(each)): each for each in objects}
+        self.by_name = {(meta.namespace(obj), meta.name(obj)): obj for obj in objects}
         self._index: dict[tuple[str, ...], list[Object]] = {}
         for each in objects:
             for label in ((), *meta.labels(each).items()):
@@ -193,11 +193,11 @@ class Reader:
 
     async def everything(self, namespace: str) -> list[Object]:
         """Return the metadata of all objects in a namespace, or in the whole cluster if ``namespace`` is empty."""
-        found: list[Object] = []
+        objects: list[Object] = []
         for (api_version, kind), (_, namespaced) in (await self.kinds()).items():
             if kind not in _NOT_SEARCHED and (namespaced or not namespace):
-                found += await self.metadata(api_version, kind, namespace) or []
-        return found
+                objects += await self.metadata(api_version, kind, namespace) or []
+        return objects
 
     async def kinds(self) -> dict[tuple[str, str], tuple[str, bool]]:
         """Return the plural of each kind that can be listed, and whether it is namespaced, by apiVersion and kind."""
@@ -207,8 +207,10 @@ class Reader:
         """Return the resources that the server serves, each in its preferred version."""
         from minik8s.kubeclient import discovery
 
-        found = await self.once("served", lambda: self._attempt("the list of kinds", discovery.preferred(self.client)))
-        return found or []
+        resources = await self.once(
+            "served", lambda: self._attempt("the list of kinds", discovery.preferred(self.client))
+        )
+        return resources or []
 
     async def _get(self, ref: Ref) -> Object | None:
         if (row := await self._resource(ref.api_version, ref.kind)) is None:
@@ -218,8 +220,8 @@ class Reader:
         in_scope = self.scope is not None and (self.scope in ("", namespace) or not namespaced)
         if in_scope and ref.kind not in _READ_SINGLY:
             listing = await self._listing(ref.api_version, ref.kind, namespace and (self.scope or ""))
-            if listing and (found := listing.by_name.get((namespace, ref.name))):
-                return found
+            if listing and (obj := listing.by_name.get((namespace, ref.name))):
+                return obj
         read = self.client.resource(ref.api_version, plural).get(ref.name, namespace)
         return await self._attempt(str(ref), read, ref)
 
@@ -253,7 +255,7 @@ class Reader:
                 if node in self._silent:
                     return self._silent[node]
                 where = f"{path}/sockets/{meta.namespace(pod)}/{meta.name(pod)}"
-                found = Sockets.from_json(await self.client.json("GET", where, timeout=_NODE_TIMEOUT))
+                sockets = Sockets.from_json(await self.client.json("GET", where, timeout=_NODE_TIMEOUT))
         except ApiError as error:
             reasons = {403: "that needs the right to get nodes/proxy", 404: "the kubelet does not report sockets"}
             return reasons.get(error.code, error.message.strip())
@@ -261,9 +263,9 @@ class Reader:
             return self._silent.setdefault(node, f"the kubelet of {node} does not answer")
         except (ValueError, KeyError, TypeError):
             return "the kubelet does not report sockets"
-        if pod["spec"].get("runtimeClassName") and not found.listening:
+        if pod["spec"].get("runtimeClassName") and not sockets.listening:
             return "a runtime class may have a network stack of its own"
-        return found
+        return sockets
 
     async def _list(
         self,

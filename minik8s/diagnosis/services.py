@@ -46,7 +46,7 @@ def unknown_target_ports(service: Object, pods: list[Object]) -> Iterator[Findin
 
 def undeclared_target_ports(service: Object, pods: list[Object]) -> Iterator[str]:
     """Yield a note for each numeric targetPort that the pods do not declare. They may listen on it all the same."""
-    declared = [each["containerPort"] for each in podspec.ports(*pods)]
+    declared = podspec.port_numbers(*pods)
     for port in network.ports_of(service):
         if declared and isinstance(port.target, int) and port.target not in declared:
             yield f"targetPort is {port.target}, but the pods declare {declared}: check that they listen on it"
@@ -68,14 +68,14 @@ def no_address(obj: Object, events: list[Object]) -> Finding:
     vertex = (Ingress if obj["kind"] == "Ingress" else network.Service)(Facts.given(), bare)
     [finding] = judge(vertex, "ingress_not_served", "no_load_balancer")
     return replace(
-        finding, details=tuple(each.get("message", "") for each in events if each.get("type") == "Warning")[-1:]
+        finding, details=tuple(event.get("message", "") for event in events if event.get("type") == "Warning")[-1:]
     )
 
 
 def backends(ingress: Object) -> dict[tuple[str, int | str], str]:
     """Return the Service name and port of each backend of an Ingress, with the first route that leads there."""
     routes: dict[tuple[str, int | str], str] = {}
-    for route in routing.of(ingress):
+    for route in routing.routes_of(ingress):
         for backend in route.backends:
             routes.setdefault((backend.service.name, backend.port), str(route))
     return routes

@@ -37,7 +37,7 @@ async def diagnose(client: Client, obj: Object, *, stopped: Mapping[str, str] | 
     """
     if obj["kind"] == "Namespace" and not meta.is_deleting(obj):
         content = await survey(client, meta.name(obj), stopped=stopped)
-        findings = tuple(each.below(obj) for each in content.findings)
+        findings = tuple(finding.below(obj) for finding in content.findings)
         return Diagnosis(
             Ref.of(obj), "is Active", findings, content.notes, content.unread, content.checked, content.unchecked
         )
@@ -58,14 +58,12 @@ async def survey(client: Client, namespace: str = "", *, stopped: Mapping[str, s
     """Find everything that is wrong in a namespace, or in all if it is empty. The rest is as for ``diagnose``."""
     async with gathering(client, stopped, namespace) as facts:
         objects = await _objects(facts, namespace)
-        owners = {meta.uid(each) for each in objects if each["kind"] in _WORKLOADS}
-        tops = [each for each in objects if (meta.controller_of(each) or {"uid": ""})["uid"] not in owners]
+        owners = {meta.uid(obj) for obj in objects if obj["kind"] in _WORKLOADS}
+        tops = [obj for obj in objects if (meta.controller_of(obj) or {"uid": ""})["uid"] not in owners]
         roots = [await settled(vertex_of, facts, each) for each in tops]
         roots += [Component.named(facts, name) for name in dict.fromkeys((*facts.stopped, *Component.LEASES))]
         answer = await _answer(facts, Graph(roots))
-    counts = [
-        _wording.count(sum(each["kind"] == kind for each in objects), kind) for kind in ("Pod", "Service", "Node")
-    ]
+    counts = [_wording.count(sum(obj["kind"] == kind for obj in objects), kind) for kind in ("Pod", "Service", "Node")]
     checked = (f"{_wording.count(len(objects), 'object')} ({', '.join(counts)})", *answer["checked"])
     unchecked = ("what applications answer", *answer["unchecked"])[:_SHOWN]
     notes = list(answer["notes"])
@@ -90,7 +88,7 @@ async def trace_request(
     """
     subject = Ref("URL", str(target), api_version="") if isinstance(target, Url) else Ref.of(target)
     stand_in = {"apiVersion": "", "kind": "URL", "metadata": {"name": str(subject), "uid": ""}}
-    peer = Peer.of(source) if source else ANYBODY
+    peer = Peer.for_pod(source) if source else ANYBODY
     url = target if isinstance(target, Url) else Url("", f"{subject.name}.{subject.namespace}.svc", 0)
     async with gathering(client, stopped) as facts:
         facts.subject = Ref.of(stand_in)
@@ -100,7 +98,7 @@ async def trace_request(
         graph = Graph([root])
         answer = await _answer(facts, graph)
         # What is only suspected, and this machine's own DNS, are no reason not to ask.
-        is_clear = all(each.rule in ("prefix_unknown", "host_not_resolved") for each in answer["findings"])
+        is_clear = all(finding.rule in ("prefix_unknown", "host_not_resolved") for finding in answer["findings"])
         if send and is_clear and (sent := await settled(_get, graph, stand_in, url)):
             for vertex, observed in graph.observed.items():
                 graph.observed[vertex] = [each for each in observed if each.rule.name != "prefix_unknown"]
@@ -129,7 +127,7 @@ def _get(graph: Graph, stand_in: Object, url: Url) -> Answer | None:
     if isinstance(root, Request) and root.route and root.addresses:
         return Answer.at(root.facts, stand_in, url, root.addresses[0], root.route)
     flows = [each for each in graph.on_path(root, set()) if isinstance(each, Flow)]
-    for listener in (each for flow in flows for each in flow.listeners):
+    for listener in (listener for flow in flows for listener in flow.listeners):
         return Answer.at(root.facts, stand_in, url._replace(port=listener.port), Ref.of(listener.pod), None)
     return None
 
@@ -179,7 +177,7 @@ async def _objects(facts: Facts, namespace: str) -> list[Object]:
     # Its own reader: that a user may not read the Namespace object is no gap worth reporting.
     if namespace and (own := await type(facts.reader)(facts.reader.client).get(Ref("Namespace", namespace))):
         objects.append(own)
-    return [each for each in objects if each["kind"] not in _LARGE or meta.is_deleting(each)]
+    return [obj for obj in objects if obj["kind"] not in _LARGE or meta.is_deleting(obj)]
 
 
 def _owners(facts: Facts, obj: Object) -> list[Ref]:

@@ -157,7 +157,7 @@ def test_policies_are_judged_as_the_proxy_enforces_them():
         source = pod("client", "10.0.0.2", namespace=chance.choice(["shop", "kube-system"]) if app == "web" else "shop")
         rule = {key: chance.sample(peers, chance.randrange(3)), "ports": chance.sample(ports, chance.randrange(3))}
         rules = policy(app, **{direction: [rule]})
-        connection = Connection(Peer.of(source), Peer.of(WEB), 8080)
+        connection = Connection(Peer.for_pod(source), Peer.for_pod(WEB), 8080)
         own, other = connection.ends(direction)
         verdict = selection.verdicts([rules], map(selection.Pod.read, (WEB, source)), NAMESPACES, "node-1")[own.ip]
         enforced = any(
@@ -224,7 +224,7 @@ def test_a_request_takes_the_most_exact_route(host, path, name):
     known = [ingress("wild", "*.test", "/"), ingress("api", "a.test", "/api/")]
     known.append(ingress("exact", "a.test", "/api/exact", "Exact"))
     known.append(ingress("pattern", "a.test", "/v[0-9]", "ImplementationSpecific", **{"use-regex": "true"}))
-    found = routing.match([route for each in known for route in routing.of(each)], host, path)
+    found = routing.match([route for each in known for route in routing.routes_of(each)], host, path)
     assert (found and Ref.of(found.owner).name) == name
 
 

@@ -45,7 +45,7 @@ def bindings_for(facts: Facts, account: Ref) -> list[Object]:
         return account.name in (*subjects, "default") or bool(_wording.closest(account.name, subjects))
 
     bindings = [*facts.all("RoleBinding", account.namespace), *facts.all("ClusterRoleBinding")]
-    return [each for each in bindings if is_meant(each) and not is_built_in(each)][:FAN_OUT]
+    return [binding for binding in bindings if is_meant(binding) and not is_built_in(binding)][:FAN_OUT]
 
 
 def account_of(pod: Object) -> Ref:
@@ -103,7 +103,7 @@ class Role(Vertex):
     def bindings(self) -> list[Object]:
         """The bindings that grant it."""
         bindings = [*self.facts.all("RoleBinding", self.namespace), *self.facts.all("ClusterRoleBinding")]
-        return [each for each in bindings if role_of(each) == self.ref]
+        return [binding for binding in bindings if role_of(binding) == self.ref]
 
     def edges(self) -> list[Edge]:
         if not self.is_asked_about:
@@ -215,12 +215,9 @@ def mutators(facts: Facts, namespace: str) -> list[Ref]:
     for binding in facts.all("MutatingAdmissionPolicyBinding"):
         ref = ref_to("MutatingAdmissionPolicy", binding["spec"]["policyName"])
         constraints = (facts.get(ref) or {"spec": {}})["spec"].get("matchConstraints") or {}
-        selectors = [
-            each.get("namespaceSelector") or {} for each in (constraints, binding["spec"].get("matchResources") or {})
-        ]
-        if names_pods(constraints.get("resourceRules")) and all(
-            from_label_selector(s).matches(labels) for s in selectors
-        ):
+        scopes = (constraints, binding["spec"].get("matchResources") or {})
+        selectors = (from_label_selector(scope.get("namespaceSelector") or {}) for scope in scopes)
+        if names_pods(constraints.get("resourceRules")) and all(selector.matches(labels) for selector in selectors):
             refs.append(ref)
     return refs
 

@@ -32,7 +32,7 @@ def dns_denial(facts: Facts, pod: Object) -> Denial | None:
     server = policies.dns_server()
     dns = facts.get(_DNS)
     if dns and not is_node_dns(dns) and (serving := Backends.at(facts, dns).pods):
-        server = Peer.of(serving[0])._replace(name=server.name)
+        server = Peer.for_pod(serving[0])._replace(name=server.name)
     elif networks := [ip_network(cidr) for node in facts.all("Node") if (cidr := node["spec"].get("podCIDR"))]:
         # The nodes' DNS counts as a pod with the first address of the pod network.
         server = server._replace(ip=str(min((each.network_address for each in networks), key=int)))
@@ -57,7 +57,7 @@ class Call(Vertex):
         self.host: str = aliases.get(address.host, address.host)
         self.is_local = names.is_local(self.host) or self.host in (self.name, self.spec.get("hostname"))
         self.is_name = not self.is_local and not names.is_ip(self.host)
-        self.client = Peer.of(obj) if obj["kind"] == "Pod" else ANYBODY
+        self.client = Peer.for_pod(obj) if obj["kind"] == "Pod" else ANYBODY
         self.ref = self.ref if self.client.pod else Ref(obj["kind"], self.name, api_version="")
 
     @cached_property
@@ -77,7 +77,7 @@ class Call(Vertex):
         """The pods that have the address that it calls."""
         is_asked = self.is_certain and not (self.is_name or self.is_local or self.service)
         pods = self.facts.all("Pod") if is_asked else []
-        return [pod for pod in pods if Peer.of(pod).ip == self.host and podspec.is_active(pod)]
+        return [pod for pod in pods if Peer.for_pod(pod).ip == self.host and podspec.is_active(pod)]
 
     @cached_property
     def suggestion(self) -> Object | None:

@@ -2,11 +2,14 @@
 
 import base64
 from collections.abc import Sequence
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis import _wording
+
+if TYPE_CHECKING:
+    from cryptography.x509 import Certificate
 
 _TYPE = "kubernetes.io/tls"
 
@@ -48,17 +51,24 @@ def defect(secret: Object, hosts: Sequence[str], now: float, *, typed: bool) -> 
         return Defect("InvalidCertificate", "has a tls.key that does not belong to its tls.crt")
     if typed and secret.get("type") != _TYPE:
         return Defect("InvalidCertificate", f"has the type {secret.get('type')}, not {_TYPE}")
+    names = alternatives[0].get_values_for_type(x509.DNSName) if alternatives else []
+    return _expiry(leaf, now) or _name_mismatch(leaf, names, hosts)
+
+
+def _expiry(leaf: "Certificate", now: float) -> Defect | None:
     if (end := leaf.not_valid_after_utc.timestamp()) < now:
         return Defect("CertificateExpired", f"has a certificate that expired at {meta.format_time(end)}")
     if (start := leaf.not_valid_before_utc.timestamp()) > now:
         return Defect("CertificateNotYetValid", f"has a certificate that is valid only from {meta.format_time(start)}")
-    names = [name for each in alternatives for name in each.get_values_for_type(x509.DNSName)]
-    if uncovered := [host for host in hosts if host and not any(covers(name, host) for name in names)]:
-        has = (
-            _wording.some(names) or f"no subjectAltName (browsers ignore its subject, {leaf.subject.rfc4514_string()})"
-        )
-        return Defect("CertificateNameMismatch", f"has a certificate for {has}, not for {_wording.some(uncovered)}")
     return None
+
+
+def _name_mismatch(leaf: "Certificate", names: list[str], hosts: Sequence[str]) -> Defect | None:
+    uncovered = [host for host in hosts if host and not any(covers(name, host) for name in names)]
+    if not uncovered:
+        return None
+    named = _wording.some(names) or f"no subjectAltName (browsers ignore its subject, {leaf.subject.rfc4514_string()})"
+    return Defect("CertificateNameMismatch", f"has a certificate for {named}, not for {_wording.some(uncovered)}")
 
 
 def signs(bundle: str, secret: Object) -> bool | None:

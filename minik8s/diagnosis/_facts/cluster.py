@@ -48,7 +48,7 @@ class Node(Vertex):
     def edges(self) -> Iterator[Edge]:
         yield from self.to_components(self.name, f"kubelet-{self.name}", f"proxy-{self.name}")
         staying = [pod for pod in self.drained if podspec.owner_kind(pod) not in ("DaemonSet", "Node")]
-        budgets = [Budget.at(self.facts, each) for each in self.facts.all("PodDisruptionBudget")] if staying else []
+        budgets = [Budget.at(self.facts, budget) for budget in self.facts.all("PodDisruptionBudget")] if staying else []
         uids = set(map(meta.uid, staying))
         yield from self.to([each.obj for each in budgets if uids & set(map(meta.uid, each.pods))], Relation.BESIDE)
         yield from self.to_pods(filter(meta.is_deleting, staying), Relation.BESIDE)
@@ -119,5 +119,5 @@ class Other(Vertex):
         yield from _to_whole(self, self.dependents or [])
         if self.is_asked_about and self.ref.kind in ("ConfigMap", "Secret"):
             pods = self.facts.all("Pod", self.namespace)
-            users = [pod for pod in pods if any(each.target == self.ref for each in podspec.references(pod))]
+            users = [pod for pod in pods if any(reference.target == self.ref for reference in podspec.references(pod))]
             yield from self.to_pods(users, Relation.USED_BY)

@@ -28,7 +28,7 @@ RECENT_SECONDS = 60
 #: How much of the log is read, of a failing container and of a ready one.
 _FAILING_LINES = 5000
 _READY_LINES = 50
-#: An error from further back, unless it stands out, is not what ails a container that has ended, or one that runs.
+#: An error from further back, unless it stands out, does not count: for a container that has ended, and a ready one.
 _FINAL_LINES = 15
 _LAST_LINES = 4
 _MOST_LOGGED = 3
@@ -38,7 +38,7 @@ _FIRST_SIGNAL_CODE = 128
 
 
 class State(enum.Enum):
-    """What ails a container."""
+    """What is wrong with a container."""
 
     FINE = enum.auto()
     #: The kubelet cannot pull, configure or start it.
@@ -89,8 +89,8 @@ class Container(Vertex):
     def __init__(self, facts: Facts, obj: Object, name: str) -> None:
         super().__init__(facts, obj)
         self.name = name
-        self.spec = next((each for each in podspec.specs(obj) if each["name"] == name), {"name": name})
-        self.status = next((each for each in podspec.statuses(obj) if each["name"] == name), {})
+        self.spec = next((container for container in podspec.specs(obj) if container["name"] == name), {"name": name})
+        self.status = next((container for container in podspec.statuses(obj) if container["name"] == name), {})
         self.command = names.command(self.spec)
         self.mounts: list[Object] = self.spec.get("volumeMounts") or []
         self.restarts: int = self.status.get("restartCount", 0)
@@ -114,7 +114,7 @@ class Container(Vertex):
 
     @cached_property
     def state(self) -> State:
-        """What ails it."""
+        """What is wrong with it, if anything."""
         if self.waiting.get("reason") not in _STARTING:
             return State.BLOCKED
         if self._is_crashing():
@@ -128,7 +128,7 @@ class Container(Vertex):
 
     @property
     def has_exited(self) -> bool:
-        """Whether what ails it is the end of its last run."""
+        """Whether its problem is that its last run ended."""
         return self.state in (State.CRASHING, State.RESTARTED)
 
     def _is_crashing(self) -> bool:
@@ -152,7 +152,7 @@ class Container(Vertex):
         is_due = self.lasted > _RECOVERED_SECONDS and since < self.lasted + _RECOVERED_SECONDS
         if since >= _STABLE_SECONDS or not (is_due or self.is_oom_killed):
             return False
-        is_killed = bool(self.said("probe, will be restarted") and self.killing_probe)
+        is_killed = bool(self.event_message("probe, will be restarted") and self.killing_probe)
         return self.is_oom_killed or is_killed or 0 < self.ended.get("exitCode", 0) < _FIRST_SIGNAL_CODE
 
     @cached_property
@@ -160,11 +160,11 @@ class Container(Vertex):
         """The pod's events that are about this container, or about none."""
         suffix = f"{{{self.name}}}"
         events = self.facts.events(self.obj)
-        return [each for each in events if each["involvedObject"].get("fieldPath", suffix).endswith(suffix)]
+        return [event for event in events if event["involvedObject"].get("fieldPath", suffix).endswith(suffix)]
 
-    def said(self, pattern: str) -> str:
+    def event_message(self, pattern: str) -> str:
         """Return the last message among its events that has a pattern, in any case."""
-        messages = (" ".join(each.get("message", "").split()) for each in reversed(self.events))
+        messages = (" ".join(event.get("message", "").split()) for event in reversed(self.events))
         return next((each for each in messages if re.search(pattern, each, re.IGNORECASE)), "")
 
     # -- probes -------------------------------------------------------------------------------------------------------
@@ -199,10 +199,10 @@ class Container(Vertex):
             return False
         period = probe.get("periodSeconds", 10)
         failures = probe.get("failureThreshold", 3)
-        least = probe.get("initialDelaySeconds", 0) + period * (failures - 1)
+        shortest = probe.get("initialDelaySeconds", 0) + period * (failures - 1)
         grace = self.obj["spec"].get("terminationGracePeriodSeconds", 30)
-        most = least + 2 * period + failures * probe.get("timeoutSeconds", 1) + grace
-        return bool(max(least - 1, 1) <= self.lasted <= most)
+        longest = shortest + 2 * period + failures * probe.get("timeoutSeconds", 1) + grace
+        return bool(max(shortest - 1, 1) <= self.lasted <= longest)
 
     @cached_property
     def probe(self) -> "Probe | None":
@@ -210,7 +210,7 @@ class Container(Vertex):
         kind = self.killing_probe if self.has_exited else ""
         if self.state is State.UNREADY:
             kind = self._gating_probe
-        return Probe.of(self.spec, kind, self.said(f"^{kind} probe (failed|errored)")) if kind else None
+        return Probe.read(self.spec, kind, self.event_message(f"^{kind} probe (failed|errored)")) if kind else None
 
     @property
     def sockets(self) -> Sockets | None:
@@ -240,7 +240,7 @@ class Container(Vertex):
 
     @cached_property
     def lines(self) -> list[str]:
-        """The lines of its log, and of the runtime's and the probe's messages, that bear on what ails it now."""
+        """The lines of its log, and of the runtime's and the probe's messages, that bear on its current state."""
         if self.state is State.BLOCKED:
             return self.waiting.get("message", "").splitlines()
         if self.state is State.FINE:
@@ -280,8 +280,8 @@ class Container(Vertex):
         """Its environment, as far as it is given in place or by ConfigMaps and Secrets that could be read."""
         variables = {}
         for source in self.spec.get("envFrom") or ():
-            kind, field = ("Secret", "secretRef") if "secretRef" in source else ("ConfigMap", "configMapRef")
-            ref = Ref(kind, (source.get(field) or {}).get("name", ""), self.namespace)
+            selector = source.get("secretRef", source.get("configMapRef")) or {}
+            ref = Ref("Secret" if "secretRef" in source else "ConfigMap", selector.get("name", ""), self.namespace)
             for key, value in data_of(self.facts.get(ref)).items():
                 variables[source.get("prefix", "") + key] = Variable(source.get("prefix", "") + key, value, ref, key)
         for entry in self.spec.get("env") or ():
@@ -335,11 +335,9 @@ class Container(Vertex):
     def content(self, path: str) -> str:
         """Return the text of a file that comes from a ConfigMap; empty for any other."""
         mount = self.mount_of(path)
-        return (
-            self.files(mount).get(mount.get("subPath") or posixpath.relpath(path, mount["mountPath"]), "")
-            if mount
-            else ""
-        )
+        if not mount:
+            return ""
+        return self.files(mount).get(mount.get("subPath") or posixpath.relpath(path, mount["mountPath"]), "")
 
     @cached_property
     def owner(self) -> Object | None:
@@ -359,7 +357,7 @@ class Container(Vertex):
             return []
         template = next((each for each in podspec.specs(owner["spec"]["template"]) if each["name"] == self.name), {})
         changes = podspec.changes(template, self.spec) if template else []
-        return [each for each in changes if each.before or each.field.startswith(("resources.limits", "env"))]
+        return [change for change in changes if change.before or change.field.startswith(("resources.limits", "env"))]
 
     # -- what it calls ------------------------------------------------------------------------------------------------
 
@@ -375,7 +373,7 @@ class Container(Vertex):
         }
         configured = names.addresses(self.spec, plain, files)
         # Of a Secret's value, only the name of a Service may be shown.
-        hidden = [each._replace(port=0) for each in self.secret_addresses]
+        hidden = [address._replace(port=0) for address in self.secret_addresses]
         return configured + [each for each in hidden if calls.resolve(self.facts, each.host, self.namespace)]
 
     @property
@@ -441,7 +439,7 @@ class Container(Vertex):
         """The containers behind the Services that its trouble may come from, one pod of each."""
         targets = [edge.target for edge in self.calls if edge.relation is Relation.DEPENDS]
         services = [each.service for each in targets if isinstance(each, calls.Call) and each.service]
-        pods = [pod for each in services for pod in (network.Backends.at(self.facts, each).pods or [])[:1]]
+        pods = [pod for service in services for pod in (network.Backends.at(self.facts, service).pods or [])[:1]]
         return [Container.at(self.facts, pod, spec["name"]) for pod in pods for spec in pod["spec"]["containers"]]
 
     @property
@@ -453,20 +451,17 @@ class Container(Vertex):
         if not (self.is_running or self.has_exited):
             return
         yield from self.calls
-        if (
-            not self.calls
-            and self.facts.all("NetworkPolicy", self.namespace)
-            and not self.obj["spec"].get("hostNetwork")
-        ):
+        is_on_host = self.obj["spec"].get("hostNetwork")
+        if not self.calls and self.facts.all("NetworkPolicy", self.namespace) and not is_on_host:
             for socket in self.sockets.connecting[:_MOST_LOGGED] if self.sockets else ():
                 address = Address(socket.address, socket.port, "a connection that it is waiting for")
                 yield Edge(calls.Call.at(self.facts, self.obj, address, True))
         yield from access.refusals(self, self.log, is_refused=bool(self.line(r"\b403\b|forbidden")))
-        claims = [(self.volume(each).get("persistentVolumeClaim") or {}).get("claimName", "") for each in self.mounts]
+        claims = [(self.volume(mount).get("persistentVolumeClaim") or {}).get("claimName", "") for mount in self.mounts]
         yield from self.to(self.facts.get(Ref("PersistentVolumeClaim", name, self.namespace)) for name in claims)
         if self.state is State.UNREADY:
             siblings = [Container.at(self.facts, self.obj, each["name"]) for each in podspec.statuses(self.obj)]
-            yield from (Edge(each) for each in siblings if each.state in (State.BLOCKED, State.CRASHING))
+            yield from (Edge(container) for container in siblings if container.state in (State.BLOCKED, State.CRASHING))
 
 
 class Probe(NamedTuple):
@@ -480,12 +475,12 @@ class Probe(NamedTuple):
     failure: str
 
     @classmethod
-    def of(cls, container: Object, kind: str, failure: str) -> "Probe":
+    def read(cls, container: Object, kind: str, failure: str) -> "Probe":
         """Return a container's ``liveness``, ``readiness`` or ``startup`` probe."""
         spec = container.get(f"{kind}Probe") or {}
         handler = next((each for each in ("httpGet", "tcpSocket", "grpc") if each in spec), "exec")
         action = spec.get(handler) or {}
-        named = {each.get("name"): each["containerPort"] for each in container.get("ports") or ()}
+        named = {port.get("name"): port["containerPort"] for port in container.get("ports") or ()}
         port = action.get("port", 0)
         return cls(kind, spec, handler, action, named.get(port, 0) if isinstance(port, str) else port, failure)
 

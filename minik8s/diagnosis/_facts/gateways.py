@@ -59,7 +59,7 @@ class Forward(Vertex):
     def port(self) -> network.Port | None:
         """The Service's port that the rule names, if it has it."""
         ports = network.ports_of(self.service) if self.service else []
-        fitting = [each for each in ports if self.backend.port in (each.number, each.name)]
+        fitting = [port for port in ports if self.backend.port in (port.number, port.name)]
         return min(fitting, key=lambda each: each.protocol != "TCP", default=None)
 
     @property
@@ -95,7 +95,7 @@ class Router(Vertex):
 
     def __init__(self, facts: Facts, obj: Object, route: Route | None = None, host: str = "", path: str = "") -> None:
         super().__init__(facts, obj)
-        self.routes = [route] if route else routing.of(obj)
+        self.routes = [route] if route else routing.routes_of(obj)
         self.is_request = route is not None
         #: The host that needs a certificate; empty for a request without TLS.
         self.tls_host = host
@@ -179,8 +179,8 @@ class HTTPRoute(Router):
         return [each["value"] for gateway in self.gateways for each in gateway.status.get("addresses") or ()]
 
     def edges(self) -> Iterator[Edge]:
-        yield from self.to(each.obj for each in self.gateways)
-        classes = [each.gateway_class for each in self.gateways]
+        yield from self.to(gateway.obj for gateway in self.gateways)
+        classes = [gateway.gateway_class for gateway in self.gateways]
         is_ours = any(each and each["spec"]["controllerName"] in routing.CONTROLLERS for each in classes)
         yield from self.forwards(Peer("the gateway's proxy") if is_ours else ANYBODY)
 
@@ -214,5 +214,5 @@ class Gateway(Vertex):
         for index, listener in enumerate(self.spec.get("listeners") or ()):
             yield from self.certificates(index, listener.get("hostname", ""))
         routes = [HTTPRoute.at(self.facts, each) for each in self.facts.all("HTTPRoute")] if self.is_asked_about else []
-        attached = [each.obj for each in routes if any(gateway is self for gateway in each.gateways)]
+        attached = [route.obj for route in routes if any(gateway is self for gateway in route.gateways)]
         yield from self.to(attached, Relation.BESIDE)

@@ -119,10 +119,10 @@ class Vertex:
 
     def to(self, objects: Iterable[Object | None], relation: Relation = Relation.DEPENDS) -> list[Edge]:
         """Return edges to some objects."""
-        present = [each for each in objects if each]
-        if left := len(present[FAN_OUT:]):
-            self.facts.skip(f"{left} more objects that {self.ref} depends on")
-        return [Edge(vertex_of(self.facts, each), relation) for each in present[:FAN_OUT]]
+        present = [obj for obj in objects if obj]
+        if omitted := len(present[FAN_OUT:]):
+            self.facts.skip(f"{omitted} more objects that {self.ref} depends on")
+        return [Edge(vertex_of(self.facts, obj), relation) for obj in present[:FAN_OUT]]
 
     def to_pods(self, pods: Iterable[Object], relation: Relation = Relation.DEPENDS) -> list[Edge]:
         """Return an edge to one pod of each group that is in the same state: the newest, or if ready the oldest."""
@@ -131,8 +131,8 @@ class Vertex:
             node = pod["spec"].get("nodeName")
             is_cut_off = not self.facts.stopped.keys().isdisjoint((node, f"kubelet-{node}"))
             groups.setdefault((podspec.signature(pod), is_cut_off), []).append(pod)
-        if left := len(list(groups)[FAN_OUT:]):
-            self.facts.skip(f"{_wording.count(left, 'more group')} of the pods of {self.ref}")
+        if omitted := len(list(groups)[FAN_OUT:]):
+            self.facts.skip(f"{_wording.count(omitted, 'more group')} of the pods of {self.ref}")
         edges = []
         for group in list(groups.values())[:FAN_OUT]:
             chosen = group[0] if meta.condition_is_true(group[0], "Ready") else group[-1]
@@ -155,8 +155,9 @@ class Component(Vertex):
     @classmethod
     def named(cls, facts: Facts, name: str) -> Self:
         """Return the vertex of a component."""
-        kind, version = ("Node", "v1") if facts.stopped.get(name) == "partitioned" else ("Component", "")
-        return cls.at(facts, {"apiVersion": version, "kind": kind, "metadata": {"name": name}})
+        is_node = facts.stopped.get(name) == "partitioned"
+        type_meta = {"apiVersion": "v1", "kind": "Node"} if is_node else {"apiVersion": "", "kind": "Component"}
+        return cls.at(facts, {**type_meta, "metadata": {"name": name}})
 
     @property
     def state(self) -> str:

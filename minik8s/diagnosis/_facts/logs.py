@@ -83,8 +83,8 @@ class Denial(NamedTuple):
 
 
 def _rank(line: str) -> int:
-    found = next((rank for rank, pattern in enumerate(_RANKS) if pattern.search(line)), len(_RANKS))
-    return len(_RANKS) if found < len(_RANKS) and _HARMLESS.search(line) else found
+    best = next((rank for rank, pattern in enumerate(_RANKS) if pattern.search(line)), len(_RANKS))
+    return len(_RANKS) if best < len(_RANKS) and _HARMLESS.search(line) else best
 
 
 def errors(lines: Sequence[str]) -> list[str]:
@@ -156,20 +156,20 @@ def is_network_error(line: str) -> bool:
 def addresses(lines: Sequence[str]) -> Iterator[Address]:
     """Yield the addresses that the log's network errors name, latest first."""
     for line in filter(is_network_error, dict.fromkeys(reversed(lines))):
-        if found := next(filter(None, (pattern.search(line) for pattern in _HOSTS)), None):
-            yield Address(found["host"].lower(), int(found.groupdict().get("port") or 0), "its log")
+        if match := next(filter(None, (pattern.search(line) for pattern in _HOSTS)), None):
+            yield Address(match["host"].lower(), int(match.groupdict().get("port") or 0), "its log")
 
 
 def denials(lines: Sequence[str]) -> list[Denial]:
     """Return the distinct refusals of the API server that the log quotes, latest first."""
-    found: dict[str, Denial] = {}
+    by_text: dict[str, Denial] = {}
     for line in reversed(lines):
         if match := _FORBIDDEN.search(line.replace("\\", "")):
             resource, _, subresource = match["resource"].partition("/")
             attributes = {"verb": match["verb"], "group": match["group"] or "", "resource": resource}
             attributes |= {"subresource": subresource, "namespace": match["namespace"] or ""}
-            found.setdefault(match[0], Denial(match["user"], attributes, line))
-    return list(found.values())
+            by_text.setdefault(match[0], Denial(match["user"], attributes, line))
+    return list(by_text.values())
 
 
 def last_path(line: str) -> str:

@@ -99,18 +99,18 @@ def is_qualified(host: str) -> bool:
 def candidates(host: str, namespace: str) -> list[ServiceName]:
     """Return what a name may mean to a pod of a namespace, in the order of its search path."""
     labels = host.lower().rstrip(".").split(".")
-    found: list[ServiceName] = []
+    names: list[ServiceName] = []
     if "" in labels:
-        return found
+        return names
     if "svc" in labels[2:4]:
         labels = labels[: labels.index("svc", 2)]
     elif host.endswith("."):
         return []
     elif len(labels) <= 2:
-        found.append(ServiceName(labels[-1], namespace, *labels[:-1]))
+        names.append(ServiceName(labels[-1], namespace, *labels[:-1]))
     if 2 <= len(labels) <= 3:
-        found.append(ServiceName(labels[-2], labels[-1], *labels[:-2]))
-    return found
+        names.append(ServiceName(labels[-2], labels[-1], *labels[:-2]))
+    return names
 
 
 def command(spec: Object) -> list[str]:
@@ -118,10 +118,10 @@ def command(spec: Object) -> list[str]:
     return [*(spec.get("command") or ()), *(spec.get("args") or ())]
 
 
-def _address(found: re.Match[str], source: str) -> Address:
-    parts = found.groupdict()
+def _address(match: re.Match[str], source: str) -> Address:
+    parts = match.groupdict()
     port = int(parts.get("port") or PORTS.get(parts.get("scheme") or "", 0))
-    return Address(found["host"].lower(), port, source)
+    return Address(match["host"].lower(), port, source)
 
 
 def has_cluster_dns(pod: Object, server: str) -> bool:
@@ -137,12 +137,12 @@ def meant(host: str, namespace: str, services: Sequence[Object]) -> Object | Non
     """Return the Service that a name which does not resolve was probably meant for."""
     wanted = candidates(host, namespace)[-1:] or [ServiceName(host.partition(".")[0], namespace)]
     name = wanted[0].name
-    near = {meta.name(each): each for each in services if meta.namespace(each) == wanted[0].namespace}
+    near = {meta.name(service): service for service in services if meta.namespace(service) == wanted[0].namespace}
     if name in near:
         return near[name]
-    if (alike := _wording.closest(name, near)) and sum(meta.name(each) == name for each in services) != 1:
+    if (alike := _wording.closest(name, near)) and sum(meta.name(service) == name for service in services) != 1:
         return near[alike]
-    namesakes = [each for each in services if meta.name(each) == name]
+    namesakes = [service for service in services if meta.name(service) == name]
     homes = {meta.namespace(each): each for each in namesakes}
     related = [home for home in homes if home.startswith(namespace) or namespace.startswith(home)]
     best = [namespace] if namespace in homes else related or [_wording.closest(wanted[0].namespace, homes)]
@@ -155,8 +155,8 @@ def _expand(text: str, variables: Mapping[str, str]) -> str:
 
 def of_variables(variables: Mapping[str, str], container: str) -> Iterator[Address]:
     """Yield the addresses in the values of variables."""
-    for name, given in variables.items():
-        value = _expand(given, variables)
+    for name, raw in variables.items():
+        value = _expand(raw, variables)
         source = f"variable {name} of container {container}"
         if _OWN_VARIABLE.search(name):
             continue

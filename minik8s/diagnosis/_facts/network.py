@@ -27,19 +27,26 @@ class Endpoint(NamedTuple):
     node: str
 
 
-def endpoints(service: Object, slices: Sequence[Object], port: Object) -> list[Endpoint]:
-    """Return the ready endpoints of a Service's port in its first IP family. Ports are matched by name."""
+def is_ready(endpoint: Object) -> bool:
+    """Return whether an endpoint of an EndpointSlice is ready, which it is unless it says otherwise."""
+    return (endpoint.get("conditions") or {}).get("ready") is not False
+
+
+def endpoints(service: Object, slices: Sequence[Object], port: Object) -> Iterator[Endpoint]:
+    """Yield the ready endpoints of a Service's port in its first IP family. Ports are matched by name."""
     family = (service["spec"].get("ipFamilies") or ["IPv4"])[0]
-    wanted = (port.get("name") or "", port.get("protocol", "TCP"))
-    return [
-        Endpoint(e["addresses"][0], given["port"], (e.get("targetRef") or {}).get("name", ""), e.get("nodeName", ""))
-        for each in slices
-        if each.get("addressType", family) == family or not service["spec"].get("selector")
-        for given in each.get("ports") or ()
-        if (given.get("name") or "", given.get("protocol", "TCP")) == wanted and given.get("port")
-        for e in each.get("endpoints") or ()
-        if (e.get("conditions") or {}).get("ready") is not False
-    ]
+    for endpoint_slice in slices:
+        if endpoint_slice.get("addressType", family) != family and service["spec"].get("selector"):
+            continue
+        for offered in endpoint_slice.get("ports") or ():
+            if _port_key(offered) == _port_key(port) and offered.get("port"):
+                for entry in filter(is_ready, endpoint_slice.get("endpoints") or ()):
+                    pod = (entry.get("targetRef") or {}).get("name", "")
+                    yield Endpoint(entry["addresses"][0], offered["port"], pod, entry.get("nodeName", ""))
+
+
+def _port_key(port: Object) -> tuple[str, str]:
+    return port.get("name") or "", port.get("protocol", "TCP")
 
 
 def is_headless(service: Object) -> bool:
@@ -49,20 +56,17 @@ def is_headless(service: Object) -> bool:
 
 def selector_text(service: Object) -> str:
     """Return the Service's selector in query form, such as ``app=web,tier=front``."""
-    return ",".join(f"{key}={value}" for key, value in (service["spec"].get("selector") or {}).items())
+    return _wording.labels(service["spec"].get("selector") or {})
 
 
 def ready_endpoints(service: Object, slices: list[Object]) -> int:
     """Count the ready endpoints in a Service's EndpointSlices that have a port. A pod counts once for all families."""
-    return len(
-        {
-            (endpoint.get("targetRef") or {}).get("uid") or endpoint["addresses"][0]
-            for each in slices
-            if each.get("ports") or not service["spec"].get("ports")
-            for endpoint in each.get("endpoints") or ()
-            if (endpoint.get("conditions") or {}).get("ready") is not False
-        }
-    )
+    distinct = set()
+    for endpoint_slice in slices:
+        if endpoint_slice.get("ports") or not service["spec"].get("ports"):
+            for entry in filter(is_ready, endpoint_slice.get("endpoints") or ()):
+                distinct.add((entry.get("targetRef") or {}).get("uid") or entry["addresses"][0])
+    return len(distinct)
 
 
 def is_node_dns(service: Object) -> bool:
@@ -118,7 +122,7 @@ class Backends(Vertex):
     @property
     def intended(self) -> list[Object]:
         """The workloads whose pods it would select, if they had any."""
-        return [each for each in self.workloads if selects(self.obj, each["spec"]["template"])]
+        return [workload for workload in self.workloads if selects(self.obj, workload["spec"]["template"])]
 
     @property
     def ended(self) -> list[Object]:
@@ -133,7 +137,7 @@ class Backends(Vertex):
 
 
 class Port(NamedTuple):
-    """What a connection to a Service is sent to. ``index`` is that of the entry in its ports, or None."""
+    """What a connection to a Service is sent to. ``entry`` is its index in the Service's ports, or None."""
 
     number: int
     protocol: str
@@ -152,17 +156,12 @@ class Port(NamedTuple):
 
 def ports_of(service: Object) -> list[Port]:
     """Return the ports of a Service."""
-    return [
-        Port(
-            p["port"],
-            p.get("protocol", "TCP"),
-            p.get("targetPort", p["port"]),
-            p.get("name", ""),
-            p.get("nodePort", 0),
-            index,
-        )
-        for index, p in enumerate(service["spec"].get("ports") or ())
-    ]
+    ports = []
+    for index, entry in enumerate(service["spec"].get("ports") or ()):
+        target = entry.get("targetPort", entry["port"])
+        protocol = entry.get("protocol", "TCP")
+        ports.append(Port(entry["port"], protocol, target, entry.get("name", ""), entry.get("nodePort", 0), index))
+    return ports
 
 
 class Verdict(NamedTuple):
@@ -260,7 +259,7 @@ class Flow(Vertex):
     def hops(self) -> Iterator[Hop]:
         for direction, verdict in self.verdicts.items():
             yield Hop(direction, verdict.ref, verdict.state, verdict.message)
-        accepting = [each for each in self.listeners if each.accepts]
+        accepting = [listener for listener in self.listeners if listener.accepts]
         if refusing := self.refusing:
             wanted = f"{refusing.ip}:{refusing.port}/{self.port.protocol}"
             message = f"{Ref.of(refusing.pod)} listens on {refusing.sockets.describe()}, not on {wanted}"
@@ -269,7 +268,7 @@ class Flow(Vertex):
             pod = Ref.of(accepting[0].pod)
             others = f", as do {len(accepting) - 1} more" if accepting[1:] else ""
             yield Hop("socket", pod, "ok", f"{pod} listens on {accepting[0].accepts}{others}")
-        for each in [each for each in self.listeners if each.why_unknown][:1]:
+        for each in [listener for listener in self.listeners if listener.why_unknown][:1]:
             yield Hop("socket", Ref.of(each.pod), "unchecked", f"what pods listen on: {each.why_unknown}")
 
 
@@ -296,7 +295,7 @@ class Direct(Flow):
 
     def targets(self) -> list[policies.Connection]:
         outside = Peer(self.outside, self.outside if names.is_ip(self.outside) else "")
-        return [policies.Connection(self.client, outside if self.outside else Peer.of(self.obj), self.port.number)]
+        return [policies.Connection(self.client, outside if self.outside else Peer.for_pod(self.obj), self.port.number)]
 
     def edges(self) -> list[Edge]:
         return [] if self.outside else self.to([self.obj])
@@ -319,7 +318,7 @@ class Connection(Flow):
         """Return edges to a Service's port by its number, or to all its ports for 0."""
         if service["spec"].get("type") == "ExternalName":
             return [Edge(Alias.at(facts, service, number, client, is_felt))]
-        chosen = [each for each in ports_of(service) if number in (0, each.number) and protocol in ("", each.protocol)]
+        chosen = [port for port in ports_of(service) if number in (0, port.number) and protocol in ("", port.protocol)]
         if number and (not chosen or (is_headless(service) and client.pod)):
             # A client of a headless Service connects to the pod, whatever the Service's ports say.
             chosen = [Port(number, chosen[0].protocol if chosen else protocol or "TCP", number)]
@@ -344,8 +343,8 @@ class Connection(Flow):
         slices = self.backends.slices or []
         entry = {"name": self.port.name, "protocol": self.port.protocol, "port": self.port.number}
         if self.port.entry is None:
-            slices = [{**each, "ports": [entry]} for each in slices if self.is_offered]
-        return endpoints(self.obj, slices, entry)
+            slices = [{**endpoint_slice, "ports": [entry]} for endpoint_slice in slices if self.is_offered]
+        return list(endpoints(self.obj, slices, entry))
 
     def targets(self) -> list[policies.Connection]:
         serving = self.backends.serving
@@ -355,7 +354,7 @@ class Connection(Flow):
         if len(sample) < len(serving):
             self.facts.skip("the sockets of every replica: some pods of each workload stand for the rest")
         pods = {meta.name(pod): pod for pod in sample}
-        peers = [(Peer.of(pods[each.pod])._replace(ip=each.ip), each) for each in self.ready if each.pod in pods]
+        peers = [(Peer.for_pod(pods[each.pod])._replace(ip=each.ip), each) for each in self.ready if each.pod in pods]
         peers = peers or [(Peer(f"{each.ip} (behind {self.ref})", each.ip), each) for each in self.ready[:1]]
         return [policies.Connection(self.client, peer, each.port, self.port.protocol) for peer, each in peers]
 
@@ -371,7 +370,7 @@ class Connection(Flow):
         if self.backends.slices is None:
             yield Hop("endpoints", self.ref, "unchecked", f"the endpoints of {self.ref}: they are unreadable")
         elif self.ready:
-            addresses = _wording.some((f"{each.ip}:{each.port}" for each in self.ready), 3)
+            addresses = _wording.some((f"{endpoint.ip}:{endpoint.port}" for endpoint in self.ready), 3)
             yield Hop("endpoints", self.ref, "ok", f"{len(self.ready)} ready: {addresses}")
             yield from super().hops()
         elif self.is_offered:

@@ -42,6 +42,10 @@ class Stage(enum.Enum):
     CREATING = enum.auto()
 
 
+def _has_completed(container: Container) -> bool:
+    return bool(container.ended) and not (container.is_init or container.is_running or container.waiting)
+
+
 class Pod(Vertex):
     """A pod."""
 
@@ -56,16 +60,15 @@ class Pod(Vertex):
     @cached_property
     def containers(self) -> list[Container]:
         """Its containers that have a status; none if the kubelet has failed the whole pod, or it is complete."""
-        is_over = self.status.get("phase") == "Succeeded" or (
-            self.status.get("phase") == "Failed" and self.status.get("reason")
-        )
+        phase = self.status.get("phase")
+        is_over = phase == "Succeeded" or (phase == "Failed" and self.status.get("reason"))
         statuses = [] if is_over else podspec.statuses(self.obj)
-        return [Container.at(self.facts, self.obj, each["name"]) for each in statuses]
+        return [Container.at(self.facts, self.obj, container["name"]) for container in statuses]
 
     @cached_property
     def stage(self) -> Stage:
         """Where it is held up."""
-        states = {each.state for each in self.containers}
+        states = {container.state for container in self.containers}
         is_done = self.status.get("phase") == "Succeeded" or meta.condition_is_true(self.obj, "Ready")
         if self.status.get("phase") == "Failed" and State.CRASHING not in states:
             return Stage.FAILED
@@ -77,7 +80,7 @@ class Pod(Vertex):
             return Stage.SETUP
         if not self.node:
             return Stage.UNSEEN
-        if any(each.ended and not (each.is_init or each.is_running or each.waiting) for each in self.containers):
+        if any(map(_has_completed, self.containers)):
             return Stage.PARTLY_DONE
         if states & {State.UNREADY, State.INITIALIZING}:
             return Stage.PAST
@@ -89,7 +92,7 @@ class Pod(Vertex):
     @property
     def setup_failure(self) -> Object | None:
         """The event about a failed mount or sandbox. That is history once an image is pulled or a container starts."""
-        waits = [each.waiting for each in self.containers]
+        waits = [container.waiting for container in self.containers]
         if all(each and not each.get("message", "").startswith("Pulling image") for each in waits):
             return last_event(self.facts.events(self.obj), *_SETUP)
         return None
@@ -114,9 +117,8 @@ class Pod(Vertex):
     def _device_claims(self) -> Iterator[Ref]:
         for entry in self.spec.get("resourceClaims") or () if not self.node else ():
             kind = "ResourceClaim" if entry.get("resourceClaimName") else "ResourceClaimTemplate"
-            yield ref_to(
-                kind, entry.get("resourceClaimName") or entry.get("resourceClaimTemplateName", ""), self.namespace
-            )
+            name = entry.get("resourceClaimName") or entry.get("resourceClaimTemplateName", "")
+            yield ref_to(kind, name, self.namespace)
 
     def links(self) -> Iterator[Link]:
         if not podspec.is_active(self.obj):
@@ -142,9 +144,8 @@ class Pod(Vertex):
         if self.stage in (Stage.CREATING, Stage.ORPHANED) or "node was low" in self.status.get("message", ""):
             yield from self.to([self.facts.get(Ref("Node", self.node))])
         if self.stage is Stage.REJECTED and "untolerated taint" in self.rejection:
-            ailing = [
-                each for each in self.facts.all("Node") if "node.kubernetes.io/" in str(each["spec"].get("taints"))
-            ]
+            nodes = self.facts.all("Node")
+            ailing = [node for node in nodes if "node.kubernetes.io/" in str(node["spec"].get("taints"))]
             yield from self.to(ailing, Relation.BESIDE if "Insufficient" in self.rejection else Relation.DEPENDS)
         if self.is_asked_about:
             yield from network.services_in_front(self, meta.labels(self.obj))

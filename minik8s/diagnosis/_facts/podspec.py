@@ -30,6 +30,7 @@ def claims(pod: Object) -> list[Ref]:
 
 
 def _sources(pod: Object) -> Iterator[tuple[str, Object, str]]:
+    """Yield the kind, the selector and the user of each place in which a pod may name a ConfigMap or Secret."""
     for kind, field in (("ConfigMap", "configMap"), ("Secret", "secret")):
         for volume in pod["spec"].get("volumes") or ():
             if volume["name"].startswith("kube-api-access-"):  # added to every pod, and not the user's to correct
@@ -96,6 +97,11 @@ def ports(*pods: Object) -> list[Object]:
     return [port for pod in pods for spec in specs(pod) for port in spec.get("ports") or ()]
 
 
+def port_numbers(*pods: Object) -> list[int]:
+    """Return the numbers of the ports that the containers of some pods declare."""
+    return [port["containerPort"] for port in ports(*pods)]
+
+
 def limit(spec: Object, resource: str) -> str:
     """Return a container's limit for a resource, or an empty string."""
     return str(((spec.get("resources") or {}).get("limits") or {}).get(resource, ""))
@@ -120,9 +126,9 @@ def is_shipped(obj: Object) -> bool:
 def signature(pod: Object) -> tuple[object, ...]:
     """Return what pods have in common if one of them can be diagnosed for all."""
     states = []
-    for each in statuses(pod):
-        waiting = ((each.get("state") or {}).get("waiting") or {}).get("reason", "")
-        ended = last_exit(each)
+    for container in statuses(pod):
+        waiting = ((container.get("state") or {}).get("waiting") or {}).get("reason", "")
+        ended = last_exit(container)
         state = (ended.get("exitCode"), ended.get("reason")) if ended else re.sub(".*ImagePull.*", "pull", waiting)
         states.append(state)
     status = pod.get("status") or {}
@@ -147,6 +153,7 @@ class Change(NamedTuple):
 
 
 def _flattened(value: Any, path: str = "") -> Iterator[tuple[str, str]]:
+    """Yield the path and the text of each leaf of a value. An item of a list goes by its name if it has one."""
     if isinstance(value, dict):
         for key, inner in value.items():
             yield from _flattened(inner, f"{path}.{key}" if path else key)

@@ -34,7 +34,7 @@ class Peer(NamedTuple):
         return hash((self.name, self.ip))
 
     @classmethod
-    def of(cls, pod: Object) -> "Peer":
+    def for_pod(cls, pod: Object) -> "Peer":
         """Return the end that is a pod."""
         return cls(str(Ref.of(pod)), (pod.get("status") or {}).get("podIP", ""), pod)
 
@@ -59,10 +59,8 @@ class Connection(NamedTuple):
 
 def dns_server(ip: str = "") -> Peer:
     """Return the cluster's DNS server as policies see it: a pod of kube-system with upstream's label and ports."""
-    ports = [
-        {"name": "dns", "containerPort": 53, "protocol": "UDP"},
-        {"name": "dns-tcp", "containerPort": 53, "protocol": "TCP"},
-    ]
+    protocols = {"dns": "UDP", "dns-tcp": "TCP"}
+    ports = [{"name": name, "containerPort": DNS_PORT, "protocol": protocol} for name, protocol in protocols.items()]
     metadata = {"name": "kube-dns", "namespace": "kube-system", "labels": {"k8s-app": "kube-dns"}}
     return Peer("the DNS server", ip, {"kind": "Pod", "metadata": metadata, "spec": {"containers": [{"ports": ports}]}})
 
@@ -101,7 +99,7 @@ def has_blocks(policies: Sequence[Object], direction: str, connection: Connectio
 def has_port(rule: Object, connection: Connection) -> bool:
     """Return whether a rule covers the connection's port and protocol."""
     target = connection.target.pod
-    declared = [port for spec in podspec.specs(target) for port in spec.get("ports") or ()] if target else []
+    declared = podspec.ports(target) if target else []
     named = {p.get("name"): p["containerPort"] for p in declared if p.get("protocol", "TCP") == connection.protocol}
     for entry in rule.get("ports") or ():
         if entry.get("protocol", "TCP") == connection.protocol:
@@ -146,7 +144,7 @@ def allowing(
     """Return the first of the isolating ``policies`` that allows the connection, or None."""
     other = connection.ends(direction)[1]
     for policy, _, rule in rules(policies, direction):
-        numbered = [each for each in rule.get("ports") or () if not isinstance(each.get("port"), str)]
+        numbered = [port for port in rule.get("ports") or () if not isinstance(port.get("port"), str)]
         if direction == EGRESS and rule.get("ports") and not (numbered and has_port({"ports": numbered}, connection)):
             # A port's name means something only for the pods that a selector finds.
             selecting = [entry for entry in rule.get("to") or () if not entry.get("ipBlock")]
@@ -191,7 +189,7 @@ def admits_somebody(
             spaces = [from_label_selector(entry.get("namespaceSelector") or {}) for entry in whole]
             if any(each.empty or any(map(each.matches, namespaces.values())) for each in spaces):
                 return True
-            if any(_has_peer(policy, rule, INGRESS, Peer.of(pod), namespaces) for pod in pods):
+            if any(_has_peer(policy, rule, INGRESS, Peer.for_pod(pod), namespaces) for pod in pods):
                 return True
     return False
 
@@ -226,7 +224,7 @@ def denial(policies: Sequence[Object], direction: str, connection: Connection, n
 
 def dns_denial(policies: Sequence[Object], pod: Object, server: Peer, namespaces: Namespaces) -> Denial | None:
     """Return the denial of a pod's DNS queries by the policies that isolate its egress, if they deny them."""
-    query = Connection(Peer.of(pod), server, DNS_PORT, "UDP")
+    query = Connection(Peer.for_pod(pod), server, DNS_PORT, "UDP")
     if not policies or allowing(policies, EGRESS, query, namespaces):
         return None
     if not server.ip and has_blocks(policies, EGRESS, query):

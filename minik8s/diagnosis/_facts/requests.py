@@ -63,12 +63,11 @@ class Url(NamedTuple):
 
 async def _resolve(host: str) -> list[str]:
     try:
-        found = await asyncio.wait_for(
-            asyncio.get_running_loop().getaddrinfo(host, None, type=socket.SOCK_STREAM), _TIMEOUT
-        )
+        lookup = asyncio.get_running_loop().getaddrinfo(host, None, type=socket.SOCK_STREAM)
+        entries = await asyncio.wait_for(lookup, _TIMEOUT)
     except (OSError, TimeoutError, UnicodeError):
         return []
-    return list(dict.fromkeys(str(each[4][0]) for each in found))
+    return list(dict.fromkeys(str(address[0]) for *_, address in entries))
 
 
 async def _get(url: Url, address: str) -> int:
@@ -107,13 +106,14 @@ class Request(Vertex):
     @cached_property
     def known(self) -> list[Route]:
         """All routes of the cluster. An HTTPRoute without hosts has those of its listeners."""
-        routes = [route for each in self.facts.widest("Ingress", self.home) for route in routing.of(each)]
+        routes = [route for ingress in self.facts.widest("Ingress", self.home) for route in routing.routes_of(ingress)]
         for owner in self.facts.widest("HTTPRoute", self.home):
-            listeners = [
-                each for gateway in HTTPRoute.at(self.facts, owner).gateways for each in gateway.spec["listeners"]
+            gateways = HTTPRoute.at(self.facts, owner).gateways
+            listeners = [listener for gateway in gateways for listener in gateway.spec["listeners"]]
+            inherited = {listener.get("hostname", "") for listener in listeners} or {""}
+            routes += [
+                r._replace(host=host) for r in routing.routes_of(owner) for host in ({r.host} if r.host else inherited)
             ]
-            inherited = {each.get("hostname", "") for each in listeners} or {""}
-            routes += [r._replace(host=host) for r in routing.of(owner) for host in ({r.host} if r.host else inherited)]
         return routes
 
     @property
@@ -159,7 +159,7 @@ class Request(Vertex):
     def route(self) -> Route | None:
         """The route that it takes. Another Ingress's catch-all is hardly what was meant."""
         route = routing.match(self.offered, self.host, self.path)
-        return route if route and Ref.of(route.owner) in [Ref.of(each.owner) for each in self.for_host] else None
+        return route if route and Ref.of(route.owner) in [Ref.of(route.owner) for route in self.for_host] else None
 
     @property
     def addresses(self) -> list[str]:
@@ -183,10 +183,10 @@ class Request(Vertex):
     @cached_property
     def node(self) -> Object | None:
         """The node that has that address."""
-        nodes = self.facts.all("Node") if self.is_address else []
-        return next(
-            (n for n in nodes if any(a["address"] == self.ip for a in n["status"].get("addresses") or ())), None
-        )
+        for node in self.facts.all("Node") if self.is_address else ():
+            if any(entry["address"] == self.ip for entry in node["status"].get("addresses") or ()):
+                return node
+        return None
 
     @cached_property
     def published(self) -> list[Edge]:
@@ -196,21 +196,16 @@ class Request(Vertex):
         number = self.url.port
         for service in self.facts.widest("Service", self.home):
             spec = service["spec"]
-            if self.ip in (
-                *(spec.get("clusterIPs") or ()),
-                *(spec.get("externalIPs") or ()),
-                *status.addresses(service),
-            ):
+            addresses = [*(spec.get("clusterIPs") or ()), *(spec.get("externalIPs") or ()), *status.addresses(service)]
+            if self.ip in addresses:
                 return Connection.edges_to(self.facts, service, number, protocol=self.url.protocol)
             for port in network.ports_of(service) if self.node or names.is_local(self.ip) else ():
                 if port.node_port == number:
                     return Connection.edges_to(self.facts, service, port.number, Peer("a client outside the cluster"))
         for pod in self.facts.widest("Pod", self.home):
             is_on_node = self.node and pod["spec"].get("nodeName") == meta.name(self.node)
-            held = [
-                each["containerPort"] for each in podspec.ports(pod) if is_on_node and each.get("hostPort") == number
-            ]
-            if held or (Peer.of(pod).ip == self.ip and not pod["spec"].get("hostNetwork")):
+            held = [p["containerPort"] for p in podspec.ports(pod) if is_on_node and p.get("hostPort") == number]
+            if held or (Peer.for_pod(pod).ip == self.ip and not pod["spec"].get("hostNetwork")):
                 target = held[0] if held else number
                 return [Edge(Direct.at(self.facts, pod, Port(target, "TCP", target), ANYBODY))]
         return []
@@ -220,7 +215,7 @@ class Request(Vertex):
         """The Gateway, index and spec of each listener of its HTTPRoute."""
         router = self.router(self.route.owner) if self.route else None
         gateways = router.gateways if isinstance(router, HTTPRoute) else []
-        return [(each.obj, *pair) for each in gateways for pair in enumerate(each.spec.get("listeners") or ())]
+        return [(gateway.obj, *pair) for gateway in gateways for pair in enumerate(gateway.spec.get("listeners") or ())]
 
     def edges(self) -> Iterator[Edge]:
         yield from [Edge(self.call)] if self.call else self.published
@@ -228,11 +223,8 @@ class Request(Vertex):
             yield Edge(self.router(self.route.owner, self.route))
         for gateway, index, listener in self.listeners if self.url.scheme == "https" else ():
             is_single = len((listener.get("tls") or {}).get("certificateRefs") or ()) == 1
-            if (
-                is_single
-                and listener["port"] == self.url.port
-                and certificates.covers(listener.get("hostname") or self.host, self.host)
-            ):
+            has_host = certificates.covers(listener.get("hostname") or self.host, self.host)
+            if is_single and has_host and listener["port"] == self.url.port:
                 yield from Gateway.at(self.facts, gateway).certificates(index, self.host)
         if self.addresses:  # a client may well have its own way to the address, such as curl's --resolve
             yield Edge(Lookup.at(self.facts, self.obj, self), Relation.BESIDE)
@@ -267,10 +259,8 @@ class PodRequest(Vertex):
 
     def edges(self) -> list[Edge]:
         sockets = self.facts.sockets(self.obj)
-        listening = (
-            [] if isinstance(sockets, str) else [each.port for each in sockets.listening if each.protocol == "TCP"]
-        )
-        numbers = dict.fromkeys([each["containerPort"] for each in podspec.ports(self.obj)] or listening)
+        listening = [] if isinstance(sockets, str) else [s.port for s in sockets.listening if s.protocol == "TCP"]
+        numbers = dict.fromkeys(podspec.port_numbers(self.obj) or listening)
         return [Edge(Direct.at(self.facts, self.obj, Port(each, "TCP", each), self.client)) for each in numbers]
 
 

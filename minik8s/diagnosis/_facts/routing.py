@@ -106,7 +106,7 @@ def _of_http_route(route: Object) -> Iterator[Route]:
                 yield Route(route, host, path.get("value") or "/", kind, backends, field, rewritten, conditional)
 
 
-def of(obj: Object) -> list[Route]:
+def routes_of(obj: Object) -> list[Route]:
     """Return the routes of an Ingress or HTTPRoute."""
     return list(_of_ingress(obj) if obj["kind"] == "Ingress" else _of_http_route(obj))
 
@@ -123,12 +123,12 @@ def match(routes: Sequence[Route], host: str, path: str) -> Route | None:
         by_host = (route.type == "Default", not route.host, route.host.startswith("*"))
         return *by_host, route.type != "Exact", -len(route.path), age(route.owner)
 
-    fitting = [each for each in routes if each.has_host(host) and each.has_path(path) and not each.conditional]
+    fitting = [route for route in routes if route.has_host(host) and route.has_path(path) and not route.conditional]
     return min(fitting, key=rank, default=None)
 
 
 def logged_not_found(route: Route, lines: Sequence[str]) -> str:
     """Return the access log's last line about the route's prefix if it has a 404, and no such line has a success."""
     pattern = re.compile(rf'GET {re.escape(route.path.rstrip("/"))}(?:[/?]\S*)? HTTP/[\d.]+"? (\d\d\d)')
-    answers = [(found[1], line) for line in lines if (found := pattern.search(line))]
-    return answers[-1][1] if answers and all(code == "404" for code, _ in answers) else ""
+    answers = [logged for logged in map(pattern.search, lines) if logged]
+    return answers[-1].string if answers and all(logged[1] == "404" for logged in answers) else ""

@@ -39,7 +39,7 @@ def is_good(condition: Object) -> bool | None:
 
 def summary(obj: Object) -> str:
     """Return the object's conditions or phase as a phrase that follows its name in a sentence."""
-    if states := dict.fromkeys(f"{each.get('type')}={each.get('status')}" for each in conditions(obj)):
+    if states := dict.fromkeys(f"{condition.get('type')}={condition.get('status')}" for condition in conditions(obj)):
         return f"reports {', '.join(states)}"
     phase = mapping(obj.get("status")).get("phase")
     return f"is {phase}" if phase else "exists, and reports no conditions"

@@ -54,7 +54,7 @@ class Claim(Vertex):
         """Whether it is known that nothing provisions a volume for it."""
         if self.storage_class:
             return bool(self.storage_class["provisioner"] == "kubernetes.io/no-provisioner")
-        classes = [each["spec"].get("storageClassName") for each in self.facts.all("PersistentVolume")]
+        classes = [volume["spec"].get("storageClassName") for volume in self.facts.all("PersistentVolume")]
         return not self.class_name or (self.facts.items("StorageClass") is not None and self.class_name in classes)
 
     @property
@@ -64,7 +64,7 @@ class Claim(Vertex):
             return self.event.get("reason") == "WaitForFirstConsumer"
         is_late = self.storage_class.get("volumeBindingMode") == "WaitForFirstConsumer"
         is_selected = "volume.kubernetes.io/selected-node" in meta.annotations(self.obj)
-        can_bind = not self.is_static or any(not self.misfits(each) for each in self.facts.all("PersistentVolume"))
+        can_bind = not self.is_static or any(not self.misfits(volume) for volume in self.facts.all("PersistentVolume"))
         return is_late and can_bind and not is_selected and self.event.get("type") != "Warning"
 
     def misfits(self, volume: Object) -> list[str]:
@@ -142,7 +142,7 @@ class Volume(Vertex):
 
     def edges(self) -> Iterator[Edge]:
         if self.is_asked_about and self.status.get("phase") == "Available":
-            claims = [Claim.at(self.facts, each) for each in self.facts.all("PersistentVolumeClaim")]
+            claims = [Claim.at(self.facts, claim) for claim in self.facts.all("PersistentVolumeClaim")]
             near = [each for each in claims if each.phase == "Pending" or len(each.misfits(self.obj)) == 1]
             yield from self.to((each.obj for each in near), Relation.USED_BY)
 

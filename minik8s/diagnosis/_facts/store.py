@@ -118,7 +118,7 @@ class Facts:
             facts._known["items", kind, meta.namespace(obj) if obj else "", ""] = objects
         if obj:
             facts._known["events", Ref.of(obj)] = list(events)
-            facts._known["warnings", Ref.of(obj)] = [each for each in events if each.get("type") == "Warning"]
+            facts._known["warnings", Ref.of(obj)] = [event for event in events if event.get("type") == "Warning"]
         return facts
 
     def assume_object(self, ref: Ref, obj: Object | None) -> None:

@@ -3,14 +3,20 @@
 Nothing here filters nodes. It only adds the facts behind a verdict, such as a node's taints.
 """
 
+from collections.abc import Iterator
+from typing import Any
+
 from minik8s.apimachinery import meta, nodeverdicts, podresources, quantity, selectors, tolerations, volumes
 from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis import _wording
 from minik8s.diagnosis._facts import podspec
 from minik8s.diagnosis.model import NodeVerdict, Ref
 
+#: A request of this many cores was probably meant in thousandths.
+_IMPLAUSIBLE_CORES = 50
 
-def of(pod: Object, message: str, events: list[Object], nodes: list[Object]) -> tuple[NodeVerdict, ...]:
+
+def node_verdicts(pod: Object, message: str, events: list[Object], nodes: list[Object]) -> tuple[NodeVerdict, ...]:
     """Return the verdicts behind the scheduler's ``message``. ``nodes`` may be empty."""
     by_name = {meta.name(node): node for node in nodes}
     return tuple(each for verdict in _verdicts(message, events) for each in _with_facts(verdict, pod, by_name))
@@ -29,9 +35,7 @@ def _verdicts(message: str, events: list[Object]) -> list[nodeverdicts.NodeRejec
 
 
 def _with_facts(verdict: nodeverdicts.NodeRejection, pod: Object, nodes: dict[str, Object]) -> list[NodeVerdict]:
-    """Split the nodes that were rejected for one reason by the details of it, such as their taints. Do not split if
-    only some are named.
-    """
+    """Split the nodes rejected for one reason by its details, such as their taints, unless only some are named."""
     by_facts: dict[str, list[str]] = {}
     for name in verdict.names:
         facts = (_fact(reason, pod, nodes[name]) for reason in verdict.reasons) if name in nodes else ()
@@ -63,38 +67,46 @@ def _fact(reason: str, pod: Object, node: Object) -> str:
 
 def relevant_spec(pod: Object, message: str) -> list[str]:
     """Return the fields of the pod's spec, such as requests, that the scheduler's message refers to."""
-    found = [
+    requests = podresources.pod_requests(pod)
+    lines = [
         f"the pod requests {resource}: {amount}; a node offers its allocatable less other pods' requests"
-        for resource, amount in podresources.pod_requests(pod).items()
+        for resource, amount in requests.items()
         if f"Insufficient {resource}" in message
     ]
-    cores = quantity.value(str(podresources.pod_requests(pod).get("cpu", 0)))
-    if "Insufficient cpu" in message and cores >= 50:
-        found.append(f"cpu: {cores} means {cores} cores; thousandths of a core are written {cores}m")
-    for constraint in pod["spec"].get("topologySpreadConstraints") or () if "topology spread" in message else ():
-        found.append(
-            f"topology spread: maxSkew {constraint['maxSkew']} over the node label {constraint['topologyKey']}"
-        )
+    cores = quantity.value(str(requests.get("cpu", 0)))
+    if "Insufficient cpu" in message and cores >= _IMPLAUSIBLE_CORES:
+        lines.append(f"cpu: {cores} means {cores} cores; thousandths of a core are written {cores}m")
+    if "topology spread" in message:
+        for spread in pod["spec"].get("topologySpreadConstraints") or ():
+            lines.append(f"topology spread: maxSkew {spread['maxSkew']} over the node label {spread['topologyKey']}")
     for kind, part in (("podAffinity", "pod affinity"), ("podAntiAffinity", "anti-affinity")):
-        terms = ((pod["spec"].get("affinity") or {}).get(kind) or {}).get(
-            "requiredDuringSchedulingIgnoredDuringExecution"
-        )
-        for term in terms or () if part in message else ():
-            chosen = selectors.from_label_selector(term.get("labelSelector"))
-            found.append(f"required {kind}: pods with {chosen}, by the node label {term['topologyKey']}")
+        if part in message:
+            for term in _required_affinity(pod, kind) or ():
+                chosen = selectors.from_label_selector(term.get("labelSelector"))
+                lines.append(f"required {kind}: pods with {chosen}, by the node label {term['topologyKey']}")
     if "node affinity/selector" in message:
-        if selector := pod["spec"].get("nodeSelector"):
-            found.append(f"nodeSelector: {','.join(f'{key}={value}' for key, value in selector.items())}")
-        affinity = (pod["spec"].get("affinity") or {}).get("nodeAffinity") or {}
-        for term in (affinity.get("requiredDuringSchedulingIgnoredDuringExecution") or {}).get("nodeSelectorTerms", ()):
-            parts = [*(term.get("matchExpressions") or ()), *(term.get("matchFields") or ())]
-            said = (f"{p['key']} {p['operator']} {','.join(p.get('values') or ())}".strip() for p in parts)
-            found.append(f"node affinity: {' and '.join(said)}")
-    return found
+        lines += _node_constraints(pod)
+    return lines
+
+
+def _required_affinity(pod: Object, kind: str) -> Any:
+    return ((pod["spec"].get("affinity") or {}).get(kind) or {}).get("requiredDuringSchedulingIgnoredDuringExecution")
+
+
+def _node_constraints(pod: Object) -> Iterator[str]:
+    if selector := pod["spec"].get("nodeSelector"):
+        yield f"nodeSelector: {_wording.labels(selector)}"
+    for term in (_required_affinity(pod, "nodeAffinity") or {}).get("nodeSelectorTerms", ()):
+        requirements = [*(term.get("matchExpressions") or ()), *(term.get("matchFields") or ())]
+        yield "node affinity: " + " and ".join(_describe(requirement).strip() for requirement in requirements)
+
+
+def _describe(requirement: Object) -> str:
+    return f"{requirement['key']} {requirement['operator']} {','.join(requirement.get('values') or ())}"
 
 
 def _host_ports(pod: Object) -> set[str]:
-    ports = (port for spec in podspec.specs(pod) for port in spec.get("ports") or ())
+    ports = podspec.ports(pod)
     return {f"{port['hostPort']}/{port.get('protocol', 'TCP')}" for port in ports if port.get("hostPort")}
 
 
@@ -114,7 +126,7 @@ def volume_location(claim: Object, volume: Object, nodes: list[Object]) -> str:
         return ""
     names = [meta.name(node) for node in nodes if volumes.reachable_from(volume, meta.labels(node))]
     terms = (e for term in affinity.get("nodeSelectorTerms") or () for e in term.get("matchExpressions") or ())
-    wanted = ", ".join(f"{each['key']} {each['operator']} {','.join(each.get('values') or ())}" for each in terms)
+    wanted = ", ".join(map(_describe, terms))
     where = f"on {_wording.some(names)}" if names else f"only on a node with {wanted}"
     modes = "+".join(claim["spec"].get("accessModes") or ())
     return f"{Ref.of(claim)} ({modes}) is bound to {Ref.of(volume)}, which is {where}"

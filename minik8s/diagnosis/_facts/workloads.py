@@ -83,7 +83,7 @@ def _current_refusal(events: list[Object]) -> Object | None:
 def _was_just_evicted(pod: Object, now: float) -> bool:
     """Return whether the kubelet has lately evicted a pod, as it will its replacement."""
     status = pod.get("status") or {}
-    times = (each.get("lastTransitionTime") or "" for each in status.get("conditions") or ())
+    times = (condition.get("lastTransitionTime") or "" for condition in status.get("conditions") or ())
     return status.get("reason") == "Evicted" and max(times, default="") > meta.format_time(now - _EVICTED_SECONDS)
 
 
@@ -96,17 +96,18 @@ def owned(facts: Facts, owner: Object, kind: str) -> list[Object]:
     return [each for each in listed if meta.is_controlled_by(each, owner)]
 
 
-def earlier_revision(facts: Facts, replica_set: Object) -> Object | None:
-    """Return the ReplicaSet of the same Deployment that still serves, or else the one before this one."""
+def serving_predecessor(facts: Facts, replica_set: Object) -> Object | None:
+    """Return the latest older ReplicaSet of the same Deployment that still has ready pods."""
     owner = meta.controller_of(replica_set)
     if not owner or not (deployment := facts.get(ref_to(owner["kind"], owner["name"], meta.namespace(replica_set)))):
         return None
 
-    def number(each: Object) -> int:
-        return int(text) if (text := revision(each) or "").isdecimal() else 0
+    def number(obj: Object) -> int:
+        return int(text) if (text := revision(obj) or "").isdecimal() else 0
 
-    older = [each for each in owned(facts, deployment, "ReplicaSet") if number(each) < number(replica_set)]
-    return max(older, key=lambda e: (bool((e.get("status") or {}).get("readyReplicas")), number(e)), default=None)
+    older = [other for other in owned(facts, deployment, "ReplicaSet") if number(other) < number(replica_set)]
+    serving = [other for other in older if (other.get("status") or {}).get("readyReplicas")]
+    return max(serving, key=number, default=None)
 
 
 class Workload(Vertex):
@@ -161,9 +162,10 @@ class Workload(Vertex):
 
     def edges(self) -> Iterator[Edge]:
         yield from self.children()
-        yield from (
-            self.to_components("controllers") if self.is_settled else [Edge(Component.named(self.facts, "controllers"))]
-        )
+        if self.is_settled:
+            yield from self.to_components("controllers")
+        else:
+            yield Edge(Component.named(self.facts, "controllers"))
         message = (self.refusal or {}).get("message", "")
         if match := re.search(r'failed calling webhook "([^"]+)"', message):
             hooks = access.webhooks(self.facts, self.namespace, "Mutating", "Validating")
@@ -250,7 +252,7 @@ class Job(Workload):
     @property
     def failure(self) -> Object | None:
         """The condition that says that it has failed."""
-        conditions = [each for each in self.status.get("conditions") or () if each["status"] == "True"]
+        conditions = [condition for condition in self.status.get("conditions") or () if condition["status"] == "True"]
         return next((each for each in reversed(conditions) if each["type"] in ("Failed", "FailureTarget")), None)
 
     def children(self) -> Iterator[Edge]:

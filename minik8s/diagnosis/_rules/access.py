@@ -1,6 +1,7 @@
 """Rules about roles and bindings, and about admission."""
 
 from collections.abc import Iterator
+from itertools import product
 from typing import Any
 
 from minik8s.apimachinery import meta
@@ -8,17 +9,8 @@ from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis._facts import access, certificates, network, podspec
 from minik8s.diagnosis._facts.access import AdmissionPolicy, Binding, Refusal, Role, Webhook, Webhooks
 from minik8s.diagnosis._facts.store import ref_to
-from minik8s.diagnosis._rules.table import (
-    SUSPECT,
-    Seen,
-    advises,
-    cause,
-    note,
-    says,
-    seen,
-    shows,
-    shows_near_miss,
-)
+from minik8s.diagnosis._rules.evidence import SUSPECT, Seen, seen
+from minik8s.diagnosis._rules.table import advises, cause, note, says, shows, shows_near_miss
 from minik8s.diagnosis.model import Ref
 
 _VERBS = ("get", "list", "watch", "create", "update", "patch", "delete", "deletecollection")
@@ -32,15 +24,13 @@ def _describe_rule(rule: Object, resource: str, group: str) -> str:
     groups = rule.get("apiGroups") or ()
     text = f"{','.join(rule['verbs'])} {','.join(resources)}"
     if resource in resources and not {group, "*"} & set(groups):
-        return text + ' of the API group "' + '", "'.join(groups) + '"'
-    return text
+        text += ' of the API group "' + '", "'.join(groups) + '"'
+    return f"{text} named {','.join(rule['resourceNames'])}" if rule.get("resourceNames") else text
 
 
 @cause("Forbidden", proximate=True)
-@says(
-    '{it.account} may not {verb} {resource} (API group "{group}") {where}',
-    "{it.account} may not {verb} {resource} {where}",
-)
+@says('{it.account} may not {verb} {resource} (API group "{group}") {where}')
+@says("{it.account} may not {verb} {resource} {where}")
 @shows("{grants:each}", "{binding} allows it, but to {other} of namespace {other:namespace}")
 @advises("{is_default:if}Set the pod's serviceAccountName to {other:name}; without one it runs as default.")
 @advises("{is_misplaced:if}Set the subject's namespace to {it.namespace}: {binding:edit}")
@@ -53,44 +43,37 @@ def forbidden(it: Refusal) -> Seen:
     """The log quotes a refusal by the API server, which would happen again. Bindings that come close are named."""
     if not it.persists:
         return
-    verb, group, plural, part, namespace = (
-        it.denial.attributes[key] for key in ("verb", "group", "resource", "subresource", "namespace")
-    )
-    resource = f"{plural}/{part}" if part else plural
-    grants = []
-    near: dict[str, Any] = {}
-    for binding in access.bindings_for(it.facts, it.account):
+    request = it.denial.attributes
+    resource = "/".join(filter(None, (request["resource"], request["subresource"])))
+    bindings = access.bindings_for(it.facts, it.account)
+    values: dict[str, Any] = {"verb": request["verb"], "group": request["group"], "resource": resource, "grants": []}
+    for binding in bindings:
         accounts = [ref for _, ref in access.accounts_of(binding)]
         rules = (it.facts.get(access.role_of(binding)) or {}).get("rules") or []
         if it.account in accounts:
-            names = [f" named {','.join(rule['resourceNames'])}" if rule.get("resourceNames") else "" for rule in rules]
-            allows = [_describe_rule(rule, plural, group) + name for rule, name in zip(rules, names, strict=True)]
-            scope = meta.namespace(binding) or "all namespaces"
-            grants.append(f"{Ref.of(binding)} gives it {'; '.join(allows[:4]) or 'nothing'}, in {scope}")
-        elif accounts and any(resource in (rule.get("resources") or ()) and verb in rule["verbs"] for rule in rules):
-            is_default = it.account.name == "default" and accounts[0].namespace == it.namespace
-            near = {
-                "binding": binding,
-                "other": accounts[0],
-                "is_default": is_default,
-                "is_misplaced": accounts[0].name == it.account.name,
-            }
-    flag = f" -n {namespace}" if namespace else " "
-    grouped = resource.replace(plural, f"{plural}.{group}" if group else plural, 1) + flag.rstrip()
-    command: dict[str, Any] = {"scope": "role" if namespace else "clusterrole", "grouped": grouped, "flag": flag}
-    where = f"in namespace {namespace}" if namespace else "across the cluster"
-    involved = [it.account, *access.bindings_for(it.facts, it.account)]
-    yield seen(
-        log=[it.denial.line],
-        verb=verb,
-        group=group,
-        resource=resource,
-        where=where,
-        grants=grants,
-        involved=involved,
-        **near,
-        **command,
-    )
+            values["grants"].append(_describe_grant(binding, rules, request))
+        elif accounts and any(resource in (r.get("resources") or ()) and request["verb"] in r["verbs"] for r in rules):
+            other = accounts[0]
+            values |= {"binding": binding, "other": other, "is_misplaced": other.name == it.account.name}
+            values["is_default"] = it.account.name == "default" and other.namespace == it.namespace
+    yield seen(log=[it.denial.line], involved=[it.account, *bindings], **values, **_scope_values(request, resource))
+
+
+def _describe_grant(binding: Object, rules: list[Object], request: Object) -> str:
+    """Return what a binding allows, by the first few ``rules`` of its role."""
+    allows = "; ".join(_describe_rule(rule, request["resource"], request["group"]) for rule in rules[:4])
+    return f"{Ref.of(binding)} gives it {allows or 'nothing'}, in {meta.namespace(binding) or 'all namespaces'}"
+
+
+def _scope_values(request: Object, resource: str) -> dict[str, Any]:
+    """Return the words for where a refused request applies, and for the commands that would allow it."""
+    namespace = request["namespace"]
+    plural = request["resource"]
+    grouped = resource.replace(plural, f"{plural}.{request['group']}", 1) if request["group"] else resource
+    if not namespace:
+        return {"where": "across the cluster", "scope": "clusterrole", "grouped": grouped, "flag": " "}
+    flag = f" -n {namespace}"
+    return {"where": f"in namespace {namespace}", "scope": "role", "grouped": grouped + flag, "flag": flag}
 
 
 def _unserved(it: Role) -> Iterator[tuple[int, list[str], str]]:
@@ -99,17 +82,14 @@ def _unserved(it: Role) -> Iterator[tuple[int, list[str], str]]:
     for index, rule in enumerate(it.rules):
         groups = rule.get("apiGroups") or []
         for plural in (each.partition("/")[0] for each in rule.get("resources") or ()):
-            if (
-                "*" not in (*groups, plural)
-                and plural not in _VIRTUAL
-                and not any((g, plural) in served for g in groups)
-            ):
+            is_exempt = "*" in (*groups, plural) or plural in _VIRTUAL
+            if not is_exempt and not any((group, plural) in served for group in groups):
                 yield index, groups, plural
 
 
 def _grants(role: Object, group: str, plural: str) -> bool:
     rules = role.get("rules") or ()
-    return any(group in (each.get("apiGroups") or ()) and plural in (each.get("resources") or ()) for each in rules)
+    return any(group in (rule.get("apiGroups") or ()) and plural in (rule.get("resources") or ()) for rule in rules)
 
 
 @cause("WrongAPIGroup")
@@ -136,14 +116,8 @@ def misspelt_rule(it: Role) -> Seen:
     for index, groups, plural in _unserved(it):
         for group, meant in ((group, plural.lower() + end) for group in groups for end in ("", "s", "es")):
             if (group, meant) in it.facts.served() and not _grants(it.obj, group, meant):
-                yield seen(
-                    None,
-                    SUSPECT,
-                    field=f"rules[{index}].resources",
-                    reason="UnknownResource",
-                    plural=plural,
-                    meant=meant,
-                )
+                field = f"rules[{index}].resources"
+                yield seen(None, SUSPECT, field=field, reason="UnknownResource", plural=plural, meant=meant)
     for index, rule in enumerate(it.rules):
         for verb in rule.get("verbs") or () if rule.get("resources") else ():
             if verb.lower() in (*_VERBS, "read", "write") and verb not in _VERBS:
@@ -190,10 +164,9 @@ def cluster_scoped(it: Binding) -> Seen:
     """A RoleBinding grants resources that are in no namespace."""
     if it.namespace and not access.is_built_in(it.obj) and (role := it.facts.get(access.role_of(it.obj))):
         rules = role.get("rules") or ()
-        named = [
-            (group, plural) for e in rules for group in e.get("apiGroups") or () for plural in e.get("resources") or ()
-        ]
-        useless = [each[1] for each in named if it.facts.served().get(each) is False and each[1] != "namespaces"]
+        named = [pair for rule in rules for pair in product(rule.get("apiGroups") or (), rule.get("resources") or ())]
+        cluster_wide = [plural for group, plural in named if it.facts.served().get((group, plural)) is False]
+        useless = [plural for plural in cluster_wide if plural != "namespaces"]
         if useless and (role["kind"] == "Role" or len(useless) == len(named)):
             yield seen(None, SUSPECT, role=role, resources=useless)
 
@@ -208,7 +181,7 @@ def webhook_untrusted(it: Webhook) -> Seen:
     pods = network.Backends.at(it.facts, it.service).serving if it.service else []
     if not (it.service and pods):
         return
-    mounted = {each.target for each in podspec.references(pods[0]) if each.target.kind == "Secret"}
+    mounted = {reference.target for reference in podspec.references(pods[0]) if reference.target.kind == "Secret"}
     secrets = [each for each in map(it.facts.get, mounted) if each and "tls.crt" in (each.get("data") or ())]
     field = f"{it.field}.caBundle"
     if not it.config.get("caBundle"):
@@ -237,7 +210,7 @@ def webhook_idle(it: Webhooks) -> Seen:
 def policy_unbound(it: AdmissionPolicy) -> Seen:
     """No binding names an admission policy."""
     bindings = it.facts.items(f"{it.ref.kind}Binding", version=it.ref.api_version)
-    if bindings is not None and all(each["spec"].get("policyName") != it.name for each in bindings):
+    if bindings is not None and all(binding["spec"].get("policyName") != it.name for binding in bindings):
         yield seen(None, SUSPECT)
 
 

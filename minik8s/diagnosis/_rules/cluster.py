@@ -10,19 +10,8 @@ from minik8s.diagnosis._facts.federation import Federated
 from minik8s.diagnosis._facts.gateways import Gateway, HTTPRoute
 from minik8s.diagnosis._facts.graph import Component, Vertex
 from minik8s.diagnosis._facts.workloads import Autoscaler
-from minik8s.diagnosis._rules.table import (
-    CONTROLLERS,
-    Seen,
-    advises,
-    cause,
-    firm_if,
-    note,
-    says,
-    seen,
-    shows,
-    shows_near_miss,
-    symptom,
-)
+from minik8s.diagnosis._rules.evidence import Seen, firm_if, seen
+from minik8s.diagnosis._rules.table import CONTROLLERS, advises, cause, note, says, shows, shows_near_miss, symptom
 from minik8s.diagnosis.reader import event_time, last_event
 
 #: The name under which the disk of the cluster's folder counts as a component.
@@ -89,17 +78,8 @@ def dangling_link(it: Vertex) -> Seen:
             home = link.ref.namespace != it.namespace and link.ref.namespace
             near = it.facts.near_miss(link.ref, it.ref)
             edge = (it.ref, link.ref) if link.hop else (None, None)
-            yield seen(
-                None,
-                firm_if(link.is_vital),
-                field=link.field,
-                hop=link.hop,
-                edge=edge,
-                link=link,
-                missing=link.ref,
-                home=home,
-                **near,
-            )
+            values = {"link": link, "missing": link.ref, "home": home, **near}
+            yield seen(None, firm_if(link.is_vital), field=link.field, hop=link.hop, edge=edge, **values)
 
 
 @cause("{reason}", proximate=True)
@@ -109,21 +89,11 @@ def bad_condition(it: Other | Api | Autoscaler | Gateway | HTTPRoute) -> Seen:
     """A condition such as Ready=False or Degraded=True, or else a bad phase."""
     conditions = status.conditions(it.obj)
     hop = "route" if isinstance(it, Gateway | HTTPRoute) else ""
-    for each in (each for each in conditions if status.is_good(each) is False):
-        reason = str(each.get("reason") or each.get("type"))
-        values: dict[str, Any] = {
-            "type": str(each.get("type")),
-            "state": str(each.get("status")),
-            "message": each.get("message"),
-        }
-        yield seen(
-            None,
-            firm_if(reason != "ScalingDisabled"),
-            hop=hop,
-            reason=reason,
-            remedy=_GATEWAY_ADVICE.get(reason),
-            **values,
-        )
+    for bad in (condition for condition in conditions if status.is_good(condition) is False):
+        reason = str(bad.get("reason") or bad.get("type"))
+        values: dict[str, Any] = {"type": str(bad.get("type")), "state": str(bad.get("status")), "reason": reason}
+        weight = firm_if(reason != "ScalingDisabled")
+        yield seen(None, weight, hop=hop, message=bad.get("message"), remedy=_GATEWAY_ADVICE.get(reason), **values)
     if all(status.is_good(each) is None for each in conditions) and str(it.status.get("phase")).lower() in _BAD_PHASES:
         yield seen(reason=it.status["phase"], message=it.status.get("message"))
 
@@ -145,7 +115,7 @@ def last_event_warns(it: Other) -> Seen:
     """The last event of an object without conditions is a recent Warning."""
     warning = last_event(it.facts.warnings(it.obj))
     is_recent = warning and event_time(warning) >= meta.format_time(it.facts.now - _RECENT_SECONDS)
-    has_verdict = any(status.is_good(each) is not None for each in status.conditions(it.obj))
+    has_verdict = any(status.is_good(condition) is not None for condition in status.conditions(it.obj))
     if warning and is_recent and not has_verdict and it.facts.events(it.obj)[-1:] == [warning]:
         yield seen(reason=warning.get("reason", "Warning"), message=warning.get("message"))
 
@@ -157,7 +127,7 @@ def warning_events(it: Vertex) -> Seen:
     if it.facts.is_survey and it.ref.kind == "Pod" and meta.condition_is_true(it.obj, "Ready"):
         oldest = max(oldest, (meta.get_condition(it.obj, "Ready") or {}).get("lastTransitionTime") or "")
     events = it.facts.warnings(it.obj) if it.is_whole else []
-    latest = {each.get("reason", ""): each for each in events if not oldest or event_time(each) > oldest}
+    latest = {event.get("reason", ""): event for event in events if not oldest or event_time(event) > oldest}
     for reason, event in list(latest.items())[-_WARNINGS_SHOWN:]:
         times = event.get("count", 1) > 1 and event["count"]
         yield seen(
@@ -243,11 +213,8 @@ def node_not_ready(it: Node) -> Seen:
     ready = meta.get_condition(it.obj, "Ready") or {}
     if ready.get("status") != "True":
         is_silent = ready.get("status") != "False"
-        yield seen(
-            reason=ready.get("reason", "NodeStatusUnknown" if is_silent else "KubeletNotReady"),
-            ready=ready,
-            is_silent=is_silent,
-        )
+        reason = ready.get("reason", "NodeStatusUnknown" if is_silent else "KubeletNotReady")
+        yield seen(reason=reason, ready=ready, is_silent=is_silent)
 
 
 @cause("{condition[type]}")

@@ -7,22 +7,8 @@ from typing import Any
 from minik8s.apimachinery import meta, quantity
 from minik8s.diagnosis._facts import access, logs, network, podspec
 from minik8s.diagnosis._facts.containers import Container, State
-from minik8s.diagnosis._rules.table import (
-    FIRM,
-    HINT,
-    SUSPECT,
-    Seen,
-    advises,
-    cause,
-    firm_if,
-    note,
-    refinement,
-    says,
-    seen,
-    shows,
-    shows_near_miss,
-    symptom,
-)
+from minik8s.diagnosis._rules.evidence import FIRM, HINT, SUSPECT, Seen, firm_if, seen
+from minik8s.diagnosis._rules.table import advises, cause, note, refinement, says, shows, shows_near_miss, symptom
 from minik8s.diagnosis.model import Ref
 
 _COMMAND = "Check the container's command, workingDir and volume mounts against what the image contains."
@@ -67,7 +53,11 @@ def cannot_start(it: Container) -> Seen:
         state = it.ended if is_start_error else it.waiting
         reason = state["reason"]
         message = state.get("message", "")
-        pull = it.said("^Failed to pull") if reason == "ImagePullBackOff" and "ErrImagePull" not in message else ""
+        pull = (
+            it.event_message("^Failed to pull")
+            if reason == "ImagePullBackOff" and "ErrImagePull" not in message
+            else ""
+        )
         remedy = next((text for part, text in _BLOCKED.items() if re.search(part, f"{reason} {message} {pull}")), "")
         is_always = "ImagePull" in reason and it.spec.get("imagePullPolicy") == "Always"
         yield seen(reason=reason, message=message, pull=pull, remedy=remedy, is_always=is_always)
@@ -177,8 +167,8 @@ def changed_by_admission(it: Container) -> Seen:
     """A failing container differs from its template: in its memory limit if it was killed for memory."""
     if it.state is State.FINE and not it.lines:
         return
-    changes = [each for each in it.drift if not each.field.startswith("resources") or each.before]
-    lowered = [each for each in changes if each.field == "resources.limits.memory" and it.is_oom_killed]
+    changes = [change for change in it.drift if not change.field.startswith("resources") or change.before]
+    lowered = [change for change in changes if change.field == "resources.limits.memory" and it.is_oom_killed]
     blamed = [each for each in changes if each.field == "image" or it.line(re.escape(each.after or each.before))]
     if changes and (lowered or blamed or not it.is_oom_killed):
         mutators = access.mutators(it.facts, it.namespace)
@@ -236,7 +226,7 @@ def throttled(it: Container) -> Seen:
 @advises("Fix the container's postStart hook.")
 def hook_fails(it: Container) -> Seen:
     """The postStart hook fails."""
-    hooks = [each for each in it.events if each.get("reason") == "FailedPostStartHook"] if it.has_exited else []
+    hooks = [event for event in it.events if event.get("reason") == "FailedPostStartHook"] if it.has_exited else []
     if hooks and it.ended.get("exitCode") in (0, 137, 143):
         yield seen(field=it.field("lifecycle.postStart"), message=hooks[-1].get("message"))
 
@@ -249,9 +239,9 @@ def hook_fails(it: Container) -> Seen:
 def pull_secret(it: Container) -> Seen:
     """A pull secret is missing or of the wrong type."""
     weight = firm_if("ImagePull" in it.waiting.get("reason", ""), HINT)
-    for entry in (
-        it.obj["spec"].get("imagePullSecrets") or () if weight is FIRM or not (it.lines or it.probe or it.ended) else ()
-    ):
+    if weight is not FIRM and (it.lines or it.probe or it.ended):
+        return  # it has been pulled, and something else is wrong
+    for entry in it.obj["spec"].get("imagePullSecrets") or ():
         ref = Ref("Secret", entry.get("name", ""), it.namespace)
         if it.facts.is_missing(ref):
             yield seen(None, weight, reason="SecretNotFound", secret=ref, missing=ref, **it.facts.near_miss(ref))
@@ -294,10 +284,10 @@ def probe_port(it: Container) -> Seen:
     ip = it.obj["status"].get("podIP", "")
     if not (it.probe and it.probe.port and it.sockets) or it.sockets.accepting(ip, it.probe.port, "TCP"):
         return
-    others = [each["containerPort"] for each in podspec.ports(it.obj) if each not in (it.spec.get("ports") or ())]
+    others = [port["containerPort"] for port in podspec.ports(it.obj) if port not in (it.spec.get("ports") or ())]
     if bound := it.sockets.on_port(it.probe.port, "TCP"):
         yield seen(bound=bound)
-    elif ports := [each for each in it.sockets.ports(ip, "TCP") if each not in others]:
+    elif ports := [port for port in it.sockets.ports(ip, "TCP") if port not in others]:
         weight = firm_if(not it.errors)
         yield seen(None, weight, field=it.field(it.probe.field("port")), listening=it.sockets.describe(), ports=ports)
 
@@ -325,7 +315,7 @@ def probe_path(it: Container) -> Seen:
     """The program refuses the probe's request, and logs no error of its own."""
     if it.probe and 400 <= it.probe.code < 500 and not it.errors:
         kinds: dict[str, Any] = {"is_missing": it.probe.code in (404, 405), "is_guarded": it.probe.code in (401, 403)}
-        mounts = [f"{list(files)} at {each['mountPath']}" for each in it.mounts if (files := it.files(each))]
+        mounts = [f"{list(files)} at {mount['mountPath']}" for mount in it.mounts if (files := it.files(mount))]
         yield seen(field=it.field(it.probe.field("path")), mounts=mounts, **kinds)
 
 
@@ -355,8 +345,8 @@ def probe_too_early(it: Container) -> Seen:
     is_unheard = probe and probe.port and (not probe.failure or re.search("refused|connect", probe.failure))
     if not (probe and is_unheard) or it.errors:
         return
-    fronts = [each for each in it.facts.all("Service", it.namespace) if network.selects(each, it.obj)]
-    declared = [each["containerPort"] for each in it.spec.get("ports") or ()]
+    fronts = [service for service in it.facts.all("Service", it.namespace) if network.selects(service, it.obj)]
+    declared = [port["containerPort"] for port in it.spec.get("ports") or ()]
     declared += [port.target for each in fronts for port in network.ports_of(each) if isinstance(port.target, int)]
     is_named = probe.port in declared or str(probe.port) in re.findall(r"\d+", f"{it.command} {it.spec.get('env')}")
     if declared and not is_named and not (it.sockets and it.sockets.on_port(probe.port, "TCP")):

@@ -7,22 +7,10 @@ from minik8s.apimachinery import meta
 from minik8s.diagnosis._facts import logs, names, network, podspec, policies
 from minik8s.diagnosis._facts.calls import Call
 from minik8s.diagnosis._facts.containers import Container
-from minik8s.diagnosis._facts.network import (
-    Alias,
-    Backends,
-)
+from minik8s.diagnosis._facts.network import Alias, Backends
 from minik8s.diagnosis._facts.policies import EGRESS
-from minik8s.diagnosis._rules.table import (
-    HINT,
-    SUSPECT,
-    Seen,
-    advises,
-    cause,
-    firm_if,
-    says,
-    seen,
-    shows,
-)
+from minik8s.diagnosis._rules.evidence import HINT, SUSPECT, Seen, firm_if, seen
+from minik8s.diagnosis._rules.table import advises, cause, says, shows
 
 _shows_source = shows("the address is in {it.address.source}")
 
@@ -63,22 +51,13 @@ def no_cluster_dns(it: Call) -> Seen:
 @advises("Use the name {meant:name}.", "Create the Service, or correct the name.")
 def name_not_resolved(it: Call) -> Seen:
     """No Service has a name that is called. One with a similar name, or in another namespace, is suggested."""
-    is_host = (
-        it.is_certain or it.address.port or "." in it.host or "HOST" in it.address.variable or not it.address.variable
-    )
-    if is_host and it.is_dangling:
+    looks_like_host = it.address.port or "." in it.host or "HOST" in it.address.variable or not it.address.variable
+    if (it.is_certain or looks_like_host) and it.is_dangling:
         wanted = next((each.ref for each in reversed(names.candidates(it.host, it.namespace))), None)
         is_elsewhere = bool(it.suggestion and meta.namespace(it.suggestion) != it.namespace)
         weight = firm_if(it.is_certain, SUSPECT if it.suggestion and not it.is_shipped else HINT)
-        yield seen(
-            None,
-            weight,
-            hop="dns",
-            edge=(it.ref, wanted),
-            wanted=wanted,
-            meant=it.suggestion,
-            is_elsewhere=is_elsewhere,
-        )
+        edge = (it.ref, wanted)
+        yield seen(None, weight, hop="dns", edge=edge, wanted=wanted, meant=it.suggestion, is_elsewhere=is_elsewhere)
 
 
 @cause("{reason}", proximate=True)
@@ -97,22 +76,14 @@ def pod_name_not_resolved(it: Call) -> Seen:
         return
     service = it.resolved[1]
     listed = [e for each in Backends.at(it.facts, service).slices or () for e in each.get("endpoints") or ()]
-    ready = [each for each in listed if (each.get("conditions") or {}).get("ready") is not False]
+    ready = [each for each in listed if network.is_ready(each)]
     known = sorted(each.get("hostname") or re.sub("[.:]", "-", each["addresses"][0]) for each in ready)
+    weight = firm_if(it.is_certain)
     if not network.is_headless(service):
-        yield seen(
-            service,
-            firm_if(it.is_certain),
-            field="spec.clusterIP",
-            hop="dns",
-            reason="ServiceNotHeadless",
-            is_plain=True,
-        )
+        yield seen(service, weight, field="spec.clusterIP", hop="dns", reason="ServiceNotHeadless", is_plain=True)
     elif hostname not in known:
         is_unready = any(each.get("hostname") == hostname for each in listed)
-        yield seen(
-            service, firm_if(it.is_certain), hop="dns", reason="NameNotResolved", is_unready=is_unready, known=known
-        )
+        yield seen(service, weight, hop="dns", reason="NameNotResolved", is_unready=is_unready, known=known)
 
 
 @cause("CallsLocalhost")
@@ -129,19 +100,14 @@ def calls_localhost(it: Call) -> Seen:
     sockets = it.facts.sockets(it.obj)
     # A container that has ended cannot listen, and has a finding of its own.
     has_ended = any("running" not in (each.get("state") or {}) for each in it.status.get("containerStatuses") or ())
-    is_declared = has_ended and it.address.port in [each["containerPort"] for each in podspec.ports(it.obj)]
+    is_declared = has_ended and it.address.port in podspec.port_numbers(it.obj)
     is_alone = len(it.spec["containers"]) == 1 and not it.spec.get("hostNetwork")
     if not is_declared and (is_alone if isinstance(sockets, str) else not sockets.on_port(it.address.port, "TCP")):
         services = [each for each in it.facts.all("Service", it.namespace) if not network.selects(each, it.obj)]
-        ports = [(meta.name(each), port) for each in services for port in network.ports_of(each)]
+        ports = [(meta.name(service), port) for service in services for port in network.ports_of(service)]
         meant = [f"{name}:{port.number}" for name, port in ports if it.address.port in (port.number, port.target)]
-        yield seen(
-            None,
-            firm_if(meant),
-            hop="socket",
-            meant=meant,
-            listening=not isinstance(sockets, str) and sockets.describe(),
-        )
+        listening = "" if isinstance(sockets, str) else sockets.describe()
+        yield seen(None, firm_if(meant), hop="socket", meant=meant, listening=listening)
 
 
 @cause("UnknownAddress")
@@ -151,7 +117,7 @@ def calls_localhost(it: Call) -> Seen:
 def stale_address(it: Call) -> Seen:
     """A pod calls an address of the cluster that nothing has."""
     if it.is_certain and not (it.is_name or it.is_local or it.service or it.holders) and it.facts.all("Pod"):
-        ranges = [cidr for each in it.facts.all("ServiceCIDR") for cidr in each["spec"]["cidrs"]]
+        ranges = [cidr for service in it.facts.all("ServiceCIDR") for cidr in service["spec"]["cidrs"]]
         ranges += [cidr for node in it.facts.all("Node") for cidr in node["spec"].get("podCIDRs") or ()]
         if it.facts.all("Service") and any(ip_address(it.host) in ip_network(each) for each in ranges):
             yield seen(hop="dns")

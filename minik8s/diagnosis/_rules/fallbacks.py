@@ -7,15 +7,9 @@ from minik8s.apimachinery import meta
 from minik8s.diagnosis import _wording
 from minik8s.diagnosis._facts import calls, logs, names, podspec, workloads
 from minik8s.diagnosis._facts.containers import Container, State
+from minik8s.diagnosis._rules.evidence import Seen, seen
 from minik8s.diagnosis._rules.programs import SHELLS
-from minik8s.diagnosis._rules.table import (
-    Seen,
-    advises,
-    refinement,
-    says,
-    seen,
-    shows,
-)
+from minik8s.diagnosis._rules.table import advises, refinement, says, shows
 
 #: A shorter value appears in a log line by chance.
 _TELLING_LENGTH = 3
@@ -40,7 +34,7 @@ def blamed_setting(it: Container) -> Seen:
                     source=variable.source,
                     log=[line],
                 )
-        for mount in (each for each in it.mounts if it.config_map(each).name):
+        for mount in (mount for mount in it.mounts if it.config_map(mount).name):
             path = next((name for name in it.files(mount) if name in line and not name.endswith((".sh", ".py"))), "")
             if path or re.search("(?i)config|setting|pars(e|ing)|yaml|json", line):
                 yield seen(path=path, source=it.config_map(mount), log=[line])
@@ -80,8 +74,8 @@ def command_ends(it: Container) -> Seen:
 def rollout_broke_it(it: Container) -> Seen:
     """The container fails in a new revision, while the pods of an older one are ready."""
     owner = it.owner if it.state is not State.FINE else None
-    older = workloads.earlier_revision(it.facts, owner) if owner and owner["kind"] == "ReplicaSet" else None
-    if owner and older and (older.get("status") or {}).get("readyReplicas"):
+    older = workloads.serving_predecessor(it.facts, owner) if owner and owner["kind"] == "ReplicaSet" else None
+    if owner and older:
         changes = podspec.changes(older["spec"]["template"]["spec"], owner["spec"]["template"]["spec"])
         deployment = (meta.controller_of(owner) or {})["name"]
         if changes and (it.has_exited or (it.probe and it.probe.failure)):

@@ -7,15 +7,9 @@ from typing import Any
 from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis._facts import logs, podspec
 from minik8s.diagnosis._facts.containers import Container
+from minik8s.diagnosis._rules.evidence import Seen, seen
 from minik8s.diagnosis._rules.programs import TOKEN_DIRECTORY, spec_weight
-from minik8s.diagnosis._rules.table import (
-    Seen,
-    advises,
-    refinement,
-    says,
-    seen,
-    shows,
-)
+from minik8s.diagnosis._rules.table import advises, refinement, says, shows
 
 _EXEC = re.compile(r"\bexec[: ]")
 _FILE_VOLUMES = ("configMap", "secret", "projected", "downwardAPI")
@@ -184,6 +178,11 @@ def no_program(it: Container) -> Seen:
         yield seen(field=it.field("command"), log=[line])
 
 
+def _describe_mounts(container: Object) -> list[str]:
+    mounts = container.get("volumeMounts") or ()
+    return [f"{mount['name']} at {mount['mountPath']}" for mount in mounts if mount["mountPath"] != TOKEN_DIRECTORY]
+
+
 @refinement(proximate=True)
 @says("{is_probed:if}the probe checks for {path}, which does not exist")
 @says("{path} is missing, and volume {unused[0]} is not mounted in this container")
@@ -199,17 +198,12 @@ def missing_file(it: Container) -> Seen:
     """A file is missing. The volumes that the pod's containers mount are set side by side."""
     line = it.line(_NOT_FOUND)
     if path := logs.last_path(line):
-        mounts = [
-            (spec["name"], m)
-            for spec in podspec.specs(it.obj)
-            for m in spec.get("volumeMounts") or ()
-            if m["mountPath"] != TOKEN_DIRECTORY
-        ]
-        own = [f"{m['name']} at {m['mountPath']}" for name, m in mounts if name == it.name]
-        elsewhere = [
-            f"container {name} mounts {m['name']} at {m['mountPath']}" for name, m in mounts if name != it.name
-        ]
-        mounted = [each["name"] for each in it.mounts]
+        own = _describe_mounts(it.spec)
+        elsewhere = []
+        for spec in podspec.specs(it.obj):
+            if spec["name"] != it.name:
+                elsewhere += [f"container {spec['name']} mounts {text}" for text in _describe_mounts(spec)]
+        mounted = [mount["name"] for mount in it.mounts]
         unused = [v["name"] for v in it.obj["spec"].get("volumes") or () if v["name"] not in mounted]
         yield seen(
             field=it.field("volumeMounts"),

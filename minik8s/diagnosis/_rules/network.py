@@ -3,32 +3,12 @@
 from typing import Any
 
 from minik8s.apimachinery import meta
+from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis._facts import labels, network, podspec, status
-from minik8s.diagnosis._facts.network import (
-    Backends,
-    Connection,
-    Direct,
-    Flow,
-    Listener,
-    Service,
-)
+from minik8s.diagnosis._facts.network import Backends, Connection, Direct, Flow, Listener, Service
 from minik8s.diagnosis._facts.policies import ANYBODY
-from minik8s.diagnosis._rules.table import (
-    CONTROLLERS,
-    HINT,
-    SUSPECT,
-    Evidence,
-    Seen,
-    Weight,
-    advises,
-    cause,
-    firm_if,
-    note,
-    says,
-    seen,
-    shows,
-    symptom,
-)
+from minik8s.diagnosis._rules.evidence import HINT, SUSPECT, Evidence, Seen, Weight, firm_if, seen
+from minik8s.diagnosis._rules.table import CONTROLLERS, advises, cause, note, says, shows, symptom
 from minik8s.diagnosis.model import Ref
 
 #: Labels that tell applications apart, where others tell versions of one application apart.
@@ -48,22 +28,10 @@ def no_such_port(it: Connection) -> Seen:
     """A client uses a port that the Service does not have."""
     if not it.is_offered:
         ports = network.ports_of(it.obj)
-        mapped = [each.number for each in ports if it.port.number in (each.target, each.node_port)]
-        values: dict[str, Any] = {
-            "mapped": mapped,
-            "is_other_protocol": any(each.number == it.port.number for each in ports),
-        }
-        edge = (it.client.ref, it.ref)
-        yield seen(
-            None,
-            firm_if(it.is_felt),
-            field="spec.ports",
-            hop="service",
-            edge=edge,
-            ports=ports or "none",
-            client=it.client.ref,
-            **values,
-        )
+        mapped = [port.number for port in ports if it.port.number in (port.target, port.node_port)]
+        values: dict[str, Any] = {"ports": ports or "none", "mapped": mapped, "client": it.client.ref}
+        values["is_other_protocol"] = any(port.number == it.port.number for port in ports)
+        yield seen(None, firm_if(it.is_felt), field="spec.ports", hop="service", edge=(it.client.ref, it.ref), **values)
 
 
 @symptom("NoEndpoints", echo=True)
@@ -74,6 +42,17 @@ def no_endpoints(it: Connection) -> Seen:
     if it.is_offered and it.backends.slices is not None and not it.ready:
         is_felt = it.is_felt or (it.backends.pods and not it.is_shipped)
         yield seen(None, firm_if(is_felt, HINT), hop="endpoints")
+
+
+def _without_service(it: Backends, pods: list[Object]) -> list[Object]:
+    """Return the pods that no Service with a cluster IP selects."""
+    services = [service for service in it.facts.all("Service", it.namespace) if not network.is_headless(service)]
+    return [pod for pod in pods if not any(network.selects(service, pod) for service in services)]
+
+
+def _declares_target(pod: Object, service: Object) -> bool:
+    targets = {port.target for port in network.ports_of(service)}
+    return any({port["containerPort"], port.get("name")} & targets for port in podspec.ports(pod))
 
 
 @cause("NoMatchingPods")
@@ -90,15 +69,11 @@ def selects_no_pod(it: Backends) -> Seen:
     pods = list(filter(podspec.is_active, it.facts.all("Pod", it.namespace)))
     near = labels.nearest(it.spec["selector"], pods)
     labelled = [each for each in it.workloads if network.selects(it.obj, each) or meta.name(each) == it.name]
-    services = [each for each in it.facts.all("Service", it.namespace) if not network.is_headless(each)]
-    unserved = [pod for pod in pods if not any(network.selects(each, pod) for each in services)]
-    targets = {port.target for port in network.ports_of(it.obj)}
-    fitting = [
-        pod for pod in unserved if any({p["containerPort"], p.get("name")} & targets for p in podspec.ports(pod))
-    ]
+    unserved = _without_service(it, pods)
+    fitting = [pod for pod in unserved if _declares_target(pod, it.obj)]
     is_orphan = any(each.pod in unserved for each in near) or bool(fitting)
     elsewhere = [] if near or labelled else it.facts.all("Pod", "", network.selector_text(it.obj))
-    is_firm = labelled or (is_orphan and not it.is_shipped) or (elsewhere and not pods)
+    is_firm = any((labelled, is_orphan and not it.is_shipped, elsewhere and not pods))
     yield seen(
         weight=firm_if(is_firm),
         field="spec.selector",
@@ -126,7 +101,7 @@ def pods_ended(it: Backends) -> Seen:
 def no_selector(it: Backends) -> Seen:
     """A Service has neither a selector nor endpoints."""
     if not it.spec.get("selector") and it.slices is not None and not any(each.get("endpoints") for each in it.slices):
-        services = {meta.name(each) for each in it.facts.all("Service", it.namespace)}
+        services = {meta.name(service) for service in it.facts.all("Service", it.namespace)}
         listed = [*it.facts.all("Endpoints", it.namespace), *it.facts.all("EndpointSlice", it.namespace)]
         owners = [network.Endpoints.at(it.facts, each) for each in listed if not meta.controller_of(each)]
         strays = [each.ref for each in owners if each.service.name not in services]
@@ -146,17 +121,11 @@ def unknown_port_name(it: Connection) -> Seen:
     """No pod declares a named targetPort."""
     if isinstance(it.port.target, str) and it.backends.pods:
         ports = podspec.ports(*it.backends.pods)
-        if (it.port.target, it.port.protocol) not in {
-            (each.get("name"), each.get("protocol", "TCP")) for each in ports
-        }:
+        named = {(port.get("name"), port.get("protocol", "TCP")) for port in ports}
+        if (it.port.target, it.port.protocol) not in named:
             declared = [f"{p.get('name', '')} {p['containerPort']}/{p.get('protocol', 'TCP')}".strip() for p in ports]
-            yield seen(
-                None,
-                _port_weight(it),
-                field=it.port.field("targetPort"),
-                hop="endpoints",
-                declared=declared or "no ports",
-            )
+            field = it.port.field("targetPort")
+            yield seen(None, _port_weight(it), field=field, hop="endpoints", declared=declared or "no ports")
 
 
 @cause("EndpointPortMismatch")
@@ -166,7 +135,7 @@ def endpoint_port_name(it: Connection) -> Seen:
     """Endpoints that were written by hand name the port differently."""
     if it.port.entry is not None and not it.ready and not it.spec.get("selector"):
         ports = [port for each in it.backends.slices or () if each.get("endpoints") for port in each.get("ports") or ()]
-        offered = [f'"{each.get("name") or ""}" ({each.get("protocol", "TCP")})' for each in ports]
+        offered = [f'"{port.get("name") or ""}" ({port.get("protocol", "TCP")})' for port in ports]
         if offered and (wanted := f'"{it.port.name}" ({it.port.protocol})') not in offered:
             yield seen(field=it.port.field("name"), hop="endpoints", wanted=wanted, offered=offered)
 
@@ -177,7 +146,7 @@ def endpoint_port_name(it: Connection) -> Seen:
 def mixed_pods(it: Backends) -> Seen:
     """A Service balances over pods of different applications."""
     kinds = podspec.one_of_each(it.serving)
-    if not network.is_headless(it.obj) and any(isinstance(each.target, int) for each in network.ports_of(it.obj)):
+    if not network.is_headless(it.obj) and any(isinstance(port.target, int) for port in network.ports_of(it.obj)):
         for key in _IDENTITY:
             values = {meta.labels(pod).get(key, "(none)"): pod for pod in kinds}
             if len({value.partition("-")[0] for value in values}) > 1:  # web and web-canary are one application
@@ -192,7 +161,7 @@ def mixed_pods(it: Backends) -> Seen:
 @advises("Set {policy} to Cluster, run a pod on every node, or use a node that has one.")
 def no_local_endpoint(it: Connection) -> Seen:
     """A Local traffic policy drops what comes through a node without a pod."""
-    hosts = sorted({each.node for each in it.ready})
+    hosts = sorted({endpoint.node for endpoint in it.ready})
     for policy in ("internalTrafficPolicy",) if it.client.pod else ("internalTrafficPolicy", "externalTrafficPolicy"):
         if hosts and it.spec.get(policy) == "Local":
             nodes = [it.client.pod["spec"].get("nodeName")] if it.client.pod else map(meta.name, it.facts.all("Node"))
@@ -256,8 +225,8 @@ def _refused(it: Flow, listener: Listener, about: Ref | None = None, field: str 
 
 def _free_ports(it: Connection, listener: Listener) -> list[int]:
     """Return the ports that a refusing pod listens on, and to which no other port of the Service leads."""
-    taken = [] if network.is_headless(it.obj) else [each.target for each in network.ports_of(it.obj)]
-    return [each for each in listener.sockets.ports(listener.ip, it.port.protocol) if each not in taken]
+    taken = [] if network.is_headless(it.obj) else [port.target for port in network.ports_of(it.obj)]
+    return [port for port in listener.sockets.ports(listener.ip, it.port.protocol) if port not in taken]
 
 
 def _misdirected(it: Flow) -> Listener | None:
@@ -265,11 +234,8 @@ def _misdirected(it: Flow) -> Listener | None:
     if not (listener := it.refusing) or listener.bound:
         return None
     is_formality = not listener.sockets.listening or len(it.spec.get("ports") or ()) > 1
-    return (
-        None
-        if isinstance(it, Connection) and network.is_headless(it.obj) and it.port.entry is not None and is_formality
-        else listener
-    )
+    is_headless_port = isinstance(it, Connection) and network.is_headless(it.obj) and it.port.entry is not None
+    return None if is_headless_port and is_formality else listener
 
 
 @cause("{reason}")
@@ -279,19 +245,10 @@ def listens_on_loopback(it: Flow) -> Seen:
     """A pod listens on the port, but not at its own address."""
     if (listener := it.refusing) and listener.bound:
         is_loopback = listener.bound[0].is_loopback
-        reason, where = (
-            ("ListensOnLoopback", "the loopback address")
-            if is_loopback
-            else ("ListensOnOtherAddress", "another address")
-        )
-        yield _refused(
-            it,
-            listener,
-            Ref.of(listener.pod),
-            reason=reason,
-            where=where,
-            wildcard="[::]" if ":" in listener.ip else "0.0.0.0",
-        )
+        reason = "ListensOnLoopback" if is_loopback else "ListensOnOtherAddress"
+        where = "the loopback address" if is_loopback else "another address"
+        wildcard = "[::]" if ":" in listener.ip else "0.0.0.0"
+        yield _refused(it, listener, Ref.of(listener.pod), reason=reason, where=where, wildcard=wildcard)
 
 
 @cause("{reason}")
@@ -311,7 +268,7 @@ def wrong_target(it: Connection) -> Seen:
     """A Service sends to another port or protocol than its pods listen on, or also to pods that do not listen."""
     if not (listener := _misdirected(it)):
         return
-    accepting = [each.pod for each in it.listeners if each.accepts]
+    accepting = [listener.pod for listener in it.listeners if listener.accepts]
     own = meta.labels(listener.pod).items()
     extra = {
         k: v for pod in accepting[:1] for k, v in meta.labels(pod).items() if (k, v) not in own and "-hash" not in k
@@ -322,7 +279,7 @@ def wrong_target(it: Connection) -> Seen:
     elif listener.sockets.accepting(listener.ip, listener.port, other):
         yield _refused(it, listener, field=it.port.field("protocol"), reason="ProtocolMismatch", protocol=other)
     elif (free := _free_ports(it, listener)) and not accepting:
-        is_declared = listener.port in [each["containerPort"] for each in podspec.ports(listener.pod)]
+        is_declared = listener.port in podspec.port_numbers(listener.pod)
         values: dict[str, Any] = {"free": free, "is_declared": is_declared, "is_headless": network.is_headless(it.obj)}
         yield _refused(it, listener, None, it.port.field("targetPort"), reason="TargetPortNotListening", **values)
 
@@ -344,8 +301,8 @@ def not_listening(it: Connection | Direct) -> Seen:
 @advises("Unless they listen on it all the same, change targetPort: {obj:edit}")
 def undeclared_target(it: Connection) -> Seen:
     """The sockets are unknown, and the pods declare none of the Service's target ports."""
-    if it.listeners and all(each.why_unknown for each in it.listeners) and not network.is_headless(it.obj):
-        declared = {each["containerPort"] for each in podspec.ports(*it.backends.serving)}
+    if it.listeners and all(listener.why_unknown for listener in it.listeners) and not network.is_headless(it.obj):
+        declared = {port["containerPort"] for port in podspec.ports(*it.backends.serving)}
         if declared and all(isinstance(p.target, int) and p.target not in declared for p in network.ports_of(it.obj)):
             yield _refused(it, it.listeners[0], None, it.port.field("targetPort"), declared=declared)._replace(
                 weight=firm_if(not it.is_shipped)

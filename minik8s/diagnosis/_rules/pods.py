@@ -10,19 +10,9 @@ from minik8s.diagnosis._facts.containers import Container, State, data_of
 from minik8s.diagnosis._facts.pods import Pod, Stage
 from minik8s.diagnosis._facts.storage import Claim
 from minik8s.diagnosis._facts.store import ref_to
-from minik8s.diagnosis._facts.workloads import CronJob, earlier_revision
-from minik8s.diagnosis._rules.table import (
-    Seen,
-    advises,
-    cause,
-    firm_if,
-    refinement,
-    says,
-    seen,
-    shows,
-    shows_near_miss,
-    symptom,
-)
+from minik8s.diagnosis._facts.workloads import CronJob, serving_predecessor
+from minik8s.diagnosis._rules.evidence import Seen, firm_if, seen
+from minik8s.diagnosis._rules.table import advises, cause, refinement, says, shows, shows_near_miss, symptom
 from minik8s.diagnosis.model import Ref
 from minik8s.diagnosis.reader import event_time
 
@@ -87,7 +77,7 @@ def unschedulable(it: Pod) -> Seen:
     if it.stage is not Stage.REJECTED:
         return
     message = it.rejection
-    nodes = verdicts.of(it.obj, message, it.facts.events(it.obj), it.facts.all("Node"))
+    nodes = verdicts.node_verdicts(it.obj, message, it.facts.events(it.obj), it.facts.all("Node"))
     parts = [part for part in _REMEDIES if re.search(part, message)]
     parts = [part for part in parts if part in _DECISIVE] or parts
     yield seen(
@@ -105,14 +95,13 @@ def _holders(it: Pod) -> list[str]:
     """Return lines about who has the host ports and volumes that a pod needs."""
     lines = []
     if "free ports" in it.rejection:
-        lines += verdicts.host_port_holders(
-            it.obj, list(filter(podspec.is_active, it.facts.widest("Pod", it.namespace)))
-        )
+        active = list(filter(podspec.is_active, it.facts.widest("Pod", it.namespace)))
+        lines += verdicts.host_port_holders(it.obj, active)
     for claim in filter(None, map(it.facts.get, podspec.claims(it.obj) if re.search(_DECISIVE, it.rejection) else ())):
         if volume := it.facts.get(Ref("PersistentVolume", claim["spec"].get("volumeName", ""))):
             lines.append(verdicts.volume_location(claim, volume, it.facts.all("Node")))
         users = [
-            pod for pod in Claim.at(it.facts, claim).users if pod["spec"].get("nodeName") and podspec.is_active(pod)
+            pod for pod in filter(podspec.is_active, Claim.at(it.facts, claim).users) if pod["spec"].get("nodeName")
         ]
         lines += [f"{Ref.of(pod)} on {pod['spec']['nodeName']} uses {Ref.of(claim)}" for pod in users[:3]]
     return list(filter(None, lines))
@@ -126,8 +115,8 @@ def surge_deadlock(it: Pod) -> Seen:
     is_held = it.stage is Stage.REJECTED and re.search("free ports|anti-affinity|ReadWriteOncePod", it.rejection)
     owner = meta.controller_of(it.obj) if is_held and podspec.owner_kind(it.obj) == "ReplicaSet" else None
     current = it.facts.get(ref_to("ReplicaSet", owner["name"], it.namespace)) if owner else None
-    older = earlier_revision(it.facts, current) if current else None
-    if older and (older.get("status") or {}).get("readyReplicas"):
+    older = serving_predecessor(it.facts, current) if current else None
+    if older:
         yield seen(deployment=ref_to("Deployment", (meta.controller_of(older) or {})["name"], it.namespace))
 
 
@@ -148,11 +137,8 @@ def not_scheduled(it: Pod) -> Seen:
 def setup_fails(it: Pod) -> Seen:
     """A volume, the sandbox or a device cannot be set up."""
     if it.stage is Stage.SETUP and (event := it.setup_failure):
-        yield seen(
-            reason=event["reason"],
-            message=event.get("message"),
-            remedy=_remedy(f"{event['reason']} {event.get('message')}"),
-        )
+        remedy = _remedy(f"{event['reason']} {event.get('message')}")
+        yield seen(reason=event["reason"], message=event.get("message"), remedy=remedy)
 
 
 @refinement("MissingReference")
@@ -181,11 +167,8 @@ def missing_reference(it: Pod | Container | CronJob) -> Seen:
         target = it.facts.get(ref)
         keys = sorted(data_of(target))
         if it.facts.is_missing(ref) or (target and reference.key and reference.key not in keys):
-            near = (
-                {"keys": keys or "no keys", "key": _wording.closest(reference.key, keys)}
-                if target
-                else it.facts.near_miss(ref)
-            )
+            near_key = {"keys": keys or "no keys", "key": _wording.closest(reference.key, keys)}
+            near = near_key if target else it.facts.near_miss(ref)
             kind = "secret generic" if ref.kind == "Secret" else "configmap"
             values: dict[str, Any] = {"kind": kind, "literal": reference.key or "KEY", "is_latent": not is_felt, **near}
             yield seen(None, firm_if(is_felt), reference=reference, missing=ref, **values)
@@ -220,7 +203,7 @@ def outlived(it: Pod) -> Seen:
     """Some containers have completed, and others keep the pod from completing."""
     if it.stage is Stage.PARTLY_DONE:
         done = [each for each in it.containers if each.ended and not (each.is_init or each.is_running)]
-        running = [each.name for each in it.containers if each.is_running and not each.is_init]
+        running = [container.name for container in it.containers if container.is_running and not container.is_init]
         ended = max(each.ended.get("finishedAt") or "" for each in done)
         if it.spec.get("restartPolicy") == "Always":
             yield seen(reason="Completed", done=[each.name for each in done])
@@ -248,7 +231,7 @@ def waits_for_kubelet(it: Pod) -> Seen:
         yield seen(reason="NodeNotReady", is_orphaned=True)
     elif it.stage is Stage.CREATING:
         hooked = [each["name"] for each in podspec.specs(it.obj) if (each.get("lifecycle") or {}).get("postStart")]
-        messages = [each.waiting.get("message") for each in it.containers]
+        messages = [container.waiting.get("message") for container in it.containers]
         yield seen(reason="ContainerCreating", hooked=hooked, message=next(filter(None, messages), ""))
 
 
@@ -257,7 +240,7 @@ def waits_for_kubelet(it: Pod) -> Seen:
 @advises("See what the program does at those moments: {obj:logs}")
 def probe_flaps(it: Pod) -> Seen:
     """The pod is ready, but a probe has kept failing since."""
-    if meta.condition_is_true(it.obj, "Ready") and all(each.state is State.FINE for each in it.containers):
+    if meta.condition_is_true(it.obj, "Ready") and all(container.state is State.FINE for container in it.containers):
         since = (meta.get_condition(it.obj, "Ready") or {}).get("lastTransitionTime") or ""
         for event in it.facts.warnings(it.obj):
             is_current = event_time(event) > max(since, meta.format_time(it.facts.now - _FLAPPING_SECONDS))

@@ -1,26 +1,16 @@
 """Rules about NetworkPolicies: the connections that they deny, and selectors that match nothing."""
 
+from collections.abc import Iterator
+
 from minik8s.apimachinery import meta
+from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.selectors import from_label_selector
 from minik8s.diagnosis._facts import labels, podspec, policies
-from minik8s.diagnosis._facts.network import (
-    Connection,
-    Flow,
-    NetworkPolicy,
-)
+from minik8s.diagnosis._facts.network import Connection, Flow, NetworkPolicy
 from minik8s.diagnosis._facts.policies import ANYBODY, EGRESS, INGRESS
 from minik8s.diagnosis._facts.workloads import Budget
-from minik8s.diagnosis._rules.table import (
-    SUSPECT,
-    Seen,
-    advises,
-    cause,
-    firm_if,
-    note,
-    says,
-    seen,
-    shows,
-)
+from minik8s.diagnosis._rules.evidence import SUSPECT, Seen, firm_if, seen
+from minik8s.diagnosis._rules.table import advises, cause, note, says, shows
 
 
 @cause("DeniedByNetworkPolicy")
@@ -35,7 +25,7 @@ from minik8s.diagnosis._rules.table import (
 @advises("If this traffic is wanted, make a rule match its labels, namespace or address, and port {port}: {obj:edit}")
 def denied_by_policy(it: Flow) -> Seen:
     """NetworkPolicies deny a connection, or admit nobody to a Service's port. The nearest rule is named."""
-    for denial in filter(None, (each.denial for each in it.verdicts.values())):
+    for denial in filter(None, (verdict.denial for verdict in it.verdicts.values())):
         own, other = denial.connection.ends(denial.direction)
         is_spare = len(it.spec.get("ports") or ()) > 1 and denial.field.endswith(".ports")
         is_loose_end = is_spare or (it.is_shipped and podspec.is_shipped(denial.policy))
@@ -102,28 +92,22 @@ def idle_peer(it: NetworkPolicy) -> Seen:
     """An entry of a NetworkPolicy that was asked about matches no namespace or no pod."""
     if not it.is_asked_about or not (namespaces := it.facts.namespaces()) or not it.facts.all("Pod"):
         return
-    everybody = [*it.facts.all("Pod"), policies.dns_server().pod or {}]
+    all_pods = [*it.facts.all("Pod"), policies.dns_server().pod or {}]
+    for field, peer in _selecting_peers(it.obj):
+        spaces = from_label_selector(peer.get("namespaceSelector"))
+        pods = from_label_selector(peer.get("podSelector") or {})
+        homes = [it.namespace]
+        if "namespaceSelector" in peer:
+            homes = [name for name in namespaces if spaces.matches(namespaces[name])]
+        has_pod = pods.empty or any(meta.namespace(pod) in homes and pods.matches(meta.labels(pod)) for pod in all_pods)
+        if not (homes and has_pod):
+            yield seen(None, SUSPECT, field=field, homes=homes, pods=str(pods), spaces=str(spaces))
+
+
+def _selecting_peers(policy: Object) -> Iterator[tuple[str, Object]]:
+    """Yield the field and the value of each peer of a policy that is not an ipBlock."""
     for direction, key in ((INGRESS, "from"), (EGRESS, "to")):
-        entries = [
-            (i, n, e) for _, i, rule in policies.rules([it.obj], direction) for n, e in enumerate(rule.get(key) or ())
-        ]
-        for index, number, entry in (each for each in entries if not each[2].get("ipBlock")):
-            spaces = from_label_selector(entry.get("namespaceSelector"))
-            pods = from_label_selector(entry.get("podSelector") or {})
-            homes = (
-                [name for name, given in namespaces.items() if spaces.matches(given)]
-                if "namespaceSelector" in entry
-                else [it.namespace]
-            )
-            if not (
-                homes
-                and (pods.empty or any(meta.namespace(p) in homes and pods.matches(meta.labels(p)) for p in everybody))
-            ):
-                yield seen(
-                    None,
-                    SUSPECT,
-                    field=f"spec.{direction}[{index}].{key}[{number}]",
-                    homes=homes,
-                    pods=str(pods),
-                    spaces=str(spaces),
-                )
+        for _, index, rule in policies.rules([policy], direction):
+            for number, peer in enumerate(rule.get(key) or ()):
+                if not peer.get("ipBlock"):
+                    yield f"spec.{direction}[{index}].{key}[{number}]", peer

@@ -8,20 +8,8 @@ from minik8s.apimachinery import meta
 from minik8s.diagnosis import _wording
 from minik8s.diagnosis._facts import calls, logs, network, podspec
 from minik8s.diagnosis._facts.containers import Container, State, Variable
-from minik8s.diagnosis._rules.table import (
-    HINT,
-    SUSPECT,
-    Seen,
-    Weight,
-    advises,
-    cause,
-    firm_if,
-    refinement,
-    says,
-    seen,
-    shows,
-    shows_near_miss,
-)
+from minik8s.diagnosis._rules.evidence import HINT, SUSPECT, Seen, Weight, firm_if, seen
+from minik8s.diagnosis._rules.table import advises, cause, refinement, says, shows, shows_near_miss
 
 SHELLS = ("sh", "bash", "ash", "dash", "zsh")
 TOKEN_DIRECTORY = "/var/run/secrets/kubernetes.io/serviceaccount"
@@ -114,7 +102,7 @@ def needs_shell(it: Container) -> Seen:
 @advises("Use another port, remove hostNetwork, or declare the containerPort so that such pods are spread.")
 def address_in_use(it: Container) -> Seen:
     """Another container of the pod, or a process of the node, has the port."""
-    others = [each["name"] for each in podspec.specs(it.obj) if each["name"] != it.name]
+    others = [container["name"] for container in podspec.specs(it.obj) if container["name"] != it.name]
     is_on_host = it.obj["spec"].get("hostNetwork")
     if (line := it.line("address (already )?in use|EADDRINUSE")) and (others or is_on_host):
         yield seen(field=it.field("ports"), others=not is_on_host and others, log=[line])
@@ -130,7 +118,7 @@ def address_in_use(it: Container) -> Seen:
 def secret_encoding(it: Container) -> Seen:
     """A value from a Secret ends in a newline, or was encoded twice."""
     line = it.line(r"auth|password|credential|token|denied|login|invalid|\\n|401|mismatch|WRONGPASS")
-    accepted = [each.value for server in it.servers for each in server.credentials] if line else []
+    accepted = [variable.value for server in it.servers for variable in server.credentials] if line else []
     for variable in (each for each in it.variables.values() if each.is_secret and each.value not in accepted):
         has_newline = variable.value.endswith("\n") and variable.value.count("\n") == 1
         if has_newline or (line and _is_base64_text(variable.value)):
@@ -162,14 +150,14 @@ def _expected(server: Container) -> list[Variable]:
 def credential_differs(it: Container) -> Seen:
     """A server refuses the container, whose password or token is not among the server's."""
     line = next(filter(logs.is_rejection, reversed(it.lines)), "")
-    servers = [each for each in it.servers if _expected(each)] if line else []
+    servers = [server for server in it.servers if _expected(server)] if line else []
     for server in servers:
         expected = _expected(server)
         values = {each.value for each in expected}
-        held = {*(each.value for each in it.credentials), *re.split(r"""[\s'"=:@]""", " ".join(it.command))}
+        held = {*(variable.value for variable in it.credentials), *re.split(r"""[\s'"=:@]""", " ".join(it.command))}
         if values.isdisjoint(held):
             taken = {each.value for other in servers for each in _expected(other)}
-            own = [each for each in it.credentials if each.value not in taken]
+            own = [variable for variable in it.credentials if variable.value not in taken]
             sources = [each.source for each in (*own, *expected)]
             yield seen(
                 field=it.field("env"),
@@ -202,7 +190,7 @@ def secret_address(it: Container) -> Seen:
         call = calls.Call.at(it.facts, it.obj, address, False)
         variable = it.variables[address.variable]
         is_plain = call.service and call.service["spec"].get("clusterIP") not in (None, "None")
-        ports = [each.number for each in network.ports_of(call.service)] if call.service and is_plain else []
+        ports = [port.number for port in network.ports_of(call.service)] if call.service and is_plain else []
         if call.is_dangling or (address.port and ports and address.port not in ports):
             meant = call.is_dangling and call.suggestion
             yield seen(
@@ -245,7 +233,7 @@ def service_link(it: Container) -> Seen:
 def unexpanded(it: Container) -> Seen:
     """A reference to a variable is not expanded."""
     entries = it.spec.get("env") or []
-    order = [each["name"] for each in entries]
+    order = [entry["name"] for entry in entries]
     for index, entry in enumerate(entries):
         for match in re.finditer(r"\$([({]?)([A-Z_][A-Z0-9_]*)[)}]?", entry.get("value") or ""):
             if match[1] == "(" and match[2] in order[index + 1 :] and match[2] not in order[:index]:

@@ -10,18 +10,8 @@ from minik8s.diagnosis._facts.gateways import Certificate, Forward, Gateway, HTT
 from minik8s.diagnosis._facts.policies import ANYBODY
 from minik8s.diagnosis._facts.requests import Answer, Lookup, PodRequest, Request
 from minik8s.diagnosis._facts.routing import NGINX
-from minik8s.diagnosis._rules.table import (
-    HINT,
-    Seen,
-    advises,
-    cause,
-    firm_if,
-    note,
-    says,
-    seen,
-    shows,
-    symptom,
-)
+from minik8s.diagnosis._rules.evidence import HINT, Seen, firm_if, seen
+from minik8s.diagnosis._rules.table import advises, cause, note, says, shows, symptom
 from minik8s.diagnosis.model import Ref
 from minik8s.diagnosis.reader import event_time
 
@@ -45,7 +35,7 @@ _advises_rewrite = advises(
 @advises("If this lasts, check that the controller for its class is installed and runs: mk8s get ingressclasses")
 def ingress_not_served(it: Ingress) -> Seen:
     """An Ingress has no address: its class does not exist, or that class's controller does not run."""
-    if not it.addresses and not any(each.get("reason") == "NotServed" for each in it.facts.warnings(it.obj)):
+    if not it.addresses and not any(event.get("reason") == "NotServed" for event in it.facts.warnings(it.obj)):
         name = routing.class_name(it.obj)
         classes = [meta.name(each) for each in it.facts.all("IngressClass")]
         is_unknown = it.facts.items("IngressClass") is not None and name not in classes
@@ -85,8 +75,8 @@ def controller_warns(it: Ingress) -> Seen:
 def path_pattern(it: Ingress) -> Seen:
     """A path is written as a pattern and read literally, or lacks the group that its rewrite uses."""
     target = meta.annotations(it.obj).get(f"{NGINX}rewrite-target", "")
-    has_groups = any("(" in each.path for each in routing.of(it.obj))
-    for route in (each for each in it.routes if each.type != "Default"):
+    has_groups = any("(" in route.path for route in routing.routes_of(it.obj))
+    for route in (route for route in it.routes if route.type != "Default"):
         if it.is_ours and route.type != "RegularExpression" and _PATTERN.search(route.path):
             yield seen(field=f"{route.field}.path", hop="route", reason="LiteralPath", route=route)
         elif re.search(r"\$\d", target) and not has_groups:
@@ -95,21 +85,21 @@ def path_pattern(it: Ingress) -> Seen:
             )
 
 
+def _path_key(route: routing.Route) -> tuple[str, str, bool]:
+    return route.host, route.path.rstrip("/"), route.type == "Exact"
+
+
 @cause("PathTaken")
 @says("{route} belongs to the older {holder} in namespace {holder:namespace}, which gets all its requests")
 @advises("Give one of the two another host or path: {obj:edit}")
 def path_taken(it: Ingress) -> Seen:
     """An older Ingress of the same class has the same host and path."""
-    own = {
-        (each.host, each.path.rstrip("/"), each.type == "Exact"): each for each in it.routes if each.type != "Default"
-    }
+    own = {_path_key(route): route for route in it.routes if route.type != "Default"}
     for other in it.facts.widest("Ingress", it.namespace):
         is_canary = any(f"{NGINX}canary" in meta.annotations(each) for each in (it.obj, other)) and not it.is_ours
         is_rival = routing.class_name(other) == routing.class_name(it.obj) and routing.age(other) < routing.age(it.obj)
-        for rival in routing.of(other) if is_rival and not is_canary else ():
-            if rival.type != "Default" and (
-                route := own.get((rival.host, rival.path.rstrip("/"), rival.type == "Exact"))
-            ):
+        for rival in routing.routes_of(other) if is_rival and not is_canary else ():
+            if rival.type != "Default" and (route := own.get(_path_key(rival))):
                 yield seen(field=route.field, hop="route", route=route, holder=other)
 
 
@@ -153,7 +143,7 @@ def bad_certificate(it: Certificate) -> Seen:
 def backend_port(it: Forward) -> Seen:
     """A route names a port that its Service does not have."""
     if it.service and not it.port and it.service["spec"].get("type") != "ExternalName":
-        offered = [f"{each.name} {each.number}".strip() for each in network.ports_of(it.service)] or "none"
+        offered = [f"{port.name} {port.number}".strip() for port in network.ports_of(it.service)] or "none"
         yield seen(
             field=it.route.field, hop="route", edge=(it.ref, it.backend.service), service=it.service, offered=offered
         )
@@ -250,8 +240,8 @@ def class_not_accepted(it: Gateway) -> Seen:
 def no_such_host(it: Request) -> Seen:
     """No route has the host of a request."""
     if not (it.call or it.published or it.for_host) and (it.offered or not it.is_address):
-        hosts = [] if it.offered or it.similar_host else [each.host for each in it.known if each.host]
-        yield seen(hop="route", served=[each.host for each in it.offered], hosts=hosts)
+        hosts = [] if it.offered or it.similar_host else [route.host for route in it.known if route.host]
+        yield seen(hop="route", served=[route.host for route in it.offered], hosts=hosts)
 
 
 @cause("NoMatchingPath")
@@ -264,16 +254,11 @@ def no_such_host(it: Request) -> Seen:
 def no_such_path(it: Request) -> Seen:
     """No rule has the path of a request."""
     if it.for_host and not it.route:
-        close = [each for each in it.for_host if it.path.lower().startswith(each.path.lower().rstrip("/*"))]
+        close = [route for route in it.for_host if it.path.lower().startswith(route.path.lower().rstrip("/*"))]
         route = max(close, key=lambda each: len(each.path), default=it.for_host[0])
         near: dict[str, Any] = {"near": route, "is_exact": route.type == "Exact"} if close else {}
-        yield seen(
-            route.owner,
-            field=route.field,
-            hop="route",
-            paths=[f"{each.path} ({each.type})" for each in it.for_host],
-            **near,
-        )
+        paths = [f"{other.path} ({other.type})" for other in it.for_host]
+        yield seen(route.owner, field=route.field, hop="route", paths=paths, **near)
 
 
 @cause("{reason}")
@@ -293,7 +278,7 @@ def no_such_listener(it: Request) -> Seen:
         )
     elif it.route and it.route.owner["kind"] == "Ingress" and it.addresses and not names.is_local(it.host):
         point = it.route.owner["status"]["loadBalancer"]["ingress"][0]
-        if it.url.port not in (ports := [each["port"] for each in point.get("ports") or ()] or [80, 443]):
+        if it.url.port not in (ports := [port["port"] for port in point.get("ports") or ()] or [80, 443]):
             yield seen(hop="route", reason="WrongPort", ports=ports)
 
 
@@ -308,19 +293,13 @@ def not_published(it: Request) -> Seen:
     if it.is_address and not (it.call or it.published or it.offered):
         is_own = bool(it.node) or names.is_local(it.ip)
         services = sorted(it.facts.widest("Service", it.home), key=lambda each: meta.namespace(each) != it.home)
-        ports = [
-            (Ref.of(s), p)
-            for s in services
-            for p in network.ports_of(s)
-            if is_own and it.url.port in (p.number, p.target)
-        ]
-        near = [
-            f"{ref} in namespace {ref.namespace} has that port, and the nodePort {p.node_port or '(none)'}"
-            for ref, p in ports
-        ]
-        yield seen(
-            hop="service", reason="PortNotPublished" if is_own else "UnknownAddress", is_own=is_own, near=near[:3]
-        )
+        near = []
+        for service in services if is_own else ():
+            name = f"{Ref.of(service)} in namespace {meta.namespace(service)}"
+            ports = [port for port in network.ports_of(service) if it.url.port in (port.number, port.target)]
+            near += [f"{name} has that port, and the nodePort {port.node_port or '(none)'}" for port in ports]
+        reason = "PortNotPublished" if is_own else "UnknownAddress"
+        yield seen(hop="service", reason=reason, is_own=is_own, near=near[:3])
 
 
 @cause("HostNotResolved")
@@ -330,11 +309,7 @@ def not_published(it: Request) -> Seen:
 def host_not_resolved(it: Lookup) -> Seen:
     """This machine does not resolve a route's host to its address."""
     resolved = it.request.lookup
-    if (
-        resolved is not None
-        and not set(resolved) & set(it.request.addresses)
-        and not any(map(names.is_local, resolved))
-    ):
+    if resolved is not None and not any(ip in it.request.addresses or names.is_local(ip) for ip in resolved):
         yield seen(hop="dns", host=it.request.host, resolved=resolved, address=it.request.addresses[0])
 
 

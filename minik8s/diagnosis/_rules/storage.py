@@ -2,17 +2,8 @@
 
 from minik8s.apimachinery import meta, quantity
 from minik8s.diagnosis._facts.storage import Claim, Volume
-from minik8s.diagnosis._rules.table import (
-    SUSPECT,
-    Seen,
-    Weight,
-    advises,
-    cause,
-    firm_if,
-    says,
-    seen,
-    shows,
-)
+from minik8s.diagnosis._rules.evidence import SUSPECT, Seen, Weight, firm_if, seen
+from minik8s.diagnosis._rules.table import advises, cause, says, shows
 from minik8s.diagnosis.model import Ref
 
 
@@ -40,7 +31,7 @@ def no_volume_fits(it: Claim) -> Seen:
     """No existing volume fits a claim for which none is provisioned."""
     if it.phase == "Pending" and not it.needs_volume:
         wanted = Ref("PersistentVolume", it.spec["volumeName"])
-        volumes = [each for each in it.facts.all("PersistentVolume") if meta.name(each) == wanted.name]
+        volumes = [volume for volume in it.facts.all("PersistentVolume") if meta.name(volume) == wanted.name]
         is_missing = not volumes and it.facts.items("PersistentVolume") is not None
         yield seen(None, _weight(it), wanted=wanted, is_missing=is_missing, comparison=it.comparison(volumes))
     elif it.needs_volume and it.is_static and not it.waits_for_pod:
@@ -83,10 +74,7 @@ def waits_for_pod(it: Claim) -> Seen:
 
 @cause("PreparedVolumeUnused")
 @says("it got a new, empty volume of the class {it.class_name}, while {volume}, which would fit it, is still Available")
-@shows(
-    "that volume has the class {other}",
-    "a claim that names no class gets the default one",
-)
+@shows("that volume has the class {other}", "a claim that names no class gets the default one")
 @advises('To use that volume, mount a new claim with storageClassName: "{other}".')
 @advises('To use that volume, mount a new claim with storageClassName: "".')
 def prepared_volume_unused(it: Claim) -> Seen:

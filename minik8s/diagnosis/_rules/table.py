@@ -7,14 +7,14 @@ that are its evidence. The first decorator gives its role and reason, and the ot
 
 import enum
 import functools
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple
+from typing import Any
 
-from minik8s.apimachinery.meta import Object
 from minik8s.diagnosis import _wording
 from minik8s.diagnosis._facts.graph import Vertex
-from minik8s.diagnosis.model import Finding, NodeVerdict, Ref
+from minik8s.diagnosis._rules.evidence import Evidence, Seen, Weight
+from minik8s.diagnosis.model import Finding, Ref
 
 #: Advice that several families share.
 CONTROLLERS = "If this lasts, check that the controller manager runs and is not paused: mk8s status"
@@ -26,55 +26,6 @@ class Role(enum.Enum):
     CAUSE = "cause"
     SYMPTOM = "symptom"
     NOTE = "note"
-
-
-class Weight(enum.Enum):
-    """When evidence is a finding. Otherwise it is a note."""
-
-    FIRM = 0
-    #: If it explains a symptom, or if the user asks about an object that it names.
-    SUSPECT = 1
-    #: If it explains a symptom, and nothing else does.
-    HINT = 2
-
-
-FIRM, SUSPECT, HINT = Weight
-
-
-def firm_if(is_felt: object, otherwise: Weight = SUSPECT) -> Weight:
-    """Return the weight of evidence that is a fault only if something is known to suffer from it."""
-    return FIRM if is_felt else otherwise
-
-
-class Evidence(NamedTuple):
-    """What a rule yields. Make it with :func:`seen`."""
-
-    about: Object | Ref | None
-    weight: Weight
-    field: str
-    hop: str
-    edge: tuple[Ref | None, Ref | None]
-    log: Sequence[str]
-    nodes: tuple[NodeVerdict, ...]
-    values: dict[str, Any]
-
-
-Seen = Iterator[Evidence]
-
-
-def seen(
-    about: Object | Ref | None = None,
-    weight: Weight = FIRM,
-    *,
-    field: str = "",
-    hop: str = "",
-    edge: tuple[Ref | None, Ref | None] = (None, None),
-    log: Sequence[str] = (),
-    nodes: tuple[NodeVerdict, ...] = (),
-    **values: Any,
-) -> Evidence:
-    """Return evidence ``about`` an object, by default the vertex's own. The named arguments are as in a Finding."""
-    return Evidence(about, weight, field, hop, edge, log, nodes, values)
 
 
 @dataclass(eq=False)

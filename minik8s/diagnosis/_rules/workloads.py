@@ -17,21 +17,8 @@ from minik8s.diagnosis._facts.workloads import (
     StatefulSet,
     Workload,
 )
-from minik8s.diagnosis._rules.table import (
-    CONTROLLERS,
-    HINT,
-    SUSPECT,
-    Seen,
-    advises,
-    cause,
-    firm_if,
-    note,
-    says,
-    seen,
-    shows,
-    shows_near_miss,
-    symptom,
-)
+from minik8s.diagnosis._rules.evidence import HINT, SUSPECT, Seen, firm_if, seen
+from minik8s.diagnosis._rules.table import CONTROLLERS, advises, cause, note, says, shows, shows_near_miss, symptom
 from minik8s.diagnosis.model import Ref
 from minik8s.diagnosis.reader import last_event
 
@@ -65,20 +52,11 @@ def refused(it: Workload) -> Seen:
     if it.refusal:
         message = it.refusal.get("message", "")
         remedy = next((text for part, text in _REFUSALS.items() if part in message), "").format(n=it.ref.namespace_flag)
-        quotas = (
-            [each for each in it.facts.all("ResourceQuota", it.namespace) if f"quota: {meta.name(each)}" in message]
-            if "quota: " in message
-            else []
-        )
-        older = workloads.earlier_revision(it.facts, it.obj) if "exceeded quota" in message else None
-        is_surge = bool(older and (older.get("status") or {}).get("readyReplicas"))
-        yield seen(
-            reason=it.refusal.get("reason") or "FailedCreate",
-            message=message,
-            remedy=remedy,
-            quotas=quotas,
-            is_surge=is_surge,
-        )
+        candidates = it.facts.all("ResourceQuota", it.namespace) if "quota: " in message else []
+        quotas = [quota for quota in candidates if f"quota: {meta.name(quota)}" in message]
+        older = workloads.serving_predecessor(it.facts, it.obj) if "exceeded quota" in message else None
+        reason = it.refusal.get("reason") or "FailedCreate"
+        yield seen(reason=reason, message=message, remedy=remedy, quotas=quotas, is_surge=bool(older))
 
 
 @symptom("NotObserved")
@@ -115,8 +93,7 @@ def rollout_late(it: Deployment) -> Seen:
 def rollout_stuck(it: Deployment) -> Seen:
     """An older revision still serves. What has changed since is listed."""
     for newest in it.newest if not it.is_settled else ():
-        older = workloads.earlier_revision(it.facts, newest)
-        if older and (older.get("status") or {}).get("readyReplicas"):
+        if older := workloads.serving_predecessor(it.facts, newest):
             changes = podspec.changes(older["spec"]["template"]["spec"], newest["spec"]["template"]["spec"])
             yield seen(older=older, changes=changes or "only metadata")
 
@@ -161,7 +138,7 @@ def stuck_revision(it: StatefulSet) -> Seen:
     """A broken pod of an old revision keeps a corrected template from being rolled out."""
     for pod in it.stuck[:1]:
         changes = podspec.changes({"containers": pod["spec"]["containers"]}, it.spec["template"]["spec"])
-        yield seen(pod, changes=[each for each in changes if each.before and each.after])
+        yield seen(pod, changes=[change for change in changes if change.before and change.after])
 
 
 @cause("{reason}")
@@ -211,16 +188,17 @@ def untolerated_taint(it: DaemonSet) -> Seen:
     spec = it.spec["template"]["spec"]
     covered = {pod["spec"].get("nodeName") for pod in it.pods}
     skipped: dict[str, list[str]] = {}
-    for node in it.facts.all("Node") if not (spec.get("affinity") or {}).get("nodeAffinity") else ():
-        is_wanted = (
-            meta.name(node) not in covered and (spec.get("nodeSelector") or {}).items() <= meta.labels(node).items()
-        )
-        for taint in node["spec"].get("taints") or () if is_wanted else ():
+    if (spec.get("affinity") or {}).get("nodeAffinity"):
+        return
+    for node in it.facts.all("Node"):
+        is_selected = (spec.get("nodeSelector") or {}).items() <= meta.labels(node).items()
+        if meta.name(node) in covered or not is_selected:
+            continue
+        for taint in node["spec"].get("taints") or ():
             repels = taint["effect"] != "PreferNoSchedule" and not taint["key"].startswith("node.kubernetes.io/")
             if repels and not tolerations.matching(spec.get("tolerations") or (), taint):
-                skipped.setdefault(f"{taint['key']}={taint.get('value', '')}:{taint['effect']}", []).append(
-                    meta.name(node)
-                )
+                text = f"{taint['key']}={taint.get('value', '')}:{taint['effect']}"
+                skipped.setdefault(text, []).append(meta.name(node))
     for text, names in skipped.items():
         weight = HINT if text.startswith(_RESERVED) else SUSPECT
         yield seen(None, weight, field="spec.template.spec.tolerations", taint=text, names=names)
@@ -279,11 +257,10 @@ def bad_schedule(it: CronJob) -> Seen:
 @advises("{deadline:if}Raise or remove startingDeadlineSeconds; under 10 it can be missed every time.", CONTROLLERS)
 def run_missed(it: CronJob) -> Seen:
     """A run is overdue: another is still active, its Job is refused, or its deadline was missed."""
-    if (
-        it.spec.get("suspend")
-        or any(bad_schedule.function(it))
-        or (due := _due(it) or 0) > it.facts.now - _LATE_SECONDS
-    ):
+    if it.spec.get("suspend") or any(bad_schedule.function(it)):
+        return
+    due = _due(it) or 0
+    if due > it.facts.now - _LATE_SECONDS:
         return
     warning = last_event(it.facts.warnings(it.obj)) or {}
     if it.active and it.spec.get("concurrencyPolicy") == "Forbid":
@@ -346,12 +323,12 @@ def missing_request(it: Autoscaler) -> Seen:
     lasting = [*spec["containers"], *(each for each in spec.get("initContainers") or () if each.get("restartPolicy"))]
     for metric in it.spec.get("metrics") or ():
         source = metric.get("resource") or metric.get("containerResource") or {}
-        is_relative = (source.get("target") or {}).get("type") == "Utilization" and source["name"] not in _requests(
-            spec
-        )
-        for each in lasting if is_relative else ():
-            if source.get("container", each["name"]) == each["name"] and source["name"] not in _requests(each):
-                yield seen(target, name=each["name"], resource=source["name"])
+        if (source.get("target") or {}).get("type") != "Utilization" or source["name"] in _requests(spec):
+            continue
+        for container in lasting:
+            is_measured = source.get("container", container["name"]) == container["name"]
+            if is_measured and source["name"] not in _requests(container):
+                yield seen(target, name=container["name"], resource=source["name"])
 
 
 @cause("MetricsAPINotFound")
@@ -395,7 +372,7 @@ def at_max_replicas(it: Autoscaler) -> Seen:
 def no_eviction(it: Budget) -> Seen:
     """A budget allows no eviction. Unless a drain waits for it, that is only suspect."""
     if it.is_exhausted:
-        cordoned = {meta.name(each) for each in it.facts.all("Node") if each["spec"].get("unschedulable")}
+        cordoned = {meta.name(node) for node in it.facts.all("Node") if node["spec"].get("unschedulable")}
         waiting = [f"{Ref.of(p)} on {p['spec']['nodeName']}" for p in it.pods if p["spec"].get("nodeName") in cordoned]
         name = "minAvailable" if "minAvailable" in it.spec else "maxUnavailable"
         needed = it.status.get("desiredHealthy", 0)
@@ -417,10 +394,8 @@ def no_eviction(it: Budget) -> Seen:
 def budget_unusable(it: Budget) -> Seen:
     """Two budgets select one pod, or a budget cannot be worked out."""
     for other in it.facts.all("PodDisruptionBudget", it.namespace):
-        shared = (
-            [pod for pod in Budget.at(it.facts, other).pods if pod in it.pods] if meta.name(other) != it.name else []
-        )
-        if shared:
+        guarded = Budget.at(it.facts, other).pods if meta.name(other) != it.name else []
+        if shared := [pod for pod in guarded if pod in it.pods]:
             yield seen(None, SUSPECT, reason="OverlappingBudgets", other=other, pod=shared[0])
     if (condition := meta.get_condition(it.obj, "DisruptionAllowed") or {}).get("reason") == "SyncFailed":
         yield seen(None, SUSPECT, reason="SyncFailed", message=condition.get("message"))
@@ -430,8 +405,6 @@ def budget_unusable(it: Budget) -> Seen:
 def quota_used_up(it: Quota) -> Seen:
     """A quota is used up."""
     used = it.status.get("used") or {}
-    limits = (it.status.get("hard") or {}).items()
-    if full := [
-        f"{key} {used[key]}/{hard}" for key, hard in limits if key in used and quantity.compare(used[key], hard) >= 0
-    ]:
-        yield seen(full=full)
+    hard = it.status.get("hard") or {}
+    if full := [key for key in hard if key in used and quantity.compare(used[key], hard[key]) >= 0]:
+        yield seen(full=[f"{key} {used[key]}/{hard[key]}" for key in full])
