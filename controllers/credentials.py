@@ -103,6 +103,7 @@ class _AccountClient(Client):
                 yield chunk
 
     async def _ensure_token(self) -> None:
+        """Request a new token if the current one is due for renewal. A missing service account is created first."""
         if current_world().time() < self._renew_at:
             return
         async with self._renewing:

@@ -117,7 +117,11 @@ class DisruptionController(BaseController):
         self.pods = self.watch("v1", "pods")
         labelindex.index_labels(self.pods)
         served = {f"{r.api_version}/{r.plural}" for r in context.resources}
-        self.scales = {kind: self.watch(*where) for kind, where in _SCALES.items() if "/".join(where) in served}
+        self.scales = {
+            kind: self.watch(api_version, plural)
+            for kind, (api_version, plural) in _SCALES.items()
+            if f"{api_version}/{plural}" in served
+        }
         self.targets = ScaleClient(self.client, context.resources)
         self.api = self.client.resource("policy/v1", "poddisruptionbudgets")
         self.events = context.recorder("controllermanager")
@@ -215,8 +219,11 @@ class DisruptionController(BaseController):
             )
             self.events.event(budget, "Warning", "UnmanagedPods", message)
         distinct = {reference["uid"]: (reference, pod) for pod in selected if (reference := meta.controller_of(pod))}
-        scales = dict([await self._replicas(reference, pod) for reference, pod in distinct.values()])
-        return sum(scales.values())
+        replicas_by_uid = {}  # several ReplicaSets may resolve to one Deployment
+        for reference, pod in distinct.values():
+            uid, replicas = await self._replicas(reference, pod)
+            replicas_by_uid[uid] = replicas
+        return sum(replicas_by_uid.values())
 
     async def _replicas(self, reference: OwnerReference, pod: Object) -> tuple[str, int]:
         """Return the uid and desired replicas of a pod's controller. A ReplicaSet resolves to its Deployment."""

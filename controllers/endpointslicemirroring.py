@@ -35,12 +35,12 @@ class Mirrored(NamedTuple):
 
     - ``groups``: the EndpointSlice endpoints, by address type and ports.
     - ``invalid``: how many addresses were skipped because they are not valid IPs.
-    - ``beyond``: how many were skipped because they exceed the limit per subset.
+    - ``over_limit``: how many were skipped because they exceed the limit per subset.
     """
 
     groups: dict[Group, list[Object]]
     invalid: int
-    beyond: int
+    over_limit: int
 
 
 def wanted(endpoints: Object) -> bool:
@@ -48,8 +48,8 @@ def wanted(endpoints: Object) -> bool:
     return meta.labels(endpoints).get(SKIP_MIRROR) != "true" and _LEADER not in meta.annotations(endpoints)
 
 
-def mirrored(endpoints: Object, most: int) -> Mirrored:
-    """Convert an Endpoints object to EndpointSlice endpoints, keeping at most ``most`` addresses per subset."""
+def mirrored(endpoints: Object, limit: int) -> Mirrored:
+    """Convert an Endpoints object to EndpointSlice endpoints, keeping at most ``limit`` addresses per subset."""
     groups: dict[Group, dict[tuple[str, str, str], Object]] = {}
     invalid = 0
     over_limit = 0
@@ -62,7 +62,7 @@ def mirrored(endpoints: Object, most: int) -> Mirrored:
                 members = groups.setdefault((family, ports), {})
                 if not family:
                     invalid += 1
-                elif taken >= most or len(members) >= most:
+                elif taken >= limit or len(members) >= limit:
                     over_limit += 1
                 else:
                     taken += 1
@@ -106,13 +106,10 @@ def reconcile(endpoints: Object, existing: list[Object], groups: dict[Group, lis
     spare: list[Object] = []
     for endpoint_slice in existing:
         members = unplaced.pop(group_of(endpoint_slice), None)
+        current = (endpoint_slice.get("endpoints"), meta.labels(endpoint_slice), meta.annotations(endpoint_slice))
         if members is None:
             spare.append(endpoint_slice)
-        elif (endpoint_slice.get("endpoints"), meta.labels(endpoint_slice), meta.annotations(endpoint_slice)) != (
-            members,
-            labels,
-            annotations,
-        ):
+        elif current != (members, labels, annotations):
             metadata = {**endpoint_slice["metadata"], "labels": labels, "annotations": annotations}
             changes.update.append({**endpoint_slice, "metadata": metadata, "endpoints": members})
     for (family, ports), members in unplaced.items():
@@ -144,7 +141,7 @@ class EndpointSliceMirroringController(BaseController):
         self.endpoints = self.watch("v1", "endpoints")
         self.slices = EndpointSliceTracker(self, MANAGER)
         self.events = context.recorder("endpoint-slice-mirroring-controller")
-        self.most = context.options.mirroring_max_endpoints_per_subset
+        self.max_per_subset = context.options.mirroring_max_endpoints_per_subset
         self.services.on(self._changed, lambda old, new: self._changed(new), self._changed)
         self.endpoints.on_any(self._changed)
 
@@ -165,7 +162,7 @@ class EndpointSliceMirroringController(BaseController):
             await self.slices.apply(key, Changes(delete=existing))
             self.slices.forget(key)
             return
-        converted = mirrored(endpoints, self.most)
+        converted = mirrored(endpoints, self.max_per_subset)
         self._record_event(endpoints, converted)
         await self.slices.apply(key, reconcile(endpoints, existing, converted.groups))
 
@@ -173,9 +170,9 @@ class EndpointSliceMirroringController(BaseController):
         if converted.invalid:
             message = f"Skipped {converted.invalid} invalid IP addresses when mirroring to EndpointSlices"
             self.events.event(endpoints, "Warning", "InvalidIPAddress", message)
-        if converted.beyond:
+        if converted.over_limit:
             message = (
-                f"A max of {self.most} addresses can be mirrored to EndpointSlices per Endpoints subset. "
-                f"{converted.beyond + converted.invalid} addresses were skipped"
+                f"A max of {self.max_per_subset} addresses can be mirrored to EndpointSlices per Endpoints subset. "
+                f"{converted.over_limit + converted.invalid} addresses were skipped"
             )
             self.events.event(endpoints, "Warning", "TooManyAddressesToMirror", message)

@@ -12,7 +12,7 @@ class ControllerDescriptor:
     """Describes one controller that the controller manager can run.
 
     - ``name``, ``alias``: its names in ``--controllers``.
-    - ``where``: its class, as ``module:Class``.
+    - ``class_path``: its class, as ``module:Class``.
     - ``needs``: the resources (``apiVersion/plural``) that must be served, or it is skipped.
     - ``flags``: the options that must be set, or it is skipped.
 
@@ -20,7 +20,7 @@ class ControllerDescriptor:
     """
 
     name: str
-    where: str
+    class_path: str
     needs: tuple[str, ...] = ()
     alias: str = ""
     on_by_default: bool = True
@@ -32,7 +32,7 @@ class ControllerDescriptor:
         return _ACCOUNTS.get(self.name, self.name)
 
     def load(self) -> type[BaseController]:
-        module, _, cls = self.where.partition(":")
+        module, _, cls = self.class_path.partition(":")
         controller_class: type[BaseController] = getattr(import_module(f"minik8s.controllers.{module}"), cls)
         return controller_class
 
@@ -270,9 +270,9 @@ def selected(flags: Iterable[str]) -> list[ControllerDescriptor]:
     Raises :class:`UnknownController` for an unknown name.
     """
     flags = [flag for flag in flags if flag]
-    known = {entry.name for entry in CONTROLLERS} | {entry.alias for entry in CONTROLLERS if entry.alias}
+    known_names = {entry.name for entry in CONTROLLERS} | {entry.alias for entry in CONTROLLERS if entry.alias}
     for flag in flags:
-        if flag != "*" and flag.removeprefix("-") not in known:
+        if flag != "*" and flag.removeprefix("-") not in known_names:
             raise UnknownController(f'"{flag.removeprefix("-")}" is not in the list of known controllers')
 
     def is_enabled(entry: ControllerDescriptor) -> bool:

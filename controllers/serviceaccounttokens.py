@@ -90,6 +90,7 @@ class TokensController(BaseController):
         return {**secret, "metadata": {**secret["metadata"], "annotations": annotations}, "data": wanted}
 
     def _sign_token(self, secret: Object, account: Object) -> str:
+        """Issue a legacy token for the account, which names the secret and never expires."""
         if self._key is None:
             # Imported late: cryptography costs 10 MB, and most clusters have no such secret.
             from minik8s.componentbase.auth.tokenkeys import Keys

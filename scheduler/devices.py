@@ -47,7 +47,7 @@ class Devices(LazyInformers):
         self.slices.add_index("node", lambda slice_: [slice_["spec"].get("nodeName") or ""])
         self.slices.add_index("pool", lambda slice_: [pool_of(slice_)])
         #: Allocations that are being written, by the claim's key.
-        self.promised: dict[str, Object] = {}
+        self.assumed: dict[str, Object] = {}
         self._written: dict[str, Object] = {}  # our claim updates that the watch has not shown yet
         self._allocated: dict[str, tuple[tuple[DeviceId, Amounts | None], ...]] = {}
         self.in_use: Counter[DeviceId] = Counter()
@@ -87,7 +87,7 @@ class Devices(LazyInformers):
             del self._written[key]
         self.count(key)
 
-    def wrote(self, claim: Object) -> None:
+    def record_write(self, claim: Object) -> None:
         """Cache the result of our own claim update until the watch catches up."""
         key = meta.key(claim)
         cached = self._claims.get(key)
@@ -100,7 +100,7 @@ class Devices(LazyInformers):
         for admin access are not counted.
         """
         claim = self.claim(key)
-        allocation = self.promised.get(key) or (resourceclaims.allocation(claim) if claim is not None else None)
+        allocation = self.assumed.get(key) or (resourceclaims.allocation(claim) if claim is not None else None)
         for device, share in self._allocated.pop(key, ()):
             self.in_use[device] -= 1
             if not self.in_use[device]:
@@ -150,7 +150,7 @@ class DeviceReservation:
         self._pod = pod
         self._pending = wanted
         for key, allocation in self._allocations():
-            devices.promised[key] = allocation
+            devices.assumed[key] = allocation
             devices.count(key)
 
     def _allocations(self) -> Iterator[tuple[str, Object]]:
@@ -167,7 +167,7 @@ class DeviceReservation:
             raise NotBound(f"{error or type(error).__name__}") from None
         finally:
             for key, _ in self._allocations():
-                self._devices.promised.pop(key, None)
+                self._devices.assumed.pop(key, None)
                 self._devices.count(key)
 
     async def _write(self, pending: PendingClaim) -> None:
@@ -176,7 +176,7 @@ class DeviceReservation:
         api = self._devices.api
         for attempt in range(_MAX_ATTEMPTS):
             try:
-                self._devices.wrote(await self._update_claim(claim, pending.allocation))
+                self._devices.record_write(await self._update_claim(claim, pending.allocation))
                 return
             except ApiError as error:
                 if not error.conflict or attempt == _MAX_ATTEMPTS - 1:
@@ -206,7 +206,7 @@ async def deallocate(devices: Devices, claim: Object) -> None:
     """Clear the allocation of an unused claim, so that it can be allocated on another node."""
     status = {k: v for k, v in claim["status"].items() if k not in ("allocation", "reservedFor", "devices")}
     try:
-        devices.wrote(await devices.api.update_status({**claim, "status": status}))
+        devices.record_write(await devices.api.update_status({**claim, "status": status}))
         log.info("deallocated claim %s: it made its pod unschedulable", meta.key(claim))
     except (ApiError, TransportError) as error:
         log.info("failed to deallocate claim %s: %s", meta.key(claim), error or type(error).__name__)

@@ -39,7 +39,7 @@ class Storage(LazyInformers):
         self.capacities = storage_informer(ClusterEvent.CSI_CAPACITY, "csistoragecapacities")
         self._waiting: dict[str, dict[asyncio.Event, None]] = {}
         #: Claims that are being bound, by key: the chosen node, and the volume ("" if it is to be provisioned).
-        self.promised: dict[str, tuple[str, str]] = {}
+        self.assumed: dict[str, tuple[str, str]] = {}
 
     def needed(self, pod: PodInfo) -> bool:
         return bool(volumes.claims_of(pod.pod))
@@ -84,14 +84,14 @@ class Reservation:
     links: list[tuple[Object, Object]] = field(default_factory=list)
     provisions: list[Object] = field(default_factory=list)
 
-    def promise(self) -> None:
+    def assume(self) -> None:
         """Assume the bindings in the cache, so that no other claim gets these volumes and pods sharing a claim go to
         the same node.
         """
         for claim, volume in self.links:
-            self.storage.promised[meta.key(claim)] = self.node, meta.name(volume)
+            self.storage.assumed[meta.key(claim)] = self.node, meta.name(volume)
         for claim in self.provisions:
-            self.storage.promised[meta.key(claim)] = self.node, ""
+            self.storage.assumed[meta.key(claim)] = self.node, ""
 
     async def bind(self) -> None:
         """Write the bindings and wait until every claim is bound. Raises VolumesNotBound."""
@@ -104,7 +104,7 @@ class Reservation:
             raise VolumesNotBound(f"binding volumes: {error or type(error).__name__}") from None
         finally:
             for key in keys:
-                self.storage.promised.pop(key, None)
+                self.storage.assumed.pop(key, None)
 
     async def _write(self) -> dict[str, int]:
         """Bind the volumes and annotate the claims to provision. Return the written claims' resourceVersions by key."""

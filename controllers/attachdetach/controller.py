@@ -195,11 +195,13 @@ class AttachDetachController(BaseController):
     def _record_multi_attach_error(
         self, volume: Object, node: str, users: dict[str, list[Object]], attachments: dict[str, Object]
     ) -> None:
-        others = [pod for other in attachments for pod in users.get(other, [])]
+        other_pods = [pod for other in attachments for pod in users.get(other, [])]
         for pod in users[node]:
             if self._last_events.get(meta.name(volume), {}).get(meta.uid(pod), "").startswith("Multi-Attach"):
                 continue  # upstream reports it once, also when the other pods go
-            blocking_pods = sorted(meta.name(other) for other in others if meta.namespace(other) == meta.namespace(pod))
+            blocking_pods = sorted(
+                meta.name(other) for other in other_pods if meta.namespace(other) == meta.namespace(pod)
+            )
             detail = "Volume is already exclusively attached to one node and can't be attached to another"
             if blocking_pods:
                 detail = f"Volume is already used by pod(s) {', '.join(blocking_pods)}"

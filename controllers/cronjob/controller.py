@@ -113,6 +113,7 @@ class CronJobController(BaseController):
             self._written[key_of(cronjob)] = int(written["metadata"]["resourceVersion"])
 
     async def _create(self, cronjob: Object, plan: Plan) -> None:
+        """Create the Job that is due, or find it if it exists already, and add it to the plan's ``status.active``."""
         assert plan.create is not None
         job: Object | None
         try:

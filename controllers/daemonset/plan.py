@@ -38,6 +38,10 @@ class _NodeState:
     stay: bool
     pods: list[Object] = field(default_factory=list)
 
+    def live_pods(self) -> list[Object]:
+        """Return the pods that are not being deleted."""
+        return [pod for pod in self.pods if not meta.is_deleting(pod)]
+
 
 def reconcile(owner: Object, nodes: list[Object], daemon_pods: list[Object], current_hash: str, now: float) -> Plan:
     """Return the pod creations, pod deletions and status for one sync of the DaemonSet ``owner``.
@@ -85,15 +89,15 @@ def _sync_node(plan: Plan, name: str, state: _NodeState, surge_hash: str | None)
     ``surge_hash`` is the current revision hash if the DaemonSet uses ``maxSurge``, else None. A pod of that revision
     may run beside an old one until it is available.
     """
-    not_deleting = [p for p in state.pods if not meta.is_deleting(p)]
+    live = state.live_pods()
     if not state.stay:
-        plan.delete += not_deleting
+        plan.delete += live
         return
-    terminal = [p for p in not_deleting if pods.is_terminal(p)]
+    terminal = [p for p in live if pods.is_terminal(p)]
     plan.delete += terminal
     plan.failed += [p for p in terminal if p["status"]["phase"] == "Failed"]
     plan.succeeded += [p for p in terminal if p["status"]["phase"] == "Succeeded"]
-    running = [p for p in not_deleting if not pods.is_terminal(p)]
+    running = [p for p in live if not pods.is_terminal(p)]
     # Only a set that surges may have a new pod beside one that is still terminating.
     blocking = state.pods if surge_hash is None else running
     if state.start and not blocking:
@@ -130,10 +134,10 @@ def _rolling_update(plan: Plan, owner: Object, states: list[_NodeState], current
     unavailable = 0
     old_available = []
     for state in involved:
-        not_deleting = [p for p in state.pods if not meta.is_deleting(p)]
-        if not not_deleting:
+        live = state.live_pods()
+        if not live:
             unavailable += 1
-        for pod in not_deleting:
+        for pod in live:
             available = pods.is_available(pod, min_ready, now)
             unavailable += not available
             if not _is_current(pod, current_hash):
@@ -157,9 +161,9 @@ def _surge_update(
     waiting: list[str] = []
     misscheduled: list[Object] = []
     for state in states:
-        not_deleting = [p for p in state.pods if not meta.is_deleting(p)]
-        old = next((p for p in not_deleting if not _is_current(p, current_hash)), None)
-        new = next((p for p in not_deleting if _is_current(p, current_hash)), None)
+        live = state.live_pods()
+        old = next((p for p in live if not _is_current(p, current_hash)), None)
+        new = next((p for p in live if _is_current(p, current_hash)), None)
         new_is_available = new is not None and pods.is_available(new, min_ready, now)
         if old is None:
             excess_available += new_is_available
@@ -184,6 +188,7 @@ def _surge_update(
 
 
 def _status(owner: Object, states: list[_NodeState], current_hash: str, now: float) -> Object:
+    """Compute the DaemonSet's status. Of several pods on a Node, only the oldest counts."""
     min_ready = owner["spec"].get("minReadySeconds") or 0
     desired = 0
     scheduled = 0

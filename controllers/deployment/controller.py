@@ -150,8 +150,8 @@ class DeploymentController(BaseController):
         and return False.
         """
         existing = await self.sets_api.get(meta.name(wanted), meta.namespace(wanted))
-        ours = meta.is_controlled_by(existing, deployment)
-        if ours and template.equal(existing["spec"]["template"], deployment["spec"]["template"]):
+        is_owned = meta.is_controlled_by(existing, deployment)
+        if is_owned and template.equal(existing["spec"]["template"], deployment["spec"]["template"]):
             return True
         # Update the version that the name was derived from: if the count has been raised since, this conflicts.
         new_status = {**(deployment.get("status") or {})}

@@ -132,6 +132,8 @@ class GarbageCollector(BaseController):
         return Informer(client, transform=metadata_only)
 
     async def _add_handlers(self, resource: ApiResource, informer: Informer) -> None:
+        """Feed an informer's events into the graph, and enqueue the objects that each one affects."""
+
         def observe(obj: Object) -> None:
             for uid in sorted(self.graph.observe(resource, obj)):
                 self.queue.add(uid)
@@ -167,8 +169,8 @@ class GarbageCollector(BaseController):
                 await self._verify(entry, reference)
             verdict = decide(entry, self.graph, is_absent)
         self._requeue_on_expiry(entry, verdict)
-        for other in verdict.others:
-            if verdict.action == decision.KEEP:
+        if verdict.action == decision.KEEP:
+            for other in verdict.others:
                 self.queue.add(other.uid)
         await self._apply(entry, verdict)
 
@@ -257,6 +259,7 @@ class GarbageCollector(BaseController):
             del self._present[next(iter(self._present))]
 
     async def _apply(self, entry: Entry, verdict: Decision) -> None:
+        """Make the API writes for a decision. An object that no longer exists is ignored."""
         try:
             if verdict.action == decision.DELETE:
                 version = entry.version

@@ -39,14 +39,17 @@ class Entry:
         return self.namespace in ("", namespace)
 
     def blocks(self, owner: str) -> bool:
+        """Return whether this object's reference to the ``owner`` uid sets ``blockOwnerDeletion``."""
         return any(r["uid"] == owner and r.get("blockOwnerDeletion") for r in self.owners)
 
     def __str__(self) -> str:
-        where = f"{self.namespace}/" if self.namespace else ""
-        return f"{self.resource.kind} {where}{self.name}"
+        prefix = f"{self.namespace}/" if self.namespace else ""
+        return f"{self.resource.kind} {prefix}{self.name}"
 
 
 class Graph:
+    """All monitored objects by uid, with an index from each owner to its dependents."""
+
     def __init__(self) -> None:
         self._entries: dict[str, Entry] = {}
         # By the owner's uid, also for owners that were never seen.

@@ -18,7 +18,7 @@ class Settings(NamedTuple):
     """Parameters of the replica calculation.
 
     - ``tolerance``: the relative deviation from the target that causes no scaling.
-    - ``less``, ``more``: override ``tolerance`` for scaling down and for scaling up.
+    - ``scale_down_tolerance``, ``scale_up_tolerance``: override ``tolerance`` in one direction.
     - ``initialization``: seconds after a pod's start during which its CPU usage counts only while it is ready,
       because starting pods use extra CPU.
     - ``readiness_delay``: an unready pod counts as never having been ready if its readiness last changed within
@@ -28,14 +28,15 @@ class Settings(NamedTuple):
     tolerance: float = 0.1
     initialization: float = 300.0
     readiness_delay: float = 30.0
-    less: float | None = None
-    more: float | None = None
+    scale_down_tolerance: float | None = None
+    scale_up_tolerance: float | None = None
 
     def with_behavior(self, spec: Object) -> "Settings":
         """Return these settings with the tolerances from an autoscaler's ``spec.behavior``."""
         behavior = spec.get("behavior") or {}
         return self._replace(
-            less=_tolerance(behavior.get("scaleDown", {})), more=_tolerance(behavior.get("scaleUp", {}))
+            scale_down_tolerance=_tolerance(behavior.get("scaleDown", {})),
+            scale_up_tolerance=_tolerance(behavior.get("scaleUp", {})),
         )
 
 
@@ -48,7 +49,7 @@ class PodMetric(NamedTuple):
     """One pod's metric value, with its timestamp and its window in seconds."""
 
     value: int
-    at: float
+    timestamp: float
     window: float = 60.0
 
 
@@ -100,7 +101,7 @@ def _is_starting(pod: Object, sample: PodMetric, settings: Settings, now: float)
     is_ready = condition["status"] != "False"
     changed = meta.parse_time(condition["lastTransitionTime"])
     if meta.parse_time(start_time) + settings.initialization > now:
-        return not is_ready or sample.at < changed + sample.window
+        return not is_ready or sample.timestamp < changed + sample.window
     return not is_ready and meta.parse_time(start_time) + settings.readiness_delay > changed
 
 
@@ -143,7 +144,7 @@ def _calculate_replicas(
 
 
 def _is_within_tolerance(ratio: float, settings: Settings) -> bool:
-    override = settings.more if ratio > 1.0 else settings.less
+    override = settings.scale_up_tolerance if ratio > 1.0 else settings.scale_down_tolerance
     return abs(1.0 - ratio) <= (settings.tolerance if override is None else override)
 
 
@@ -173,12 +174,12 @@ def by_utilization(
 
     def utilization(values: Mapping[str, int]) -> tuple[int, int]:
         """Return the usage as a percentage of the requests, and the average usage per pod."""
-        known = [name for name in values if name in requests]
-        total_requests = sum(requests[name] for name in known)
+        requesting = [name for name in values if name in requests]
+        total_requests = sum(requests[name] for name in requesting)
         if not total_requests:
             raise MetricsUnavailable("no metrics returned matched known pods")
-        total = sum(values[name] for name in known)
-        return total * 100 // total_requests, total // len(known)
+        total = sum(values[name] for name in requesting)
+        return total * 100 // total_requests, total // len(requesting)
 
     def usage_at_target(name: str) -> int:
         return requests[name] * max(100, target) // 100

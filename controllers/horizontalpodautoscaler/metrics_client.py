@@ -136,8 +136,8 @@ def _validate_item(item: Object) -> None:
 
 def _parse_sample(item: Object) -> PodMetric:
     window = item.get("windowSeconds", item.get("window"))
-    at = meta.parse_time(item["timestamp"]) if item.get("timestamp") else 0.0
-    return PodMetric(quantity.milli(item["value"]), at, _DEFAULT_WINDOW if window is None else float(window))
+    timestamp = meta.parse_time(item["timestamp"]) if item.get("timestamp") else 0.0
+    return PodMetric(quantity.milli(item["value"]), timestamp, _DEFAULT_WINDOW if window is None else float(window))
 
 
 def _pod_usage(item: Object, resource: str, container: str) -> int | None:

@@ -48,8 +48,8 @@ class Proposal(NamedTuple):
 class MetricError(Exception):
     """A metric could not be evaluated. ``reason`` and the message go into its event; ``context`` names the metric."""
 
-    def __init__(self, reason: str, why: str, context: str = "") -> None:
-        super().__init__(why)
+    def __init__(self, reason: str, message: str, context: str = "") -> None:
+        super().__init__(message)
         self.reason = reason
         self.context = context
 
@@ -84,6 +84,7 @@ class Proposals:
             raise MetricError(f"FailedGet{kind}Metric", str(error), f"failed to get {label} metric value: ") from None
 
     async def _resource(self, source: Object, subject: ScaleTarget, container: str = "") -> Proposal:
+        """Evaluate a Resource metric or, if ``container`` is given, a ContainerResource metric."""
         name = source["name"]
         target = source["target"]
         now = self._clock()

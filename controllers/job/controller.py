@@ -93,13 +93,13 @@ class JobController(BaseController):
         job = self.jobs.get(key)
         if job is None or job["spec"].get("managedBy", _CONTROLLER_NAME) != _CONTROLLER_NAME:
             return
-        cache_is_stale = int(job["metadata"]["resourceVersion"]) < self._written.get(key, 0)
+        cache_is_stale = _version(job) < self._written.get(key, 0)
         if cache_is_stale or not self.expectations.satisfied(key):
             return  # the pending watch events requeue the key
         owned = [pod.object for pod in self.pods.owned_by(job)]
         released = self._released.setdefault(key, {}) if meta.is_deleting(job) else None
-        if released and any(int(p["metadata"]["resourceVersion"]) < released.get(meta.uid(p), 0) for p in owned):
-            return
+        if released and any(_version(pod) < released.get(meta.uid(pod), 0) for pod in owned):
+            return  # the pod cache does not show all finalizer removals yet
         self.throttle.synced(key)
         plan = await self._plan(job, owned)
         if plan.recheck_after is not None:
@@ -131,17 +131,18 @@ class JobController(BaseController):
         )
 
     async def _apply(self, key: str, job: Object, plan: Plan) -> None:
+        """Make the plan's writes in order: create pods, write the status, remove finalizers, delete pods."""
         error = await self._create(key, job, plan) if plan.create else None
         if _differs(job.get("status") or {}, plan.status):
             # The uncounted uids must be stored before any finalizer is removed.
             written = await self.api.update_status({**job, "status": plan.status})
-            self._written[key] = int(written["metadata"]["resourceVersion"])
+            self._written[key] = _version(written)
         for event in plan.events:
             self.events.event(job, *event)
         for pod in (*plan.release, *plan.drop):
             patched = await self._remove_finalizer(pod)
             if patched is not None and key in self._released:
-                self._released[key][meta.uid(pod)] = int(patched["metadata"]["resourceVersion"])
+                self._released[key][meta.uid(pod)] = _version(patched)
         to_delete = [*plan.delete, *plan.drop]
         if to_delete:
             self.expectations.expect_deletions(key, (meta.uid(p) for p in to_delete))
@@ -201,6 +202,10 @@ class JobController(BaseController):
                 if not error.not_found:
                     raise
         await self._remove_finalizer(pod, if_unchanged=True)
+
+
+def _version(obj: Object) -> int:
+    return int(obj["metadata"]["resourceVersion"])
 
 
 def _differs(old_status: Object, new_status: Object) -> bool:

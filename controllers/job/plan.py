@@ -78,6 +78,7 @@ class _JobSync:
         self.suspended = bool(self.spec.get("suspend"))
 
     def run(self) -> Plan:
+        """Count the finished pods, and then finish, suspend or scale the Job."""
         deleting = meta.is_deleting(self.job)
         counts = count(self.job, self.job_pods, ending=False, release_all=deleting)
         if self.suspended:
@@ -264,6 +265,7 @@ class _JobSync:
     # --- the status
 
     def _fill_status(self, counts: Count) -> None:
+        """Complete the status with the pod counts as they will be once the plan is applied."""
         status = self.status
         deleted_uids = {meta.uid(p) for p in (*self.plan.delete, *self.plan.drop)}
         still_active = [p for p in self.active if meta.uid(p) not in deleted_uids]

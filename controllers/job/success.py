@@ -10,9 +10,9 @@ def matched_rule(job: Object, completed: set[int]) -> int | None:
         needed = rule.get("succeededCount")
         counted = completed
         if rule.get("succeededIndexes") is not None:
-            named = indexes.parse(rule["succeededIndexes"], job["spec"]["completions"])
-            counted = completed & named
-            needed = len(named) if needed is None else min(needed, len(named))
+            required = indexes.parse(rule["succeededIndexes"], job["spec"]["completions"])
+            counted = completed & required
+            needed = len(required) if needed is None else min(needed, len(required))
         if counted and needed is not None and len(counted) >= needed:
             return number
     return None

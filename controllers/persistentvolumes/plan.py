@@ -72,18 +72,23 @@ _NOTHING_TO_BIND = Event(
 
 
 def claim_step(
-    claim: Object, known: Iterable[Object], get: Callable[[str], Object | None], *, delayed: bool, pods: Sequence[str]
+    claim: Object,
+    all_volumes: Iterable[Object],
+    get: Callable[[str], Object | None],
+    *,
+    delayed: bool,
+    pods: Sequence[str],
 ) -> ClaimStep:
     """Return the next step for a claim.
 
-    ``known`` are all volumes and ``get`` finds one by name. ``delayed`` means that the class is
+    ``all_volumes`` are all volumes and ``get`` finds one by name. ``delayed`` means that the class is
     WaitForFirstConsumer. ``pods`` names the unscheduled pods that use the claim.
     """
     if volumes.BIND_COMPLETED in meta.annotations(claim):
         return _bound_claim_step(claim, get)
     if claim["spec"].get("volumeName"):
         return _prebound_claim_step(claim, get(claim["spec"]["volumeName"]))
-    match = volumes.find_matching_volume(claim, known, delayed=delayed)
+    match = volumes.find_matching_volume(claim, all_volumes, delayed=delayed)
     if match is not None:
         return Bind(match)
     if delayed and volumes.SELECTED_NODE not in meta.annotations(claim):

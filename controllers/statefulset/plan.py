@@ -66,29 +66,27 @@ def _is_rolling(owner: Object) -> bool:
 def status(owner: Object, set_pods: list[Object], current: str, update: str, now: float) -> Object:
     """Compute the StatefulSet's status from its pods. ``current`` and ``update`` are its revision names."""
     min_ready = owner["spec"].get("minReadySeconds") or 0
-    not_deleting = [p for p in set_pods if not meta.is_deleting(p)]
+    live = [p for p in set_pods if not meta.is_deleting(p)]
     counts = {
         "readyReplicas": sum(_is_running_and_ready(p) for p in set_pods),
-        "currentReplicas": sum(_revision(p) == current for p in not_deleting),
-        "updatedReplicas": sum(_revision(p) == update for p in not_deleting),
+        "currentReplicas": sum(_revision(p) == current for p in live),
+        "updatedReplicas": sum(_revision(p) == update for p in live),
     }
     available = sum(_is_running_and_ready(p) and pods.is_available(p, min_ready, now) for p in set_pods)
     all_updated_and_ready = counts["updatedReplicas"] == counts["readyReplicas"] == len(set_pods)
     if _is_rolling(owner) and all_updated_and_ready and len(set_pods) >= len(ordinals(owner)):
         counts["currentReplicas"] = counts["updatedReplicas"]
         current = update
-    new_status: Object = {
+    return {
         "observedGeneration": owner["metadata"].get("generation", 0),
         "replicas": len(set_pods),
         **{k: v for k, v in counts.items() if v},
         "availableReplicas": available,
         "currentRevision": current,
         "updateRevision": update,
+        # The API shows a collision count of zero as well.
+        "collisionCount": (owner.get("status") or {}).get("collisionCount") or 0,
     }
-    collisions = (owner.get("status") or {}).get("collisionCount")
-    # The API shows a collision count of zero as well.
-    new_status["collisionCount"] = collisions or 0
-    return new_status
 
 
 def reconcile(owner: Object, set_pods: list[Object], current: str, update: str, now: float) -> Plan:

@@ -83,7 +83,7 @@ class ClientStream(Stream):
     # ---- public interface
 
     async def send(self, message: bytes) -> None:
-        if self.over:
+        if self.is_ending:
             raise self.error or RpcError(Code.UNAVAILABLE, "the stream is closed")
         self.write(PREFIX.pack(0, len(message)) + message)
         if self.pending_size:
@@ -91,7 +91,7 @@ class ClientStream(Stream):
 
     def half_close(self) -> None:
         """Close the sending side of the stream."""
-        if not self.over:
+        if not self.is_ending:
             self.finish(frames.frame(frames.DATA, frames.END_STREAM, self.id))
 
     async def receive(self) -> bytes | None:
@@ -363,15 +363,16 @@ class ClientConnection(Connection):
             self._watchdog = self.loop.call_later(self._keepalive, self._check_keepalive)
 
     def _check_keepalive(self) -> None:
+        """Ping the server if it has been silent for too long, or abort if it has not answered the last ping."""
         self._watchdog = None
         if self.closed or not self.streams:
             return
-        if self._pinged_at is not None and self.heard < self._pinged_at:
+        if self._pinged_at is not None and self.last_received < self._pinged_at:
             self._lost_reason = "keepalive watchdog timeout"
             self._transport.abort()
             return
         now = self.loop.time()
-        idle_seconds = now - self.heard
+        idle_seconds = now - self.last_received
         if idle_seconds >= self._keepalive:
             self._pinged_at = now
             self.write(frames.frame(frames.PING, 0, 0, b"still up"))
@@ -505,6 +506,7 @@ class Channel:
             task.exception()  # mark as retrieved; any waiters get it too
 
     async def _dial(self) -> ClientConnection:
+        """Connect and wait for the server's SETTINGS. A failure starts a back-off and raises ``RpcError``."""
         loop = asyncio.get_running_loop()
         connection: ClientConnection | None = None
         try:

@@ -65,7 +65,7 @@ class Stream:
         self._drained: asyncio.Future[None] | None = None
 
     @property
-    def over(self) -> bool:
+    def is_ending(self) -> bool:
         """Whether the stream's final frame has been sent or queued."""
         return self.local_closed or bool(self._final)
 
@@ -205,7 +205,7 @@ class Connection(asyncio.Protocol):
         self.answered = False  # headers or data were sent since the peer's last ping
         self.writable = False
         self.closed = False
-        self.heard = 0.0  # when data was last received, on the loop's clock
+        self.last_received = 0.0  # when data was last received, on the loop's clock
         self.peer_window = frames.DEFAULT_WINDOW
         self.peer_frame = frames.DEFAULT_FRAME
         self.peer_streams = frames.MAX_WINDOW
@@ -243,7 +243,7 @@ class Connection(asyncio.Protocol):
         self._transport = transport
         transport.set_write_buffer_limits(high=_SOCKET_HIGH)
         self.writable = True
-        self.heard = self.loop.time()
+        self.last_received = self.loop.time()
         window_update = frames.window_update(0, _OWN_WINDOW - frames.DEFAULT_WINDOW)
         transport.write(self.first_bytes + frames.settings(self._settings) + window_update)
 
@@ -304,7 +304,7 @@ class Connection(asyncio.Protocol):
     # ---- frames
 
     def data_received(self, data: bytes) -> None:
-        self.heard = self.loop.time()
+        self.last_received = self.loop.time()
         try:
             for kind, flags, id, payload in self._reader.feed(data):
                 if self._block is not None and (kind != frames.CONTINUATION or id != self._block[0]):
@@ -327,10 +327,11 @@ class Connection(asyncio.Protocol):
 
     def _spend(self, budget: tokenbucket.TokenBucket, frame_type: str) -> None:
         """Count a frame against one of the peer's budgets, and fail the connection if that is used up."""
-        if not budget.take(self.heard):
+        if not budget.take(self.last_received):
             raise ConnectionFailed(ErrorCode.ENHANCE_YOUR_CALM, f"too many {frame_type}")
 
     def _on_data(self, flags: int, id: int, payload: bytes) -> None:
+        """Account for a DATA frame in both receive windows, and pass it to its stream."""
         size = len(payload)
         self._received += size
         if self._received * 2 >= _OWN_WINDOW:
@@ -397,6 +398,7 @@ class Connection(asyncio.Protocol):
             stream.on_reset(code)
 
     def _on_settings(self, flags: int, id: int, payload: bytes) -> None:
+        """Apply and acknowledge the peer's settings. The first SETTINGS frame makes the connection ready."""
         if id:
             raise ConnectionFailed(ErrorCode.PROTOCOL_ERROR, "SETTINGS on a stream")
         if flags & frames.ACK:
@@ -447,6 +449,7 @@ class Connection(asyncio.Protocol):
         self.on_goaway(*frames.parse_goaway(payload))
 
     def _on_window_update(self, flags: int, id: int, payload: bytes) -> None:
+        """Widen the connection's send window (stream 0) or a stream's, and send the data that waited for it."""
         increment = frames.parse_number(payload, "WINDOW_UPDATE") & frames.MAX_WINDOW
         if id == 0:
             self.send_window += increment

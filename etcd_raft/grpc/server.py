@@ -118,7 +118,7 @@ class ServerStream(Stream):
 
     def push(self, *messages: bytes) -> None:
         """Queue messages without waiting. The caller must apply back-pressure by checking ``pending_size``."""
-        if self.over:
+        if self.is_ending:
             raise RpcError(Code.CANCELLED, "the call has ended")
         if not self._head_sent:
             self._send_head()
@@ -131,7 +131,7 @@ class ServerStream(Stream):
         """Send the response and trailers of a unary call, usually in a single write."""
         connection = self.connection
         size = len(message) + PREFIX.size
-        if self.over:
+        if self.is_ending:
             return
         if (
             size > connection.peer_frame
@@ -158,7 +158,7 @@ class ServerStream(Stream):
 
     def end(self, code: Code = Code.OK, text: str = "") -> None:
         """Finish the call with a status."""
-        if self.over:
+        if self.is_ending:
             return
         self.connection.answered = True
         if code == Code.OK and not self._head_sent:
@@ -185,6 +185,7 @@ class ServerStream(Stream):
     # ---- frames
 
     def on_data(self, payload: bytes, size: int, end: bool) -> None:
+        """Reassemble request messages. Start a unary call at its first, or queue them for a streaming handler."""
         server = self.connection.server
         reader = self._messages
         if reader is None:
@@ -387,6 +388,7 @@ class ServerConnection(Connection):
     # ---- calls
 
     def on_headers(self, id: int, head: RequestHead, end: bool) -> None:
+        """Validate a new stream's headers, and start the call that they name."""
         stream = self.streams.get(id)
         if stream is not None:  # trailers: HTTP/2 allows them in requests, gRPC does not use them
             if not end or stream.remote_closed:
@@ -482,7 +484,7 @@ class ServerConnection(Connection):
         """Set a call's deadline. All calls share one timer at the earliest deadline, so calls that finish in time cost
         nothing.
         """
-        stream.deadline = self.heard + seconds
+        stream.deadline = self.last_received + seconds
         if self._deadlines is None or stream.deadline < self._deadlines.when():
             if self._deadlines is not None:
                 self._deadlines.cancel()
@@ -497,17 +499,17 @@ class ServerConnection(Connection):
         self._deadlines = self.loop.call_at(min(deadlines), self._expire) if deadlines else None
 
     def on_ping(self) -> None:
-        if self.answered or self.heard - self._last_ping >= _PING_SECONDS:
+        if self.answered or self.last_received - self._last_ping >= _PING_SECONDS:
             self._strikes = 0
         else:
             self._strikes += 1
             if self._strikes > _PING_STRIKES:
                 raise ConnectionFailed(ErrorCode.ENHANCE_YOUR_CALM, "too_many_pings")
-        self._last_ping = self.heard
+        self._last_ping = self.last_received
         self.answered = False
 
     def _keep_alive(self) -> None:
-        idle_seconds = self.loop.time() - self.heard
+        idle_seconds = self.loop.time() - self.last_received
         if idle_seconds < _KEEPALIVE_SECONDS:
             self._keepalive = self.loop.call_later(_KEEPALIVE_SECONDS - idle_seconds, self._keep_alive)
             return

@@ -71,8 +71,8 @@ class Cluster(Services):
 
     async def update(self, request: Any) -> bytes:
         self._check_known(request.ID)
-        others = [id for id in self.state.membership.by_peer_url(request.peerURLs) if id != request.ID]
-        if others:
+        conflicting = [id for id in self.state.membership.by_peer_url(request.peerURLs) if id != request.ID]
+        if conflicting:
             raise errors.PEER_URL_EXISTS
         member = pb.Member(ID=request.ID, peerURLs=request.peerURLs)
         change = ConfChange(ConfChangeType.UPDATE, request.ID)
@@ -223,14 +223,15 @@ class Maintenance(Services):
         """
         members = self.state.membership.members
         progress = self.node.raft.progress
-        others = [id for id in progress if id != self.node.id and id in members and not members[id].isLearner]
-        if self.node.is_leader and others:
-            target = max(others, key=lambda id: progress[id].match)
+        voters = [id for id in progress if id != self.node.id and id in members and not members[id].isLearner]
+        if self.node.is_leader and voters:
+            target = max(voters, key=lambda id: progress[id].match)
             with contextlib.suppress(TimeoutError, errors.StoreError):
                 async with asyncio.timeout(timeout):
                     await self.move_leader(pb.MoveLeaderRequest(targetID=target))
 
     async def move_leader(self, request: Any) -> bytes:
+        """Transfer leadership to another voter, and wait until it has taken over."""
         node = self.node
         if not node.is_leader:
             raise errors.NOT_LEADER

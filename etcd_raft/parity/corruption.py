@@ -44,7 +44,7 @@ async def check(member: Member) -> None:
 async def _fetch_peer_hash(member: Member, urls: list[str], revision: int) -> Any:
     for url in urls:
         try:
-            return await member.transport.ask(url, "hash", revision)
+            return await member.transport.call_url(url, "hash", revision)
         except (OSError, PeerError, TimeoutError, asyncio.IncompleteReadError) as error:
             log.warning("cannot compare keys with %s: %s", url, error or type(error).__name__)
     return None

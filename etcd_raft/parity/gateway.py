@@ -163,7 +163,7 @@ class Gateway:
         if verb not in ("Lock", "Campaign"):
             return await calling
         call_task = asyncio.ensure_future(calling)
-        disconnect_task = asyncio.ensure_future(exchange.gone())
+        disconnect_task = asyncio.ensure_future(exchange.wait_disconnected())
         exchange.keep_alive = False  # waiting for EOF consumes any pipelined request
         try:
             await asyncio.wait((call_task, disconnect_task), return_when=asyncio.FIRST_COMPLETED)
@@ -178,6 +178,7 @@ class Gateway:
     async def _serve_stream(
         self, exchange: Exchange, call: Call, method: MethodDescriptor, run: Callable[[Any, Call], Awaitable[None]]
     ) -> None:
+        """Run a streaming method until it ends or the client disconnects."""
         duplex = _JsonDuplex(exchange, method)
         call_task = asyncio.ensure_future(run(duplex, call))
         disconnect_task: asyncio.Future[None] = asyncio.ensure_future(duplex.disconnected())
@@ -211,6 +212,7 @@ class _JsonDuplex:
         self._input_ended = asyncio.Event()
 
     async def receive(self) -> bytes | None:
+        """Return the body's next JSON object as an encoded request, or None at the end of the body."""
         while True:
             self._text = self._text.lstrip()
             if self._text:
@@ -247,7 +249,7 @@ class _JsonDuplex:
     async def disconnected(self) -> None:
         """Wait until the client disconnects, which can be detected only after its body has been read."""
         await self._input_ended.wait()
-        await self._exchange.gone()
+        await self._exchange.wait_disconnected()
 
     async def fail(self, code: str, text: str) -> None:
         number, status = _CODES[code]

@@ -93,6 +93,7 @@ def _members(members: Membership) -> list[Item]:
 
 
 def _meta_bucket(metadata: dict[bytes, bytes], users: UserTable, members: Membership) -> list[Item]:
+    """Build etcd's ``meta`` bucket: the Raft position, the configuration and the compacted revision."""
     index, term = unpack_applied(metadata.get(b"applied"))
     voters = sorted(member.ID for member in members.members if not member.isLearner)
     learners = sorted(member.ID for member in members.members if member.isLearner)
@@ -133,6 +134,7 @@ def load(snapshot: memoryview, to: Path) -> State:
 
 
 def _load_keys(state: State, reader: Reader, metadata: dict[bytes, bytes]) -> None:
+    """Copy the key history from etcd's ``key`` bucket, and restore the current and the compacted revision."""
     store = state.store
     backend = state.backend
     revision = 1
@@ -161,6 +163,7 @@ def _load_leases(state: State, reader: Reader) -> None:
 
 
 def _load_users(state: State, reader: Reader, metadata: dict[bytes, bytes]) -> None:
+    """Copy users and roles. Raises ``ConversionError`` if authentication is enabled with bcrypt passwords."""
     auth = dict(reader.bucket(b"auth"))
     users = [User.FromString(value) for _, value in reader.bucket(b"authUsers")]
     enabled = auth.get(b"authEnabled") == b"\1"

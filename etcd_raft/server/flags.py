@@ -168,8 +168,8 @@ def parser(others: Iterable[str] = ()) -> argparse.ArgumentParser:
     )
     flag_parser.add_argument("--heartbeat-interval", type=int, default=100, help="milliseconds")
     flag_parser.add_argument("--election-timeout", type=int, default=1000, help="milliseconds")
-    for prefix, who in (("", "clients"), ("peer-", "members")):
-        flag_parser.add_argument(f"--{prefix}cert-file", default="", help=f"certificate presented to {who}")
+    for prefix, audience in (("", "clients"), ("peer-", "members")):
+        flag_parser.add_argument(f"--{prefix}cert-file", default="", help=f"certificate presented to {audience}")
         flag_parser.add_argument(f"--{prefix}key-file", default="")
         flag_parser.add_argument(f"--{prefix}trusted-ca-file", default="")
         _add_boolean(flag_parser, f"--{prefix}client-cert-auth", default=False)
@@ -262,11 +262,11 @@ def _from_environment(
 ) -> tuple[dict[str, str], list[str]]:
     """Return the flag defaults that ``ETCD_*`` variables set, and notices about the variables that are unused."""
     names = _names(flag_parser)
-    known = {f"ETCD_{name.upper().replace('-', '_')}": name for name in names}
+    flags_by_variable = {f"ETCD_{name.upper().replace('-', '_')}": name for name in names}
     defaults: dict[str, str] = {}
     notes: list[str] = []
     for variable, value in variables.items():
-        name = known.get(variable)
+        name = flags_by_variable.get(variable)
         if name is None:
             notes.append(f"unrecognized environment variable {variable}={value}")
         elif name in explicit:

@@ -162,13 +162,13 @@ class Member:
         """
         config = self.config
         own_urls = set(config.initial_advertise_peer_urls)
-        others = [url for urls in config.initial_cluster.values() for url in urls if url not in own_urls]
+        other_urls = [url for urls in config.initial_cluster.values() for url in urls if url not in own_urls]
         transport = Transport(id=0, cluster=lambda: 0, tls=config.peer_tls, folder=self.folder / "snap")
         reasons: list[str] = []
         for _ in range(_JOIN_ATTEMPTS):
-            for url in others:
+            for url in other_urls:
                 try:
-                    response = await transport.ask(url, "members", None)
+                    response = await transport.call_url(url, "members", None)
                 except (OSError, PeerError, TimeoutError, asyncio.IncompleteReadError) as error:
                     reasons.append(f"{url}: {error}")
                     continue
@@ -180,7 +180,7 @@ class Member:
                 reasons.append(f"{url}: no member has the address {', '.join(sorted(own_urls))}")
             await asyncio.sleep(_JOIN_RETRY_SECONDS)
         raise ConfigError(
-            f"cannot join the cluster: {'; '.join(reasons[-len(others) :]) or 'no other member is named'}"
+            f"cannot join the cluster: {'; '.join(reasons[-len(other_urls) :]) or 'no other member is named'}"
         )
 
     def _restart(self, recovered: Recovered) -> RawNode:
@@ -268,8 +268,8 @@ class Member:
         transport.is_removed = lambda id: id in state.membership.removed
         transport.removed = self._on_removed
         transport.copy_state = self._copy_state
-        transport.answer = self._handle_rpc
-        transport.gone = lambda id: node.step(Message(MessageType.UNREACHABLE, sender=id))
+        transport.handle_rpc = self._handle_rpc
+        transport.on_refused = lambda id: node.step(Message(MessageType.UNREACHABLE, sender=id))
 
     def _update_peers(self) -> None:
         members = self.state.membership.members

@@ -100,6 +100,7 @@ class Peer:
         return True
 
     async def call(self, method: str, body: Any, timeout: float) -> Any:
+        """Make an RPC to the peer and return its result. Raises ``PeerError``."""
         if self._writer is None:
             raise PeerError(f"member {self.id:x} is not reachable")
         self._next_call += 1
@@ -123,6 +124,7 @@ class Peer:
         await asyncio.gather(self._task, return_exceptions=True)
 
     async def _run(self) -> None:
+        """Keep a connection to the peer open, trying its URLs in turn."""
         pauses = _BACKOFF.delays()
         retries = RetryLog(log)
         attempt = 0
@@ -134,7 +136,7 @@ class Peer:
             except (OSError, PeerError, TimeoutError, asyncio.IncompleteReadError) as error:
                 retries.failed(f"cannot reach member {self.id:x} at {url}", error, logging.DEBUG)
                 if isinstance(error, ConnectionRefusedError):
-                    self._owner.gone(self.id)  # the host is up but the process is not
+                    self._owner.on_refused(self.id)  # the host is up but the process is not
                 await asyncio.sleep(next(pauses))
                 continue
             pauses = _BACKOFF.delays()
@@ -170,7 +172,10 @@ class Transport:
 
     - ``deliver(message)`` receives a Raft message.
     - ``deliver_snapshot(message, path)`` receives a snapshot message and the file with its data.
-    - ``answer(method, body)`` serves a peer's RPC and returns its result.
+    - ``handle_rpc(method, body)`` serves a peer's RPC and returns its result.
+    - ``is_removed(id)`` says whether a member has been removed from the cluster.
+    - ``copy_state(path)`` writes a copy of the state for a snapshot, and returns its metadata.
+    - ``on_refused(id)`` is called when a peer's host refuses the connection.
     - ``removed()`` is called when a peer reports that this member was removed from the cluster.
     """
 
@@ -186,11 +191,11 @@ class Transport:
         self._incoming: set[asyncio.StreamWriter] = set()
         self.deliver: Callable[[Message], None] = lambda message: None
         self.deliver_snapshot: Callable[[Message, Path], None] = lambda message, path: None
-        self.answer: Callable[[str, Any], Awaitable[Any]] | None = None
+        self.handle_rpc: Callable[[str, Any], Awaitable[Any]] | None = None
         self.is_removed: Callable[[int], bool] = lambda id: False
         self.removed: Callable[[], None] = lambda: None
         self.copy_state: Callable[[Path], Awaitable[Message]] | None = None
-        self.gone: Callable[[int], None] = lambda id: None
+        self.on_refused: Callable[[int], None] = lambda id: None
         self.snapshots_in_flight = 0
 
     # ---- sending
@@ -266,16 +271,16 @@ class Transport:
             raise PeerError(f"member {id:x} is not known")
         return await peer.call(method, body, timeout)
 
-    async def ask(self, url: str, method: str, body: Any) -> Any:
+    async def call_url(self, url: str, method: str, body: Any) -> Any:
         """Call a method on the member at ``url`` over a temporary connection, without needing a member id."""
         reader, writer = await self.dial(url, 0)
         try:
             _write(writer, _frame(_REQUEST, _CALL.pack(0) + json.dumps([method, body]).encode()))
             async with asyncio.timeout(_CONNECT_SECONDS):
-                _, answer = await _read_frame(reader)
+                _, response = await _read_frame(reader)
         finally:
             writer.close()
-        reply = json.loads(answer[_CALL.size :])
+        reply = json.loads(response[_CALL.size :])
         if reply.get("error"):
             raise PeerError(reply["error"], reply.get("code", ""))
         return reply.get("value")
@@ -396,16 +401,16 @@ class Transport:
                     raise PeerError(f"member {message.sender:x} has been removed")
                 self.deliver(message)
             elif kind == _REQUEST:
-                self._spawn(self._answer(body, writer))
+                self._spawn(self._serve_rpc(body, writer))
             elif kind == _SNAPSHOT:
                 await self._receive_snapshot(body, reader, writer)
 
-    async def _answer(self, body: bytes, writer: asyncio.StreamWriter) -> None:
+    async def _serve_rpc(self, body: bytes, writer: asyncio.StreamWriter) -> None:
         call_id = body[: _CALL.size]
         method, argument = json.loads(body[_CALL.size :])
         try:
-            assert self.answer is not None
-            reply = {"value": await self.answer(method, argument)}
+            assert self.handle_rpc is not None
+            reply = {"value": await self.handle_rpc(method, argument)}
         except Exception as error:  # every failure must reach the caller
             code = error.code if isinstance(error, StoreError) else ""
             reply = {"error": str(error) or type(error).__name__, "code": code}

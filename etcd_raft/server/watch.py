@@ -155,6 +155,7 @@ class WatchStream:
         self._put(response.SerializeToString())
 
     def _create(self, request: Any) -> None:
+        """Validate and authorize a create request, then register the watcher with the hub."""
         store = self._service.state.store
         key = request.key or b"\0"
         end = request.range_end

@@ -143,7 +143,7 @@ class Exchange:
         self._writer.write(b"0\r\n\r\n")
         await self._writer.drain()
 
-    async def gone(self) -> None:
+    async def wait_disconnected(self) -> None:
         """Wait until the client closes the connection."""
         while await self._reader.read(1 << 12):
             pass

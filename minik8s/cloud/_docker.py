@@ -37,16 +37,16 @@ _Result = TypeVar("_Result")
 class DockerCloud:
     """Runs a container for each LoadBalancer Service.
 
-    ``own`` is the inspection of this process's container. ``pool`` is the part of its network from which load
+    ``own_container`` describes this process's container. ``pool`` is the part of its network from which load
     balancers get addresses, because the engine might hand out the fixed address of a component that is down.
     """
 
     name = "docker"
 
-    def __init__(self, api: Any, own: dict[str, Any], pool: str, node_network: str) -> None:
+    def __init__(self, api: Any, own_container: dict[str, Any], pool: str, node_network: str) -> None:
         self._api = api
-        self._image = own["Image"]
-        self._network = next(iter(own["NetworkSettings"]["Networks"]))
+        self._image = own_container["Image"]
+        self._network = next(iter(own_container["NetworkSettings"]["Networks"]))
         self._pool = AddressPool(ipaddress.ip_network(pool))
         self._node_network = ipaddress.ip_network(node_network)
         for entry in self._containers():

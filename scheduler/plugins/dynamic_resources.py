@@ -84,7 +84,7 @@ class DynamicResources(Plugin):
                 return f'resourceclaim "{name}" is being deleted'
             if is_generated and (reason := resourceclaims.not_for_pod(pod.pod, claim)):
                 return reason
-            if key in self._devices.promised:
+            if key in self._devices.assumed:
                 return f"resource claim {key} is in the process of being allocated"
         return self._parse_error(pod)
 

@@ -46,14 +46,14 @@ def named_nodes(affinity: Object | None) -> set[str] | None:
         return None
     names: set[str] = set()
     for term in required["nodeSelectorTerms"]:
-        of_term: set[str] | None = None
+        term_names: set[str] | None = None
         for field in term.get("matchFields") or ():
             if field["key"] == "metadata.name" and field["operator"] == "In":
                 values = set(field.get("values") or ())
-                of_term = values if of_term is None else of_term & values
-        if of_term is None:
+                term_names = values if term_names is None else term_names & values
+        if term_names is None:
             return None
-        names |= of_term
+        names |= term_names
     return names
 
 
@@ -75,14 +75,14 @@ class NodeAffinity(Plugin):
 
     def filter(self, pod: PodInfo, cluster: ClusterView) -> NodeFilter | None:
         added = self._added
-        own = required_matcher(pod.spec)
-        if added is None and own is None:
+        pod_matcher = required_matcher(pod.spec)
+        if added is None and pod_matcher is None:
             return None
 
         def check(node: NodeInfo) -> Rejection | None:
             if added is not None and not added(node):
                 return _ENFORCED
-            return None if own is None or own(node) else _MISMATCH
+            return None if pod_matcher is None or pod_matcher(node) else _MISMATCH
 
         return check
 
@@ -95,8 +95,8 @@ class NodeAffinity(Plugin):
     def hint(self, event: ClusterEvent, pod: PodInfo, old: Any, new: Any) -> bool:
         if event & ClusterEvent.OWN_CHANGE:
             return True
-        own = required_matcher(pod.spec)
-        return (self._added is None or self._added(new)) and (own is None or own(new))
+        pod_matcher = required_matcher(pod.spec)
+        return (self._added is None or self._added(new)) and (pod_matcher is None or pod_matcher(new))
 
 
 def _preferred(affinity: Object | None) -> list[tuple[int, Matcher]]:

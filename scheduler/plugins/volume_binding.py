@@ -98,7 +98,7 @@ class VolumeBinding(Plugin):
         plan = self._plan(claims, node) if claims else None
         if not isinstance(plan, Reservation) or not (plan.links or plan.provisions):
             return None
-        plan.promise()
+        plan.assume()
         return plan
 
     def _claims(self, pod: PodInfo) -> list[Object]:
@@ -112,7 +112,7 @@ class VolumeBinding(Plugin):
     def _plan(self, claims: list[Object], node: NodeInfo) -> Reservation | Rejection:
         """Return the bindings and provisioning that the claims need on this node, or why the node does not fit."""
         plan = Reservation(self._storage, node.name)
-        taken = {volume for _, volume in self._storage.promised.values() if volume}
+        taken = {volume for _, volume in self._storage.assumed.values() if volume}
         for claim in claims:
             rejection = (
                 self._check_bound(claim, node)
@@ -131,14 +131,14 @@ class VolumeBinding(Plugin):
 
     def _plan_unbound(self, claim: Object, node: NodeInfo, plan: Reservation, taken: set[str]) -> Rejection | None:
         """Add a matching volume or a provisioning request for an unbound claim to ``plan``, or return a rejection."""
-        promised, name = self._storage.promised.get(meta.key(claim), ("", ""))
-        selected = promised or meta.annotations(claim).get(volumes.SELECTED_NODE)
+        assumed_node, name = self._storage.assumed.get(meta.key(claim), ("", ""))
+        selected = assumed_node or meta.annotations(claim).get(volumes.SELECTED_NODE)
         if selected and selected != node.name:
             return _NO_VOLUME
         volume = self._storage.volumes.get(name) if name else None
         if volume is None and not selected:
-            known = self._storage.volumes.list()
-            volume = volumes.find_matching_volume(claim, known, node_labels=node.labels, taken=taken)
+            all_volumes = self._storage.volumes.list()
+            volume = volumes.find_matching_volume(claim, all_volumes, node_labels=node.labels, taken=taken)
         if volume is not None:
             taken.add(meta.name(volume))
             plan.links.append((claim, volume))

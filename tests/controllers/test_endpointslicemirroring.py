@@ -67,7 +67,7 @@ def test_invalid_addresses_and_those_over_the_subset_limit_are_skipped() -> None
     subset = {"addresses": [{"ip": "db.example"}, *({"ip": f"10.0.0.{n}"} for n in range(5))], "ports": PORTS}
     found = mirrored(endpoints(subset), 3)
     assert [len(group) for group in found.groups.values()] == [3]
-    assert (found.invalid, found.beyond) == (1, 2)
+    assert (found.invalid, found.over_limit) == (1, 2)
 
 
 def test_leader_locks_and_skip_mirror_endpoints_are_not_mirrored() -> None:

@@ -57,7 +57,7 @@ class Server:
 async def test_volume_binding_completes_once_the_claim_is_provisioned_and_bound() -> None:
     server = Server(claim())
     plan = Reservation(server.storage, "node-1", provisions=[claim()])
-    plan.promise()
+    plan.assume()
     binding = asyncio.ensure_future(plan.bind())
     await server.written.wait()
     selected = server.storage.claims.get("shop/data")
@@ -67,7 +67,7 @@ async def test_volume_binding_completes_once_the_claim_is_provisioned_and_bound(
     assert not binding.done()
     server.claim(volumeName="pvc-1", annotations=BOUND)
     await asyncio.wait_for(binding, stretched(5))
-    assert server.storage.promised == {}
+    assert server.storage.assumed == {}
 
 
 async def test_failed_provisioning_fails_the_volume_binding() -> None:

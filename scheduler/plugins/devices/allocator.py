@@ -84,7 +84,7 @@ class Allocator:
         for alternatives in self._requests[claim]:
             for wanted in alternatives:
                 if wanted.count is None:
-                    wanted.everything = self._all_matching(claim, wanted)
+                    wanted.all_devices = self._all_matching(claim, wanted)
             minimum += min(map(_device_count, alternatives))
         if minimum > _MAX_DEVICES_PER_CLAIM:
             text = f"number of requested devices {minimum} exceeds the claim limit of {_MAX_DEVICES_PER_CLAIM}"
@@ -138,7 +138,7 @@ class Allocator:
         if len(self._allocated[claim]) + total - count > _MAX_DEVICES_PER_CLAIM:
             raise _TooManyDevices
         if wanted.count is None:
-            return self._try_device(claim, request, wanted, count, wanted.everything[count], 0)
+            return self._try_device(claim, request, wanted, count, wanted.all_devices[count], 0)
         return any(
             self._matches(claim, wanted, device)
             and self._try_device(claim, request, wanted, count, device, start + offset + 1)
@@ -242,4 +242,4 @@ class Allocator:
 
 
 def _device_count(wanted: DeviceRequest) -> int:
-    return len(wanted.everything) if wanted.count is None else wanted.count
+    return len(wanted.all_devices) if wanted.count is None else wanted.count

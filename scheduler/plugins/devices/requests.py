@@ -28,7 +28,7 @@ class DeviceRequest:
     admin: bool = False
     capacity: Object = field(default_factory=dict)  # how much of a device, by the names of its capacities
     #: The matching devices, for allocation mode All.
-    everything: list[Device] = field(default_factory=list)
+    all_devices: list[Device] = field(default_factory=list)
 
     def tolerates_taints(self, device: Device) -> bool:
         """Return whether the request tolerates the device's NoSchedule and NoExecute taints."""
@@ -111,6 +111,6 @@ def constraints(claim: Object) -> list[Constraint]:
     specs = (claim["spec"].get("devices") or {}).get("constraints") or []
     for index, spec in enumerate(specs):
         if "matchAttribute" not in spec and "distinctAttribute" not in spec:
-            where = f"claim {meta.key(claim)}, constraint #{index}"
-            raise AllocationError(f"{where}: empty constraint (unsupported constraint type?)")
+            error_prefix = f"claim {meta.key(claim)}, constraint #{index}"
+            raise AllocationError(f"{error_prefix}: empty constraint (unsupported constraint type?)")
     return [Constraint(spec) for spec in specs]

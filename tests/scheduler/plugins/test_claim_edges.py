@@ -24,7 +24,7 @@ def test_two_claims_get_two_volumes_and_the_smaller_claim_chooses_first():
     shop.put(volume("two", "3Gi", nodeAffinity=on_host("b"), **by_hand))
     assert shop.feasible(**using("large", "small")) == {"b"}
     shop.reserve("b", "large", "small")
-    assert shop.storage.promised == {"shop/small": ("b", "one"), "shop/large": ("b", "two")}
+    assert shop.storage.assumed == {"shop/small": ("b", "one"), "shop/large": ("b", "two")}
 
 
 def test_a_claim_that_is_being_provisioned_keeps_its_node_and_takes_no_existing_volume():

@@ -154,7 +154,7 @@ def test_allocator_backtracks_when_a_later_request_finds_no_device(machines: Dev
     assert machines.got("pair") == ["any-1", "nic"]
     apart = [{"distinctAttribute": f"{DRIVER}/board", "requests": ["gpu"]}]
     machines.claim("apart", asks("gpu", count=2), constraints=apart)
-    machines.devices.promised.clear()
+    machines.devices.assumed.clear()
     machines.devices.count("default/pair")
     assert machines.got("apart") == ["any-0", "any-1"]
 
@@ -165,7 +165,7 @@ def test_allocation_mode_all_needs_free_devices_and_a_complete_pool(machines: De
     machines.claim("all", everything)
     machines.claim("one")
     assert machines.got("all") == ["gpu-0", "gpu-1"]
-    machines.devices.promised.clear()
+    machines.devices.assumed.clear()
     machines.devices.count("default/all")
     machines.give("one")
     assert "2 cannot allocate all claims" in machines.why("all")
@@ -236,7 +236,7 @@ def test_partitionable_devices_share_their_counters(machines: DeviceCluster) -> 
         machines.claim(name)
     assert machines.got("one") == ["part-3-0"]
     assert "cannot allocate" in machines.why("two")
-    machines.devices.promised.clear()
+    machines.devices.assumed.clear()
     machines.devices.count("default/one")
     machines.claim("halves", asks(count=2))
     assert machines.got("halves") == ["part-2-0", "part-2-1"]
