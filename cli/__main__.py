@@ -44,6 +44,7 @@ def _drop_unwritable_output() -> None:
 
 
 def main(argv: list[str] | None = None) -> int:
+    """Run a command line, by default this process's, and return its exit code."""
     if sys.platform == "win32":
         print(f"error: {USE_WSL}", file=sys.stderr)
         return 1

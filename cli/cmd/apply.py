@@ -35,10 +35,12 @@ def main(arguments: list[str]) -> int:
 
 
 async def apply(session: Session, options: ApplyOptions) -> int:
+    """Create or update each object of the files, and then prune if asked to."""
     _check_flags(options)
     if options.server_side and "field-manager" not in options.given:
         options.field_manager = "kubectl"
     apply_one = apply_server_side if options.server_side else apply_object
+
     failures = Failures()
     items = builder.filter_by_labels(await builder.from_files(session, options, failures), options.selector)
     if not items and not failures.any:
@@ -61,6 +63,7 @@ async def apply(session: Session, options: ApplyOptions) -> int:
         applied.append(obj)
         if not print_at_the_end:
             writer.report(options, item.label, outcome, obj)
+
     if failures.report():
         return 1
     if print_at_the_end:
@@ -145,6 +148,7 @@ async def apply_object(session: Session, item: builder.Info, options: ApplyOptio
             return live, "configured"
         if LAST_APPLIED not in (live["metadata"].get("annotations") or {}) and not attempt:
             _warn_of_missing_annotation(item)
+
         patch, content_type = merge(item, modified, live)
         if not options.overwrite:
             _check_conflicts(item, patch, live)

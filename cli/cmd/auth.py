@@ -21,6 +21,7 @@ _VERBS = (
 
 
 async def can_i(session: Session, options: AuthCanIOptions) -> int:
+    """Ask the server whether the user may make a request. The exit code is 0 only if so."""
     if options.list:
         return await _list(session, options)
     if len(options.words) not in (2, 3):
@@ -28,6 +29,7 @@ async def can_i(session: Session, options: AuthCanIOptions) -> int:
             "you must specify two arguments: verb resource or verb resource/resourceName.\n"
             "See 'mk8s auth can-i -h' for help and examples."
         )
+
     verb, target, *names = options.words
     if target.startswith("/"):
         spec: Object = {"nonResourceAttributes": {"path": target, "verb": verb}}
@@ -35,6 +37,7 @@ async def can_i(session: Session, options: AuthCanIOptions) -> int:
         spec = {"resourceAttributes": await _attributes(session, options, verb, target, names)}
     if verb not in _VERBS and not target.startswith("/"):
         print(f"Warning: verb '{verb}' is not a known verb\n", file=sys.stderr)
+
     review = {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "metadata": {}, "spec": spec}
     response = await session.client.resource("authorization.k8s.io/v1", "selfsubjectaccessreviews").create(review)
     status = response["status"]
@@ -67,6 +70,7 @@ async def _attributes(session: Session, options: AuthCanIOptions, verb: str, tar
 
 
 async def _list(session: Session, options: AuthCanIOptions) -> int:
+    """Print everything that the user may do in the namespace, for ``--list``."""
     spec = {"namespace": session.namespace}
     review = {"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectRulesReview", "metadata": {}, "spec": spec}
     response = await session.client.resource("authorization.k8s.io/v1", "selfsubjectrulesreviews").create(review)
@@ -78,6 +82,7 @@ async def _list(session: Session, options: AuthCanIOptions) -> int:
                 rows.append([name, "[]", _go_list(rule.get("resourceNames")), _go_list(rule["verbs"])])
     for rule in response["status"].get("nonResourceRules") or []:
         rows += [["", f"[{url}]", "[]", _go_list(rule["verbs"])] for url in rule.get("nonResourceURLs") or []]
+
     header = ["Resources", "Non-Resource URLs", "Resource Names", "Verbs"]
     rows.sort(key=_rule_order)
     printing.columns(rows, header=None if options.no_headers else header)
@@ -96,6 +101,7 @@ def _go_list(values: list[str] | None) -> str:
 
 
 async def whoami(session: Session, options: AuthWhoamiOptions) -> int:
+    """Print the user's name, groups and other attributes, as the server authenticates them."""
     review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview", "metadata": {}}
     response = await session.client.resource("authentication.k8s.io/v1", "selfsubjectreviews").create(review)
     if printing.output_format(options):

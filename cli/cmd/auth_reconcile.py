@@ -41,6 +41,7 @@ async def reconcile(session: Session, options: AuthReconcileOptions) -> int:
 
 
 async def _reconcile(session: Session, options: AuthReconcileOptions, item: Info) -> None:
+    """Reconcile one role or binding, and print what had to change."""
     client = item.resource.at(session.client)
     try:
         live = await client.get(item.name, item.namespace)
@@ -59,6 +60,7 @@ async def _reconcile(session: Session, options: AuthReconcileOptions, item: Info
     writer.report(options, item.label, "reconciled", wanted)
     if not operation:
         return
+
     caveat = f", but object opted out ({_AUTOUPDATE}: false)" if protected else ""
     print(f"\treconciliation required {operation}{caveat}", file=sys.stderr)
     struct_fields = _SUBJECT_FIELDS if is_binding else _RULE_FIELDS
@@ -75,6 +77,7 @@ def _print_entries(title: str, entries: list[Object], struct_fields: dict[str, s
 
 
 async def _write(session: Session, item: Info, wanted: Object, operation: str) -> Object:
+    """Perform the operation that :func:`plan` chose. For a creation, create a missing namespace first."""
     client = item.resource.at(session.client)
     if operation == "update":
         return await client.update(wanted)
@@ -114,6 +117,7 @@ def plan(
     else:
         missing = [subject for subject in expected_entries if subject not in live_entries]
         extra = [subject for subject in live_entries if subject not in expected_entries]
+
     meta = {**live["metadata"]}
     for kind in ("labels", "annotations"):
         merged = {**(expected["metadata"].get(kind) or {}), **(meta.get(kind) or {})}
@@ -121,6 +125,7 @@ def plan(
             meta[kind] = merged
     if expected.get("roleRef") != live.get("roleRef"):
         return {**live, **expected, "metadata": meta}, "recreate", missing, extra
+
     wanted = {**live, "metadata": meta}
     if remove and (missing or extra):
         wanted[field] = expected_entries
@@ -188,6 +193,6 @@ def _has(rule: Object, field: str, value: str) -> bool:
 
 def _format_struct(entry: Object, fields: dict[str, str]) -> str:
     """Format a rule or subject as Go's ``%+v`` prints a struct."""
-    shown = {name: entry.get(field, [] if fields is _RULE_FIELDS else "") for field, name in fields.items()}
-    texts = {name: f"[{' '.join(value)}]" if isinstance(value, list) else value for name, value in shown.items()}
+    values = {name: entry.get(field, [] if fields is _RULE_FIELDS else "") for field, name in fields.items()}
+    texts = {name: f"[{' '.join(value)}]" if isinstance(value, list) else value for name, value in values.items()}
     return "{" + " ".join(f"{name}:{text}" for name, text in texts.items()) + "}"

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 
 
 async def autoscale(session: Session, options: AutoscaleOptions) -> int:
+    """Create a HorizontalPodAutoscaler for each selected workload."""
     require(options, "max")
     if options.max < 1:
         raise CliError(f"--max=MAXPODS is required and must be at least 1, max: {options.max}")
@@ -23,6 +24,7 @@ async def autoscale(session: Session, options: AutoscaleOptions) -> int:
         raise CliError(
             f"--max=MAXPODS must be larger or equal to --min=MINPODS, max: {options.max}, min: {options.min}"
         )
+
     for item in await builder.select(session, options, options.words):
         if "scale" not in item.resource.subresources:
             gvr = f"{item.resource.group}/{item.resource.version}, Resource={item.resource.plural}"
@@ -38,6 +40,7 @@ async def autoscale(session: Session, options: AutoscaleOptions) -> int:
         if options.cpu_percent >= 0:
             target = {"type": "Utilization", "averageUtilization": options.cpu_percent}
             spec["metrics"] = [{"type": "Resource", "resource": {"name": "cpu", "target": target}}]
+
         autoscaler = new_object("autoscaling/v2", "HorizontalPodAutoscaler", options.name or item.name)
         options.done = "autoscaled"
         status = {"desiredReplicas": 0, "currentMetrics": None}

@@ -23,6 +23,7 @@ _KINDS = (
 
 
 async def dump(session: Session, options: ClusterInfoDumpOptions) -> int:
+    """Dump the nodes, and the workloads, events and pod logs of the selected namespaces."""
     if options.output not in ("json", "yaml"):
         raise CliError("--output must be 'yaml' or 'json'")
     _dump_object(options, "nodes", await session.client.resource("v1", "nodes").list())
@@ -30,6 +31,7 @@ async def dump(session: Session, options: ClusterInfoDumpOptions) -> int:
     if options.all_namespaces:
         listed = await session.client.resource("v1", "namespaces").list()
         namespaces = [item["metadata"]["name"] for item in listed["items"]]
+
     for namespace in namespaces:
         lists = {}
         for api_version, plural in _KINDS:

@@ -63,8 +63,12 @@ def complete(arguments: list[str]) -> int:
     if prefix.startswith("-"):
         _print_candidates([(f"--{flag.name}", flag.help) for flag in sorted(flags)], prefix)
     elif command is None or (subcommands_of(name) and not rest):
-        listed = subcommands_of(name) if command else [c for c in COMMANDS.values() if " " not in c.name]
-        _print_candidates([(c.name.rpartition(" ")[2], c.summary) for c in listed], prefix)
+        listed = (
+            subcommands_of(name)
+            if command
+            else [candidate for candidate in COMMANDS.values() if " " not in candidate.name]
+        )
+        _print_candidates([(candidate.name.rpartition(" ")[2], candidate.summary) for candidate in listed], prefix)
     if command is None or command.flags is None or prefix.startswith("-") or not command.function:
         return 0
 
@@ -104,7 +108,13 @@ async def _argument_candidates(session: Session, usage: str, options: GlobalOpti
     if words:
         return await _names(session, words[0]) if "/" not in words[0] else []
     resources: list[Any] = await session.mapper.resources()
-    return sorted({r.plural if not r.group else f"{r.plural}.{r.group}" for r in resources if "list" in r.verbs})
+    return sorted(
+        {
+            resource.plural if not resource.group else f"{resource.plural}.{resource.group}"
+            for resource in resources
+            if "list" in resource.verbs
+        }
+    )
 
 
 async def _names(session: Session, kind: str) -> list[str]:

@@ -135,20 +135,23 @@ async def use_context(session: Session, options: ConfigUseContextOptions) -> int
 
 
 async def get_contexts(session: Session, options: ConfigGetContextsOptions) -> int:
+    """Print the named contexts, or all, and mark the current one."""
     config = Kubeconfig(options, together=True)
     if options.output not in ("", "name"):
         raise CliError("output must be one of '' or 'name': " + options.output)
     for name in options.words:
         if config.find("contexts", name) is None:
             raise CliError(f"context {name} not found")
-    chosen = [e for e in config.entries("contexts") if not options.words or e["name"] in options.words]
-    chosen.sort(key=_entry_name)
+
+    contexts = [entry for entry in config.entries("contexts") if not options.words or entry["name"] in options.words]
+    contexts.sort(key=_entry_name)
     if options.output == "name":
-        for entry in chosen:
+        for entry in contexts:
             print(entry["name"])
         return 0
+
     rows = []
-    for entry in chosen:
+    for entry in contexts:
         context = entry["context"] or {}
         mark = "*" if entry["name"] == config.current else ""
         rows.append([mark, entry["name"], *(context.get(field) or "" for field in ("cluster", "user", "namespace"))])
@@ -174,13 +177,14 @@ async def delete_entry(session: Session, options: ConfigDeleteOptions) -> int:
     config = Kubeconfig(options, holding=(f"{kind}s", name))
     if config.find(f"{kind}s", name) is None:
         raise CliError(f"cannot delete {kind} {name}, not in {config.path}")
-    config.document[f"{kind}s"] = [e for e in config.entries(f"{kind}s") if e["name"] != name]
+    config.document[f"{kind}s"] = [entry for entry in config.entries(f"{kind}s") if entry["name"] != name]
     config.write()
     print(f"deleted {kind} {name} from {config.path}")
     return 0
 
 
 async def rename_context(session: Session, options: ConfigRenameContextOptions) -> int:
+    """Rename a context, and also ``current-context``, which may be in another file."""
     if len(options.words) != 2:
         raise UsageError(f"Unexpected args: [{' '.join(options.words)}]")
     old, new = options.words
@@ -190,6 +194,7 @@ async def rename_context(session: Session, options: ConfigRenameContextOptions) 
         raise CliError(f'cannot rename the context "{old}", it\'s not in {config.path}')
     if Kubeconfig(options, together=True).find("contexts", new) is not None:
         raise CliError(f'cannot rename the context "{old}", the context "{new}" already exists in {config.path}')
+
     entry["name"] = new
     config.write()
     config = _file_defining(options, "current-context")
@@ -201,6 +206,7 @@ async def rename_context(session: Session, options: ConfigRenameContextOptions) 
 
 
 async def set_context(session: Session, options: ConfigSetContextOptions) -> int:
+    """Create a context, or change the fields that the flags name."""
     config = Kubeconfig(options)
     if options.current and options.words:
         raise CliError("you cannot specify both a context name and --current")
@@ -209,6 +215,7 @@ async def set_context(session: Session, options: ConfigSetContextOptions) -> int
     name = config.current if options.current else _single_argument(options)
     if not name:
         raise CliError("no current context is set")
+
     config = Kubeconfig(options, holding=("contexts", name))
     outcome = "created" if config.find("contexts", name) is None else "modified"
     context = config.inner("contexts", name)
@@ -258,6 +265,7 @@ async def unset_property(session: Session, options: ConfigUnsetOptions) -> int:
 
 
 async def set_cluster(session: Session, options: ConfigSetClusterOptions) -> int:
+    """Create a cluster entry, or change the fields that the flags name."""
     name = _single_argument(options)
     config = Kubeconfig(options, holding=("clusters", name))
     cluster = config.inner("clusters", name)
@@ -277,6 +285,7 @@ async def set_cluster(session: Session, options: ConfigSetClusterOptions) -> int
 
 
 async def set_credentials(session: Session, options: ConfigSetCredentialsOptions) -> int:
+    """Create a user entry, or change the fields that the flags name."""
     name = _single_argument(options)
     config = Kubeconfig(options, holding=("users", name))
     user = config.inner("users", name)
@@ -345,6 +354,7 @@ def _minified(config: Kubeconfig) -> Document:
 
 
 async def view(session: Session, options: ConfigViewOptions) -> int:
+    """Print the kubeconfig. Credentials are redacted unless ``--raw`` or ``--flatten`` is set."""
     if not (options.merge or options.kubeconfig):
         raise CliError("if merge==false a precise file must be specified")
     config = Kubeconfig(options, together=options.merge)
@@ -361,11 +371,11 @@ async def view(session: Session, options: ConfigViewOptions) -> int:
     }
     if options.flatten:
         document = _flatten(document, config.path.parent)
-    shown = document if options.raw or options.flatten else _redacted(document)
+    output = document if options.raw or options.flatten else _redacted(document)
     if options.output == "json":
-        print(pretty_json(shown, sort=False))
+        print(pretty_json(output, sort=False))
     else:
-        printing.print_with_flags(options, [shown], [], as_list=False)
+        printing.print_with_flags(options, [output], [], as_list=False)
     return 0
 
 

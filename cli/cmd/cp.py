@@ -49,6 +49,7 @@ def parse_file_spec(text: str) -> FileSpec:
 
 @concurrent
 async def copy(session: Session, options: CpOptions) -> int:
+    """Copy a file or directory to or from a container. Only a download is retried."""
     if len(options.words) != 2:
         raise CliError("source and destination are required")
     source, destination = map(parse_file_spec, options.words)
@@ -56,6 +57,7 @@ async def copy(session: Session, options: CpOptions) -> int:
         raise CliError("one of src or dest must be a local file specification")
     if not (source.pod or destination.pod):
         raise CliError("one of src or dest must be a remote file specification")
+
     remote = source if source.pod else destination
     if remote.namespace:
         session.namespace = remote.namespace
@@ -64,6 +66,7 @@ async def copy(session: Session, options: CpOptions) -> int:
         raise UsageError(f"container {options.container} is not valid for pod {remote.pod}")
     container = options.container or pods.default_container(pod)
     path = session.client.resource("v1", "pods").path(session.namespace, remote.pod, "exec")
+
     retries_left = options.retries
     while source.pod:
         try:
@@ -83,6 +86,7 @@ def _params(container: str, command: list[str], *, stdin: bool) -> list[tuple[st
 
 
 async def _upload(session: Session, path: str, container: str, local: str, remote: str) -> int:
+    """Copy a local path into the container. ``path`` is the pod's ``exec`` endpoint. Return tar's exit code."""
     if not os.path.lexists(local):
         raise CliError(f"{local} doesn't exist in local filesystem")
     # Like cp: copy into the destination if it is a directory, else copy to that name.
@@ -138,7 +142,7 @@ async def _send_archive(channels: streams.Channels, local: str, name: str) -> No
 async def _run(session: Session, path: str, container: str, command: list[str]) -> int:
     """Run a command in the container. Return 0 if it succeeded, else 1."""
     async with streams.connect(session.client, path, _params(container, command, stdin=False), PROTOCOLS) as channels:
-        outcome = b"".join([piece async for channel, piece in channels.received() if channel == streams.OUTCOME])
+        outcome = b"".join([data async for channel, data in channels.received() if channel == streams.OUTCOME])
     return 0 if b'"Success"' in outcome else 1
 
 
@@ -147,17 +151,18 @@ async def _wait_for_exit(channels: streams.Channels, out: IO[bytes] | None) -> i
     import json
 
     outcome = b""
-    async for channel, piece in channels.received():
+    async for channel, data in channels.received():
         if channel == streams.STDOUT and out is not None:
-            out.write(piece)
+            out.write(data)
         elif channel == streams.STDERR:
-            sys.stderr.buffer.write(piece)
+            sys.stderr.buffer.write(data)
         elif channel == streams.OUTCOME:
-            outcome += piece
+            outcome += data
     return exit_code(json.loads(outcome or b"{}"))
 
 
 async def _download(session: Session, path: str, container: str, remote: str, local: str, *, keep: bool) -> int:
+    """Copy a path out of the container, through a temporary archive. Return tar's exit code."""
     import tempfile
 
     command = ["tar", "cf", "-", remote]

@@ -23,16 +23,19 @@ if TYPE_CHECKING:
 
 
 async def create_from_files(session: Session, options: CreateOptions) -> int:
+    """Create each object of ``-f`` or ``-k``. One that is rejected does not stop the others."""
     if not manifests.given(options) and options.words:
         raise UsageError(f"Unexpected args: [{' '.join(options.words)}]")
     if options.raw:
         return await send_raw(session, options, "POST")
+
     failures = Failures()
     items = builder.filter_by_labels(await builder.from_files(session, options, failures), options.selector)
     if not items and not failures.any:
         raise CliError("no objects passed to create")
     if options.edit:
         items = await _edited(session, options, items)
+
     for item in items:
         try:
             if writer.dry_run(options) == "none":
@@ -97,29 +100,31 @@ def creates(what: str) -> Callable[[Generator], Callable[[Session, GeneratorFlag
     return decorate
 
 
-async def create_generated(session: Session, options: GeneratorFlags, made: Object, what: str) -> None:
+async def create_generated(session: Session, options: GeneratorFlags, manifest: Object, what: str) -> None:
     """Create a generated object and print the result. ``what`` names the object if the server rejects it."""
-    meta = made["metadata"]
+    meta = manifest["metadata"]
     outcome = getattr(options, "done", "created")
-    if session.options.namespace and made["kind"] not in _WITHOUT_NAMESPACE_FIELD:
-        made["metadata"] = {"name": meta["name"], "namespace": session.namespace, **meta}
+    if session.options.namespace and manifest["kind"] not in _WITHOUT_NAMESPACE_FIELD:
+        manifest["metadata"] = {"name": meta["name"], "namespace": session.namespace, **meta}
     if getattr(options, "append_hash", False):
         from minik8s.cli.kustomize.generators import digest
 
-        meta = {**made["metadata"], "name": f"{meta['name']}-{digest(made, meta['name'])}"}
-        made["metadata"] = meta
-    made = saved(made, options.save_config)
+        meta = {**manifest["metadata"], "name": f"{meta['name']}-{digest(manifest, meta['name'])}"}
+        manifest["metadata"] = meta
+    manifest = saved(manifest, options.save_config)
+
     if writer.dry_run(options) == "client":
-        group = made["apiVersion"].rpartition("/")[0]
-        label = made["kind"].lower() + (f".{group}" if group else "") + f"/{meta['name']}"
+        group = manifest["apiVersion"].rpartition("/")[0]
+        label = manifest["kind"].lower() + (f".{group}" if group else "") + f"/{meta['name']}"
         if printing.output_format(options) == "json":
-            print(pretty_json(made, sort=False))
+            print(pretty_json(manifest, sort=False))
         else:
-            writer.report(options, label, outcome, made)
+            writer.report(options, label, outcome, manifest)
         return
-    item = await builder.from_manifest(session, made)
+
+    item = await builder.from_manifest(session, manifest)
     try:
-        created = await writer.send(session, options, "POST", item, made)
+        created = await writer.send(session, options, "POST", item, manifest)
     except ApiError as error:
         if not what:
             raise

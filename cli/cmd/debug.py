@@ -48,6 +48,7 @@ def _random_suffix() -> str:
 
 
 async def debug(session: Session, options: DebugOptions) -> int:
+    """Start a debug container for each target, and attach to the first if asked to."""
     split = len(options.words) if options.before_dash is None else options.before_dash
     targets = options.words[:split]
     command = options.words[split:]
@@ -57,6 +58,7 @@ async def debug(session: Session, options: DebugOptions) -> int:
         raise CliError("NAME or TYPE/NAME is required for debug")
     if options.profile not in _PROFILES:
         raise CliError(f"unknown profile: {options.profile}")
+
     for word in targets:
         _, named = await parse_names(session, [word]) if "/" in word else ([], [])
         if named and named[0].resource.kind == "Node":
@@ -132,19 +134,21 @@ async def _debug_by_copy(session: Session, options: DebugOptions, pod: Object, c
     if options.same_node:
         spec["nodeName"] = pod["spec"]["nodeName"]
     spec["shareProcessNamespace"] = options.share_processes
+
     images = dict(text.partition("=")[::2] for text in options.set_image)
     for container in spec["containers"]:
         container["image"] = images.get(container["name"], images.get("*", container["image"]))
         for probe in ("liveness", "readiness", "startup"):
             if not getattr(options, f"keep_{probe}"):
                 container.pop(f"{probe}Probe", None)
-    existing = next((c for c in spec["containers"] if c["name"] == options.container), None)
+    existing = next((candidate for candidate in spec["containers"] if candidate["name"] == options.container), None)
     if existing is not None:
         existing |= {k: v for k, v in _container(options, options.container, command).items() if v}
     elif options.image:
         spec["containers"].append(_container(options, _container_name(options), command))
     if not options.keep_init_containers:
         spec.pop("initContainers", None)
+
     kept_metadata = {
         field: meta[field] for field in ("labels", "annotations") if getattr(options, f"keep_{field}") and field in meta
     }

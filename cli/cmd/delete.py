@@ -19,6 +19,7 @@ _CASCADES = ("background", "foreground", "orphan")
 
 
 async def delete(session: Session, options: DeleteOptions) -> int:
+    """Delete the selected objects, and wait until they are gone unless ``--wait=false``."""
     if options.raw:
         response = await session.client.request("DELETE", options.raw)
         sys.stdout.write(response.content.decode())
@@ -73,9 +74,10 @@ async def _delete_all(
     return terminating
 
 
-def _confirmed(chosen: list[builder.Info]) -> bool:
-    print("You are about to delete the following", len(chosen), "resource(s):")
-    for item in chosen:
+def _confirmed(items: list[builder.Info]) -> bool:
+    """List the objects and ask the user whether to delete them."""
+    print("You are about to delete the following", len(items), "resource(s):")
+    for item in items:
         print(item.label)
     print("Do you want to continue? (y/n): ", end="", flush=True)
     return sys.stdin.readline().strip() == "y"

@@ -23,11 +23,13 @@ _WITHOUT_EVENTS = ("Event", "Secret", "Namespace", "Role", "ClusterRole")
 
 
 async def describe(session: Session, options: DescribeOptions) -> int:
+    """Describe the selected objects. If no object has the given name, describe those whose names start with it."""
     if not (options.words or options.filename or options.kustomize):
         raise CliError(
             'You must specify the type of resource to describe. Use "mk8s api-resources" for a complete list of '
             "supported resources."
         )
+
     options.all = True  # "describe pods" means all of them
     failures = Failures()
     items = await builder.select(session, options, options.words, failures=failures)
@@ -40,6 +42,7 @@ async def describe(session: Session, options: DescribeOptions) -> int:
     if not items and not failures.any and len(options.words) == 1:
         scope = "" if options.all_namespaces else f" in {session.namespace} namespace."
         print(f"No resources found{scope}", file=sys.stderr)
+
     for number, item in enumerate(items):
         if number:
             print("\n")
@@ -74,4 +77,4 @@ async def events_about(session: Session, obj: dict[str, Any]) -> list[dict[str, 
         fields["involvedObject.uid"] = meta["uid"]
     selector = ",".join(f"{k}={v}" for k, v in fields.items())
     listed = await session.client.resource("v1", "events").list(meta.get("namespace"), field_selector=selector)
-    return sorted(listed["items"], key=lambda e: e.get("lastTimestamp") or e.get("eventTime") or "")
+    return sorted(listed["items"], key=lambda event: event.get("lastTimestamp") or event.get("eventTime") or "")

@@ -65,6 +65,7 @@ async def _cordon(session: Session, options: DryRunFlags, node: Object, unschedu
 
 
 async def drain(session: Session, options: DrainOptions) -> int:
+    """Cordon each selected node, evict its pods, and wait until they are gone."""
     for node in await _nodes(session, options):
         name = node["metadata"]["name"]
         await _cordon(session, options, node, True)
@@ -167,6 +168,7 @@ async def _evict_all(session: Session, options: DrainOptions, pods: list[Object]
 
 
 async def _evict(session: Session, options: DrainOptions, pod: Object) -> None:
+    """Evict or delete a pod, retrying while a disruption budget forbids it, and wait until it is gone."""
     meta = pod["metadata"]
     client = session.client.resource("v1", "pods")
     grace = options.grace_period if options.grace_period >= 0 else None
@@ -178,6 +180,7 @@ async def _evict(session: Session, options: DrainOptions, pod: Object) -> None:
         "metadata": {"name": meta["name"], "namespace": meta["namespace"]},
         "deleteOptions": delete_options,
     }
+
     while True:
         try:
             if options.disable_eviction:
@@ -193,6 +196,7 @@ async def _evict(session: Session, options: DrainOptions, pod: Object) -> None:
             # A disruption budget blocks the eviction. kubectl retries after the same delay.
             print(f"error when evicting pods/{meta['name']!r} (will retry after 5s): {error.message}", file=sys.stderr)
             await session.client.sleep(5)
+
     resource = await session.mapper.resolve("pods")
     await wait_for_deletion(session, builder.Info(resource, meta["name"], meta["namespace"]), meta["uid"])
     print(f"pod/{meta['name']} evicted")

@@ -73,6 +73,7 @@ async def edit_text(options: EditorFlags, item: Info, text: str, send: Callable[
         if not body.strip():
             print("Edit cancelled, saved file was empty.", file=sys.stderr)
             return 0
+
         text = body
         try:
             changed = await send(body)
@@ -91,6 +92,7 @@ async def edit_text(options: EditorFlags, item: Info, text: str, send: Callable[
 async def _send_edited(
     session: Session, options: EditOptions, item: Info, original: Object, modified: Object
 ) -> Object:
+    """Patch the object with the difference between ``original`` and ``modified``, and return the result."""
     from minik8s.apimachinery.patch import PatchError, json_merge, strategic_diff
     from minik8s.apimachinery.schema.definitions import schema_of_kind
 
@@ -101,6 +103,7 @@ async def _send_edited(
         raise CliError("At least one of apiVersion, kind and name was changed")
     if options.save_config:
         modified = with_last_applied(modified)
+
     schema = schema_of_kind(item.resource.group, item.resource.version, item.resource.kind)
     request_options: dict[str, Any] = {"subresource": options.subresource or None}
     if schema is None:

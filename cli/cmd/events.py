@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
 
 async def events(session: Session, options: EventsOptions) -> int:
+    """Print events, oldest first, and then watch for more if asked to."""
     client = session.client.resource("v1", "events")
     namespace = None if options.all_namespaces else session.namespace
     fields = await _field_selector(session, options.for_)

@@ -47,6 +47,7 @@ async def execute(session: Session, options: ExecOptions) -> int:
         raise UsageError("exec [POD] [COMMAND] is not supported anymore. Use exec [POD] -- [COMMAND] instead")
     if not command:
         raise CliError("you must specify at least one command for the container")
+
     pod = await pods.pod_of(session, target[0])
     if (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed"):
         raise CliError(f"cannot exec into a container in a completed pod; current phase is {pod['status']['phase']}")
@@ -64,11 +65,13 @@ async def attach(session: Session, options: AttachOptions) -> int:
 
 
 async def attach_to(session: Session, options: AttachFlags, pod: Object) -> int:
+    """Attach to the main process of one of the pod's containers, and return its exit code."""
     name = pod["metadata"]["name"]
     if options.container and options.container not in pods.containers_of(pod):
         raise CliError(f"cannot attach to the container: container {options.container} not found in pod {name}")
     if (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed"):
         raise CliError(f"cannot attach into a container in a completed pod; current phase is {pod['status']['phase']}")
+
     container = options.container or pods.default_container(pod, quiet=options.quiet)
     fields = ("containers", "initContainers", "ephemeralContainers")
     spec = next(c for field in fields for c in pod["spec"].get(field) or [] if c["name"] == container)
@@ -105,6 +108,7 @@ async def connect(
         if options.stdin and not options.quiet:
             print("Unable to use a TTY - input is not a terminal or the right kind of file", file=sys.stderr)
         options.tty = options.tty and not options.stdin
+
     params: list[tuple[str, Any]] = [("command", word) for word in command or []]
     params += [("container", container), ("stdout", "true")]
     if options.stdin:
@@ -121,14 +125,15 @@ async def connect(
 
 
 async def _receive(channels: streams.Channels) -> int:
+    """Write the process's output to our own streams until it ends, and return its exit code."""
     outputs = {streams.STDOUT: sys.stdout.buffer, streams.STDERR: sys.stderr.buffer}
     outcome = b""
-    async for channel, piece in channels.received():
+    async for channel, data in channels.received():
         if channel in outputs:
-            outputs[channel].write(piece)
+            outputs[channel].write(data)
             outputs[channel].flush()
         elif channel == streams.OUTCOME:
-            outcome += piece
+            outcome += data
     return exit_code(json.loads(outcome or b"{}"))
 
 
@@ -137,7 +142,7 @@ def exit_code(outcome: Object) -> int:
     if outcome.get("status", "Success") == "Success":
         return 0
     causes = (outcome.get("details") or {}).get("causes") or []
-    code = next((int(c["message"]) for c in causes if c.get("reason") == "ExitCode"), 0)
+    code = next((int(cause["message"]) for cause in causes if cause.get("reason") == "ExitCode"), 0)
     if outcome.get("reason") != "NonZeroExitCode" or not code:
         raise CliError(outcome.get("message") or "the command failed")
     print(f"command terminated with exit code {code}", file=sys.stderr)

@@ -21,6 +21,7 @@ _WHOLE_WORDS: Any = {"break_long_words": False, "break_on_hyphens": False}
 
 
 async def explain(session: Session, options: ExplainOptions) -> int:
+    """Print the documentation of a resource, or of a field such as ``pod.spec.containers``."""
     if not options.words:
         raise CliError(
             'You must specify the type of resource to explain. Use "mk8s api-resources" for a complete list of '
@@ -30,12 +31,14 @@ async def explain(session: Session, options: ExplainOptions) -> int:
         raise CliError("We accept only this format: explain RESOURCE")
     if options.output != "plaintext":
         raise CliError(f"unrecognized format: {options.output}")
+
     name, *path = options.words[0].split(".")
     resource = await _resource(session, options, name)
     api_path = f"apis/{resource.api_version}" if resource.group else f"api/{resource.version}"
     renderer = SchemaRenderer(await session.client.json("GET", f"/openapi/v3/{api_path}"))
     gvk = {"group": resource.group, "kind": resource.kind, "version": resource.version}
     schema = renderer.of_kind(gvk)
+
     if resource.group:
         print(f"GROUP:      {resource.group}")
     print(f"KIND:       {resource.kind}\nVERSION:    {resource.version}\n", flush=True)
@@ -110,10 +113,11 @@ class SchemaRenderer:
 
     def _description(self, schema: Schema) -> str:
         resolved = self._resolved(schema)
-        own = f"{resolved['description']}\n" if resolved.get("description") else ""
-        return own + "".join(self._description(inner) for inner in self._nested_schemas(resolved))
+        description = f"{resolved['description']}\n" if resolved.get("description") else ""
+        return description + "".join(self._description(inner) for inner in self._nested_schemas(resolved))
 
     def _fields(self, schema: Schema, level: int, recursive: bool, seen: frozenset[str]) -> list[str]:
+        """Return the lines that list a schema's fields: with descriptions, or if ``recursive`` with nested fields."""
         reference = schema.get("$ref", "")
         if reference in seen:
             return []

@@ -27,6 +27,7 @@ _LABEL_PATHS = {
 
 
 async def expose(session: Session, options: ExposeOptions) -> int:
+    """Create a Service for each selected object, with the object's own selector and ports by default."""
     for item in await builder.select(session, options, options.words):
         kind = (item.resource.group, item.resource.kind)
         if kind not in _LABEL_PATHS:

@@ -20,6 +20,7 @@ _TABLE = "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"
 
 
 async def get(session: Session, options: GetOptions) -> int:
+    """Print or watch the selected objects, as tables unless ``-o`` names another format."""
     if options.raw:
         sys.stdout.write((await session.client.request("GET", options.raw)).content.decode())
         return 0
@@ -29,6 +30,7 @@ async def get(session: Session, options: GetOptions) -> int:
         named = await builder.from_files(session, options, failures)
     else:
         types, named = await builder.parse_names(session, options.words)
+
     if not (types or named or manifests.given(options)):
         raise UsageError(
             'You must specify the type of resource to get. Use "mk8s api-resources" for a complete list of supported '
@@ -40,6 +42,7 @@ async def get(session: Session, options: GetOptions) -> int:
         raise CliError("name cannot be provided when a selector is specified")
     if named and options.all_namespaces:
         raise CliError("a resource cannot be retrieved by name across all namespaces")
+
     if options.watch or options.watch_only:
         if failures.any:
             return failures.report()
@@ -62,7 +65,8 @@ def _client_side_table(listed: dict[str, Any]) -> dict[str, Any]:
 
     objects = listed.get("items", [listed])
     rows = [
-        {"cells": [o["metadata"]["name"], age(o["metadata"].get("creationTimestamp"))], "object": o} for o in objects
+        {"cells": [obj["metadata"]["name"], age(obj["metadata"].get("creationTimestamp"))], "object": obj}
+        for obj in objects
     ]
     return {"kind": "Table", "metadata": {}, "columnDefinitions": [{"name": "Name"}, {"name": "Age"}], "rows": rows}
 
@@ -188,6 +192,7 @@ def _sort(rows: list[Any], expression: str, object_of: Any) -> None:
 async def _print_objects(
     session: Session, options: GetOptions, types: list[ApiResource], named: list[builder.Info], failures: Failures
 ) -> int:
+    """Fetch the selected objects and print them in the format of ``-o``."""
     objects: list[dict[str, Any]] = []
     names: list[str] = []
     for item in named:
@@ -200,6 +205,7 @@ async def _print_objects(
         for obj in (await _list(session, options, resource, "application/json"))["items"]:
             objects.append({"apiVersion": resource.api_version, "kind": resource.kind, **obj})
             names.append(f"{resource.full_name}/{obj['metadata']['name']}")
+
     single = _names_one_object(options) if manifests.given(options) else len(named) == 1
     if (single and failures.any) or (not objects and options.ignore_not_found):
         return failures.report()
@@ -219,6 +225,7 @@ def _names_one_object(options: GetOptions) -> bool:
 
 
 async def _watch(session: Session, options: GetOptions, types: list[ApiResource], named: list[builder.Info]) -> int:
+    """Print one object or all of one type, and then each change until the watch ends."""
     if len(types) + len(named) != 1:
         raise CliError("you may only specify a single resource type or object with --watch")
     if named:
@@ -241,16 +248,17 @@ async def _watch(session: Session, options: GetOptions, types: list[ApiResource]
     printer = _printer(options, resource, several=False)
     event_printer = _EventPrinter(options, printer, resource, listed.get("columnDefinitions") or [])
     if not options.watch_only:
-        for piece in _pieces(listed, as_table):
-            event_printer.show("ADDED", piece)
+        for content in _printable_parts(listed, as_table):
+            event_printer.show("ADDED", content)
+
     params = {**params, "watch": "true", "resourceVersion": listed["metadata"]["resourceVersion"]}
     async for event in session.client.watch(path, params=params, headers=headers):
-        for piece in _pieces(event.object, as_table):
-            event_printer.show(event.type, piece)
+        for content in _printable_parts(event.object, as_table):
+            event_printer.show(event.type, content)
     return 0
 
 
-def _pieces(document: dict[str, Any], table: bool) -> list[dict[str, Any]]:
+def _printable_parts(document: dict[str, Any], table: bool) -> list[dict[str, Any]]:
     """Split a response into what is printed at once: a Table with all its rows, or each object by itself."""
     if table:
         return [{**document, "rows": document["rows"]}] if document.get("rows") else []
@@ -268,21 +276,21 @@ class _EventPrinter:
         self.resource = resource
         self.definitions = definitions
 
-    def show(self, type_: str, piece: dict[str, Any]) -> None:
+    def show(self, type_: str, content: dict[str, Any]) -> None:
         if self.options.output in ("", "wide"):
-            self.definitions = piece.get("columnDefinitions") or self.definitions
-            table = {**piece, "columnDefinitions": self.definitions}
+            self.definitions = content.get("columnDefinitions") or self.definitions
+            table = {**content, "columnDefinitions": self.definitions}
             if self.options.output_watch_events:
                 event = {"name": "Event", "priority": 0}
                 table["columnDefinitions"] = [event, *self.definitions]
-                table["rows"] = [{**row, "cells": [type_, *row["cells"]]} for row in piece["rows"]]
+                table["rows"] = [{**row, "cells": [type_, *row["cells"]]} for row in content["rows"]]
             self.printer.print(table)
             self.printer.headers = False
             return
-        obj = {"apiVersion": self.resource.api_version, "kind": self.resource.kind, **piece}
+        obj = {"apiVersion": self.resource.api_version, "kind": self.resource.kind, **content}
         if self.options.output_watch_events:
             obj = {"object": obj, "type": type_}
-        name = f"{self.resource.full_name}/{piece['metadata']['name']}"
+        name = f"{self.resource.full_name}/{content['metadata']['name']}"
         if self.options.output == "yaml":
             print("---")
         printing.print_with_flags(self.options, [obj], [name], as_list=False)

@@ -13,9 +13,10 @@ _GLOBAL = 'Run "mk8s options" to see the flags that all API commands share.'
 
 
 def overview() -> str:
+    """Render the top-level help, which lists the commands by group."""
     lines = ["mk8s: a real multi-process Kubernetes in Python. Start with: mk8s up"]
     for group, commands in GROUPS.items():
-        lines += ["", f"{group}:", *_listed([c for c in commands if " " not in c.name])]
+        lines += ["", f"{group}:", *_listed([command for command in commands if " " not in command.name])]
     lines += ["", "Usage:", "  mk8s [flags] [options]", ""]
     return "\n".join([*lines, 'Run "mk8s <command> --help" to see its flags and examples.', _GLOBAL])
 
@@ -51,11 +52,12 @@ def _option(flag: Flag) -> str:
 
 
 def options() -> str:
+    """Render the help for the global flags."""
     return "\n".join(
         [
             "Every command that calls the API server takes these flags:",
             "",
-            *(_option(f) + "\n" for f in flags_of(CONNECTION)),
+            *(_option(flag) + "\n" for flag in flags_of(CONNECTION)),
         ]
     )
 

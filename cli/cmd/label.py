@@ -43,6 +43,7 @@ async def annotate(session: Session, options: AnnotateOptions) -> int:
 
 
 async def _change_metadata(session: Session, options: MetadataFlags, field: str) -> int:
+    """Check the arguments, and change the ``labels`` or ``annotations`` of each selected object."""
     targets, values, removed = assignments(options.words)
     noun = field.removesuffix("s")
     if options.local and not options.filename:
@@ -86,6 +87,7 @@ async def _change_object(
         for key, value in sorted(wanted.items()):
             print(f"{key}={value}")
         return
+
     change: Object = {k: v for k, v in wanted.items() if before.get(k) != v}
     change.update({k: None for k in removed if k in before})
     changed = item.obj

@@ -34,14 +34,16 @@ def _check(options: LogsOptions) -> None:
 
 
 async def logs(session: Session, options: LogsOptions) -> int:
+    """Print the log of a local component, or those of the selected containers."""
     _check(options)
     if log := await componentlogs.find(session, options):
         componentlogs.show(log, tail=options.tail, follow=options.follow)
         return 0
-    chosen = await _pods(session, options)
+
+    selected = await _pods(session, options)
     if options.selector and "tail" not in options.given:
         options.tail = 10
-    sources = [(pod, name) for pod in chosen for name in _containers(pod, options)]
+    sources = [(pod, name) for pod in selected for name in _containers(pod, options)]
     if options.follow and len(sources) > options.max_log_requests:
         raise CliError(
             f"you are attempting to follow {len(sources)} log streams, but maximum allowed concurrency is "
@@ -78,10 +80,10 @@ async def _pods(session: Session, options: LogsOptions) -> list[Object]:
         return candidates
     if not candidates:
         return [await pods.pod_of(session, word, refusal="cannot get the logs from")]
-    chosen = min(candidates, key=pods.order)
+    selected = min(candidates, key=pods.order)
     if len(candidates) > 1:
-        print(f"Found {len(candidates)} pods, using pod/{chosen['metadata']['name']}", file=sys.stderr)
-    return [chosen]
+        print(f"Found {len(candidates)} pods, using pod/{selected['metadata']['name']}", file=sys.stderr)
+    return [selected]
 
 
 def _containers(pod: Object, options: LogsOptions) -> list[str]:
@@ -103,6 +105,7 @@ async def _follow(session: Session, options: LogsOptions, sources: list[tuple[Ob
 
 
 async def _print(session: Session, options: LogsOptions, pod: Object, container: str) -> None:
+    """Stream one container's log to standard output."""
     meta = pod["metadata"]
     path = session.client.resource("v1", "pods").path(meta["namespace"], meta["name"], "log")
     params = {
@@ -116,6 +119,7 @@ async def _print(session: Session, options: LogsOptions, pod: Object, container:
         "insecureSkipTLSVerifyBackend": "true" if options.insecure_skip_tls_verify_backend else "",
         "limitBytes": options.limit_bytes or "",
     }
+
     prefix = f"[pod/{meta['name']}/{container}] ".encode() if options.prefix else b""
     out = sys.stdout.buffer
     tail = b""

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
 
 
 async def patch(session: Session, options: PatchOptions) -> int:
+    """Apply the patch to each selected object, and report whether it changed anything."""
     types = {"json": JSON_PATCH, "merge": MERGE_PATCH, "strategic": STRATEGIC_MERGE_PATCH}
     if options.patch and options.patch_file:
         raise CliError("cannot specify --patch and --patch-file together")
@@ -27,12 +28,14 @@ async def patch(session: Session, options: PatchOptions) -> int:
     body = _patch_body(options)
     if options.type != "json" and not isinstance(body, dict) and writer.dry_run(options) == "client":
         raise CliError(f"a {options.type} patch must be a mapping; a list of operations needs --type=json")
+
     failures = Failures()
     # As in kubectl, the object of a file is not fetched: a client-side dry run patches the file's own content.
     fetch = not manifests.given(options)
     items = await builder.select(session, options, options.words, fetch=fetch, failures=failures)
     if not items and not failures.any:
         raise CliError("no objects passed to patch")
+
     for item in items:
         request_options = {"content_type": types[options.type], "subresource": options.subresource or None}
         try:

@@ -31,6 +31,7 @@ _CHUNK = 1 << 16
 
 @concurrent
 async def forward(session: Session, options: PortForwardOptions) -> int:
+    """Forward the ports until the connection to the pod is lost. Never returns normally."""
     if len(options.words) < 2:
         raise UsageError("TYPE/NAME and list of ports are required for port-forward")
     target, *port_specs = options.words
@@ -40,6 +41,7 @@ async def forward(session: Session, options: PortForwardOptions) -> int:
     phase = (pod.get("status") or {}).get("phase")
     if phase != "Running":
         raise CliError(f"unable to forward port because pod is not running. Current status={phase}")
+
     lost = asyncio.Event()
     servers = []
     for local, remote in ports:
@@ -47,6 +49,7 @@ async def forward(session: Session, options: PortForwardOptions) -> int:
         if not opened:
             raise CliError(f"unable to listen on any of the requested ports: [{{{local} {remote}}}]")
         servers += opened
+
     watching = asyncio.create_task(_watch_pod(session, pod, lost))
     try:
         await lost.wait()
@@ -152,8 +155,8 @@ async def _listen(
                 print(f"Unable to listen on port {local}: {error}", file=sys.stderr)
             continue
         local = server.sockets[0].getsockname()[1]
-        shown = f"[{address}]" if ":" in address else address
-        print(f"Forwarding from {shown}:{local} -> {remote}", flush=True)
+        host = f"[{address}]" if ":" in address else address
+        print(f"Forwarding from {host}:{local} -> {remote}", flush=True)
         servers.append(server)
     return servers
 
@@ -173,15 +176,15 @@ async def relay(
         sending = asyncio.create_task(send_to_pod())
         started_channels: set[int] = set()
         try:
-            async for channel, piece in channels.received():
+            async for channel, payload in channels.received():
                 if channel not in started_channels:
                     # The first two bytes on each channel are the port number.
                     started_channels.add(channel)
-                    piece = piece[2:]
-                if channel == _ERROR and piece:
-                    print(f"an error occurred forwarding {remote}: {piece.decode(errors='replace')}", file=sys.stderr)
-                elif piece:
-                    writer.write(piece)
+                    payload = payload[2:]
+                if channel == _ERROR and payload:
+                    print(f"an error occurred forwarding {remote}: {payload.decode(errors='replace')}", file=sys.stderr)
+                elif payload:
+                    writer.write(payload)
                     await writer.drain()
         finally:
             sending.cancel()

@@ -25,6 +25,7 @@ _REPLACED = ("host", "connection", "authorization")
 
 @concurrent
 async def proxy(session: Session, options: ProxyOptions) -> int:
+    """Serve until interrupted."""
     for field in ("accept_hosts", "accept_paths", "reject_methods", "reject_paths"):
         try:
             _compile(getattr(options, field))
@@ -83,6 +84,7 @@ async def _serve(
     method, path, _ = request_line.split(" ", 2)
     headers = [(name.lower().strip(), value.strip()) for name, _, value in (line.partition(":") for line in lines)]
     host = dict(headers).get("host", "")
+
     if not allowed(options, host, path.partition("?")[0], method):
         writer.write(b"HTTP/1.1 403 Forbidden\r\nContent-Length: 9\r\nConnection: close\r\n\r\nForbidden")
         await writer.drain()
@@ -92,6 +94,7 @@ async def _serve(
         writer.write(b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
         return await writer.drain()
     path = path.removeprefix(api_prefix) or "/"
+
     server = urlsplit(session.config.server)
     tls = session.client.tls
     upstream_reader, upstream = await asyncio.open_connection(
@@ -108,6 +111,7 @@ async def _serve(
     ]
     prefix = server.path.rstrip("/") if options.append_server_path else ""
     upstream.write(encode_head(method, prefix + path, upstream_headers))
+
     sending = asyncio.create_task(_pipe(reader, upstream))
     try:
         await _pipe(upstream_reader, writer)

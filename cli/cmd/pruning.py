@@ -27,8 +27,9 @@ _DEFAULT_ALLOWLIST = (
 
 
 def check(options: PruneFlags) -> None:
-    everything = getattr(options, "all", True)  # diff has no --all flag
-    if options.prune and not (everything or options.selector):
+    """Raise CliError if ``--prune`` has neither ``--all`` nor a selector, or has both."""
+    selects_all = getattr(options, "all", True)  # diff has no --all flag
+    if options.prune and not (selects_all or options.selector):
         raise CliError(
             "all resources selected for prune without explicitly passing --all. To prune all resources, pass the "
             "--all flag. If you did not mean to prune all resources, specify a label selector"

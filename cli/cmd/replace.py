@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 
 
 async def replace(session: Session, options: ReplaceOptions) -> int:
+    """Replace each object of the files. With ``--force``, delete them all first and create them again."""
     if options.raw:
         return await send_raw(session, options, "PUT")
     failures = Failures()
@@ -30,6 +31,7 @@ async def replace(session: Session, options: ReplaceOptions) -> int:
         if failures.any:  # nothing is deleted unless all the files are understood
             return failures.report()
         await _delete_first(session, options, items)
+
     for item in items:
         body = saved(item.obj, options.save_config)
         try:

@@ -84,6 +84,7 @@ def _deployment_progress(deployment: Object) -> tuple[str, bool]:
     for condition in status.get("conditions") or []:
         if condition["type"] == "Progressing" and condition.get("reason") == "ProgressDeadlineExceeded":
             raise CliError(f'deployment "{name}" exceeded its progress deadline')
+
     desired = spec.get("replicas", 1)
     updated = status.get("updatedReplicas", 0)
     total = status.get("replicas", 0)
@@ -105,6 +106,7 @@ def _daemon_set_progress(daemon_set: Object) -> tuple[str, bool]:
         raise CliError("rollout status is only available for RollingUpdate strategy type")
     if meta.get("generation", 0) > status.get("observedGeneration", 0):
         return "Waiting for daemon set spec update to be observed...", False
+
     desired = status.get("desiredNumberScheduled", 0)
     updated = status.get("updatedNumberScheduled", 0)
     available = status.get("numberAvailable", 0)
@@ -125,6 +127,7 @@ def _stateful_set_progress(stateful_set: Object) -> tuple[str, bool]:
         raise CliError("rollout status is only available for RollingUpdate strategy type")
     if not status.get("observedGeneration") or meta.get("generation", 0) > status["observedGeneration"]:
         return "Waiting for statefulset spec update to be observed...", False
+
     desired = spec.get("replicas", 1)
     ready = status.get("readyReplicas", 0)
     updated = status.get("updatedReplicas", 0)
@@ -153,6 +156,7 @@ async def status(session: Session, options: RolloutStatusOptions) -> int:
 
 
 async def _follow(session: Session, item: Info, watch: bool) -> None:
+    """Print the rollout's status, and with ``watch`` each new one until the rollout is complete."""
     obj = item.obj
     printed = ""
     client = item.resource.at(session.client)
@@ -193,6 +197,7 @@ def _described(template: Object) -> str:
 
 
 async def history(session: Session, options: RolloutHistoryOptions) -> int:
+    """List each workload's revisions, or describe the pod template of ``--revision``."""
     refusal = 'error retrieving history for "{group_kind}", no visitor method exists for {{{group} {kind}}}'
     for_workloads = 'no history viewer has been implemented for "{group_kind}"'
     for item in await _select_workloads(session, options, refusal, for_workloads=for_workloads):
@@ -215,6 +220,7 @@ async def history(session: Session, options: RolloutHistoryOptions) -> int:
 
 
 async def undo(session: Session, options: RolloutUndoOptions) -> int:
+    """Roll each workload back to ``--to-revision``, or else to its previous revision."""
     failures = Failures()
     refusal = 'error retrieving rollbacker for "{group_kind}", no visitor method exists for {{{group} {kind}}}'
     for_workloads = 'no rollbacker has been implemented for "{group_kind}"'
@@ -235,6 +241,7 @@ async def undo(session: Session, options: RolloutUndoOptions) -> int:
                 f"{item.label} skipped rollback (current template already matches revision {revision_number(revision)})"
             )
             continue
+
         patch = undo_patch(item.obj, revision)
         options.field_manager = "kubectl-rollout"
         try:
@@ -246,18 +253,18 @@ async def undo(session: Session, options: RolloutUndoOptions) -> int:
     return failures.report()
 
 
-def restored_template(kept: Object) -> Object:
+def restored_template(revision: Object) -> Object:
     """Return the pod template that a rollback to a ReplicaSet or ControllerRevision gives its workload."""
-    template = copy.deepcopy(_template(kept))
+    template = copy.deepcopy(_template(revision))
     (template["metadata"].get("labels") or {}).pop("pod-template-hash", None)
     return template
 
 
-def undo_patch(workload: Object, kept: Object) -> list[Any]:
+def undo_patch(workload: Object, revision: Object) -> list[Any]:
     """Return the JSON patch that rolls a workload back to a ReplicaSet or ControllerRevision."""
-    patch: list[Any] = [{"op": "replace", "path": "/spec/template", "value": restored_template(kept)}]
+    patch: list[Any] = [{"op": "replace", "path": "/spec/template", "value": restored_template(revision)}]
     if workload["kind"] == "Deployment":
-        patch.append({"op": "add", "path": "/metadata/annotations", "value": _annotations(workload, kept)})
+        patch.append({"op": "add", "path": "/metadata/annotations", "value": _annotations(workload, revision)})
     return patch
 
 
@@ -316,6 +323,7 @@ async def resume(session: Session, options: RolloutResumeOptions) -> int:
 
 
 async def _patch(session: Session, options: WriteFlags, workloads: list[Info], spec: Object, outcome: str) -> int:
+    """Merge ``spec`` into each workload's spec. Raises CliError if it is already paused or resumed."""
     options.dry_run = "none"
     failures = Failures()
     for item in workloads:

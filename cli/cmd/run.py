@@ -47,6 +47,7 @@ def pod_of(options: RunOptions, name: str) -> Object:
             container["stdinOnce"] = True
     if options.tty:
         container["tty"] = True
+
     labels = labels_of(options.labels) if options.labels else {"run": name}
     metadata = {"labels": labels}
     if options.annotations:
@@ -63,6 +64,7 @@ def _variable(text: str) -> Object:
 
 
 def _check(options: RunOptions) -> None:
+    """Raise CliError if a flag is missing or invalid, or contradicts another."""
     require(options, "image")
     if not options.words:
         raise UsageError("NAME is required for run")

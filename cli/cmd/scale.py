@@ -15,9 +15,11 @@ if TYPE_CHECKING:
 
 
 async def scale(session: Session, options: ScaleOptions) -> int:
+    """Set the number of replicas of each selected object."""
     require(options, "replicas")
     if options.replicas < 0:
         raise CliError("The --replicas=COUNT flag is required, and COUNT must be greater than or equal to 0")
+
     failures = Failures()
     items = await builder.select(session, options, options.words, fetch=not manifests.given(options), failures=failures)
     if not items:
@@ -26,12 +28,13 @@ async def scale(session: Session, options: ScaleOptions) -> int:
         if writer.dry_run(options) != "client":
             await _scale_one(session, options, item)
         # The patch returns a Scale, but -o must print the object itself.
-        shown = await item.resource.at(session.client).get(item.name, item.namespace) if options.output else {}
-        writer.report(options, item.label, "scaled", shown)
+        scaled = await item.resource.at(session.client).get(item.name, item.namespace) if options.output else {}
+        writer.report(options, item.label, "scaled", scaled)
     return failures.report()
 
 
 async def _scale_one(session: Session, options: ScaleOptions, item: builder.Info) -> None:
+    """Check the preconditions, patch the scale subresource, and wait for the replicas if there is a timeout."""
     if options.current_replicas >= 0 or options.resource_version:
         current_scale = await item.resource.at(session.client).get(item.name, item.namespace, subresource="scale")
         current = current_scale["spec"].get("replicas", 0)
@@ -40,6 +43,7 @@ async def _scale_one(session: Session, options: ScaleOptions, item: builder.Info
             raise CliError(f"Expected resource version to be {options.resource_version}, was {version}")
         if options.current_replicas not in (-1, current):
             raise CliError(f"Expected replicas to be {options.current_replicas}, was {current}")
+
     change: Object = {"spec": {"replicas": options.replicas}}
     if options.resource_version:
         change["metadata"] = {"resourceVersion": options.resource_version}

@@ -68,6 +68,7 @@ async def _update(
         except CliError as error:
             failures.add(CliError(f"error: {error}", bare=True))
             continue
+
         schema = schema_of_kind(item.resource.group, item.resource.version, item.resource.kind)
         if schema is None:
             patch = json_merge.diff(item.obj, modified)
@@ -77,6 +78,7 @@ async def _update(
             media_type = STRATEGIC_MERGE_PATCH
         if not patch:
             continue
+
         if version := getattr(options, "resource_version", ""):
             patch.setdefault("metadata", {})["resourceVersion"] = version
         try:
@@ -106,21 +108,28 @@ def pod_spec(item: Info, obj: Object) -> Object:
 
 
 def _matching(spec: Object, patterns: str) -> list[Object]:
+    """Return the containers and init containers whose names match one of the comma-separated glob patterns."""
     containers = [*spec["containers"], *(spec.get("initContainers") or [])]
-    return [c for c in containers if any(fnmatchcase(c["name"], p) for p in patterns.split(","))]
+    return [
+        container
+        for container in containers
+        if any(fnmatchcase(container["name"], pattern) for pattern in patterns.split(","))
+    ]
 
 
 def _containers(item: Info, spec: Object, patterns: str) -> list[Object]:
-    chosen = _matching(spec, patterns)
-    if not chosen:
+    """Like :func:`_matching`, but warn if there is no such container."""
+    containers = _matching(spec, patterns)
+    if not containers:
         print(
             f'Warning: {item.resource.kind}/{item.name} does not have any containers matching "{patterns}"',
             file=sys.stderr,
         )
-    return chosen
+    return containers
 
 
 async def set_image(session: Session, options: SetImageOptions) -> int:
+    """Set container images from ``NAME=IMAGE`` arguments, in which ``*`` stands for every container."""
     targets, images, _ = assignments(options.words)
     if not images and (targets or options.filename):
         # As in kubectl, a missing object is reported before missing arguments.
@@ -142,6 +151,7 @@ async def set_image(session: Session, options: SetImageOptions) -> int:
 
 
 async def set_env(session: Session, options: SetEnvOptions) -> int:
+    """Set, remove or list the environment variables of the selected containers."""
     targets, _, _ = assignments(options.words)
     words = [line for text in options.env for line in _env_lines(text)] + options.words
     _, _, removed = assignments(words)
@@ -203,6 +213,7 @@ def _env_lines(text: str) -> list[str]:
 
 
 async def _list_env(session: Session, options: SetEnvOptions, item: Info) -> None:
+    """Print each container's variables. A reference is printed as a comment, unless ``--resolve`` reads it."""
     for container in _containers(item, pod_spec(item, item.obj), options.containers):
         print(f"# {item.resource.kind} {item.name}, container {container['name']}")
         for variable in container.get("env") or []:
@@ -272,6 +283,7 @@ def _canonical(text: str) -> dict[str, str]:
 
 
 async def set_resources(session: Session, options: SetResourcesOptions) -> int:
+    """Merge ``--limits`` and ``--requests`` into the selected containers' resources."""
     wanted = {"limits": _canonical(options.limits), "requests": _canonical(options.requests)}
     if not (options.limits or options.requests):
         await builder.select(session, options, options.words)
@@ -315,6 +327,7 @@ async def set_selector(session: Session, options: SetSelectorOptions) -> int:
 
 
 async def set_subject(session: Session, options: SetSubjectOptions) -> int:
+    """Add users, groups and service accounts to role bindings."""
     from minik8s.cli.generators.access import subjects
 
     wanted = subjects(options)

@@ -45,6 +45,7 @@ def _taints(words: list[str]) -> tuple[list[Object], list[Object]]:
 
 
 async def taint(session: Session, options: TaintOptions) -> int:
+    """Add and remove taints on the selected nodes."""
     targets = [word for word in options.words if not ("=" in word or ":" in word or word.endswith("-"))]
     if not targets:
         raise CliError("one or more resources must be specified as <resource> <name>")
@@ -54,6 +55,7 @@ async def taint(session: Session, options: TaintOptions) -> int:
     resource = await session.mapper.resolve(targets[0].partition("/")[0])
     if resource.kind != "Node":
         raise CliError(f"invalid resource type {targets[0]}, only node types are supported")
+
     failures = Failures()
     for item in await builder.select(session, options, targets, failures=failures):
         taints, outcome = _updated_taints(item, added, removed, overwrite=options.overwrite)

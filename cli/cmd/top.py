@@ -35,10 +35,12 @@ class _ObjectUsage(NamedTuple):
 
 
 async def nodes(session: Session, options: TopNodeOptions) -> int:
+    """Print each node's usage, also as a share of what is allocatable or of its capacity."""
     metrics = await _fetch_metrics(session, options, "nodes", None)
     listed = await session.client.resource("v1", "nodes").list(label_selector=options.selector)
     field = "capacity" if options.show_capacity else "allocatable"
     totals = {node["metadata"]["name"]: node["status"][field] for node in listed["items"]}
+
     rows = []
     for node in _sorted([_ObjectUsage(item, _sum([item])) for item in metrics], options.sort_by):
         cells = [node.name]
@@ -53,12 +55,14 @@ async def nodes(session: Session, options: TopNodeOptions) -> int:
 
 
 async def pods(session: Session, options: TopPodOptions) -> int:
+    """Print the usage of each pod, or with ``--containers`` of each container."""
     namespace = None if options.all_namespaces else session.namespace
     metrics = await _fetch_metrics(session, options, "pods", namespace)
     if not metrics:
         scope = "" if options.all_namespaces else f" in {session.namespace} namespace."
         print(f"No resources found{scope}", file=sys.stderr)
         return 0
+
     rows = []
     for pod, used in _sorted([_ObjectUsage(item, _sum(item["containers"])) for item in metrics], options.sort_by):
         names = [pod["metadata"]["namespace"]] if options.all_namespaces else []
@@ -69,6 +73,7 @@ async def pods(session: Session, options: TopPodOptions) -> int:
             ]
         else:
             rows.append([*names, *_usage_cells(used), ""])
+
     header = ["POD", "NAME"] if options.containers else ["NAME"]
     header = ["NAMESPACE", *header] if options.all_namespaces else header
     if options.sum:

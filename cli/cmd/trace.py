@@ -205,6 +205,7 @@ class _TracedApply:
                     self._progressed = time.time()
                 self._ready[item] = live
         self.pending = list(unready)
+
         loops = {}
         for item, live in unready.items():
             if live is None or not (loop := await crash_loop(self._session.client, live, self._progressed)):
@@ -278,6 +279,7 @@ async def trace(session: Session, options: TraceOptions) -> int:
         raise CliError("no objects passed to apply")
     if unnamed := [item for item in items if not item.name]:
         raise CliError(f'a {unnamed[0].resource.kind} in "{unnamed[0].source}" has no metadata.name')
+
     exporter = await _exporter(session, options)
     run = _TracedApply(session)
     interrupted = False
@@ -288,6 +290,7 @@ async def trace(session: Session, options: TraceOptions) -> int:
             await run.wait(options.timeout)
         except KeyboardInterrupt:
             interrupted = True
+
     trace_document = await _fetch(session, run.trace_id)
     _print(trace_document, options)
     code = run.failures.report()

@@ -63,6 +63,7 @@ class WaitCondition:
 
 
 async def wait(session: Session, options: WaitOptions) -> int:
+    """Wait until each selected object satisfies ``--for``. With ``--timeout=0``, check only once."""
     goal = WaitCondition(options.for_)
     failures = Failures()
     pending = await _select(session, options, goal, failures)
@@ -84,6 +85,7 @@ async def wait(session: Session, options: WaitOptions) -> int:
 async def _select(
     session: Session, options: WaitOptions, goal: WaitCondition, failures: Failures
 ) -> list[builder.Info]:
+    """Return the objects to wait for. For ``--for=create``, first wait until the selection matches something."""
     items = await builder.select(session, options, options.words, fetch=False, failures=failures)
     deadline = time.monotonic() + options.timeout
     while goal.kind == "create" and not (items or failures.any):  # a selector that matches nothing yet

@@ -40,6 +40,7 @@ async def why(session: Session, options: WhyOptions) -> int:
         raise UsageError("a request has one target: a URL, service/NAME or pod/NAME, without -f, -l or -A")
     if options.selector and not (words or manifests.given(options)):
         raise UsageError("-l needs a type, as in: mk8s why pods -l app=web")
+
     session.client.on_warning = None  # about deprecated kinds that the diagnosis reads, not the user
     states = _stopped.components(session.config)
     stopped = _stopped.stopped(states)
@@ -106,12 +107,13 @@ def _names_one_object(words: list[str]) -> bool:
 
 
 async def _diagnose_objects(session: Session, options: WhyOptions, stopped: dict[str, str]) -> int:
+    """Print the diagnosis of each selected object, and return the exit code."""
     options.all = True  # "why pods" means all of them
     failures = Failures()
-    chosen = await builder.select(session, options, options.words, failures=failures)
+    selected = await builder.select(session, options, options.words, failures=failures)
     is_type = len(options.words) == 1 and "/" not in options.words[0]
     results = []
-    for number, item in enumerate(chosen):
+    for number, item in enumerate(selected):
         results.append(await diagnose(session.client, _with_type(item), stopped=stopped))
         if not options.output:
             print(("\n" if number else "") + results[-1].text(), flush=True)
@@ -121,12 +123,13 @@ async def _diagnose_objects(session: Session, options: WhyOptions, stopped: dict
         if results or not is_single:
             items = [diagnosis.to_json() for diagnosis in results]
             print(pretty_json(items[0] if is_single else {"items": items}, sort=False))
-    elif is_type and not chosen:
+    elif is_type and not selected:
         print(f"No resources found in {session.namespace} namespace.", file=sys.stderr)
     return failures.report() or _exit_code(options, results)
 
 
 async def _diagnose_request(session: Session, options: WhyOptions, stopped: dict[str, str]) -> Diagnosis:
+    """Follow a request to a URL, a Service or a pod, hop by hop."""
     target: Url | Object
     if "://" in options.words[0] and len(options.words) == 1:
         try:
@@ -137,10 +140,10 @@ async def _diagnose_request(session: Session, options: WhyOptions, stopped: dict
         is_named = not any("://" in word for word in options.words) and (
             len(options.words) > 1 or "/" in options.words[0]
         )
-        chosen = await builder.select(session, options, options.words) if is_named else []
-        if len(chosen) != 1 or chosen[0].resource.kind not in ("Service", "Pod"):
+        selected = await builder.select(session, options, options.words) if is_named else []
+        if len(selected) != 1 or selected[0].resource.kind not in ("Service", "Pod"):
             raise UsageError("a request has one target: a URL, service/NAME or pod/NAME")
-        target = _with_type(chosen[0])
+        target = _with_type(selected[0])
     source = await _source_pod(session, options.from_) if options.from_ else None
     namespace = session.namespace
     return await trace_request(session.client, target, namespace, source=source, send=options.request, stopped=stopped)

@@ -20,6 +20,7 @@ async def describe_job(session: Session, job: Object, writer: PrefixWriter) -> N
     writer.heading(job)
     writer.line(0, "Selector:", selector_text(spec.get("selector")))
     writer.labels_and_annotations(job["metadata"])
+
     start = parse_time(status.get("startTime"))
     end = parse_time(status.get("completionTime"))
     optional = {
@@ -38,6 +39,7 @@ async def describe_job(session: Session, job: Object, writer: PrefixWriter) -> N
     for name, value in optional.items():
         if value not in (None, ""):
             writer.line(0, name, value)
+
     ready = f" ({status['ready']} Ready)" if "ready" in status else ""
     ended = f"{status.get('succeeded', 0)} Succeeded / {status.get('failed', 0)} Failed"
     writer.line(0, "Pods Statuses:", f"{status.get('active', 0)} Active{ready} / {ended}")
@@ -50,6 +52,7 @@ async def describe_cron_job(session: Session, cron_job: Object, writer: PrefixWr
     spec = cron_job["spec"]
     status = cron_job.get("status") or {}
     job = spec["jobTemplate"]["spec"]
+
     writer.heading(cron_job)
     writer.labels_and_annotations(cron_job["metadata"])
     writer.line(0, "Schedule:", spec["schedule"])
@@ -58,6 +61,7 @@ async def describe_cron_job(session: Session, cron_job: Object, writer: PrefixWr
     writer.line(0, "Successful Job History Limit:", spec.get("successfulJobsHistoryLimit", _UNSET))
     writer.line(0, "Failed Job History Limit:", spec.get("failedJobsHistoryLimit", _UNSET))
     writer.line(0, "Starting Deadline Seconds:", _seconds(spec.get("startingDeadlineSeconds")) or _UNSET)
+
     writer.line(0, "Selector:", selector_text(job["selector"]) if "selector" in job else _UNSET)
     writer.line(0, "Parallelism:", job.get("parallelism", _UNSET))
     writer.line(0, "Completions:", job.get("completions", _UNSET))

@@ -6,10 +6,12 @@ from minik8s.cli.util.session import Session
 
 
 async def describe_namespace(session: Session, namespace: Object, writer: PrefixWriter) -> None:
+    """Describe a Namespace, with its ResourceQuotas and LimitRanges."""
     meta = namespace["metadata"]
     writer.line(0, "Name:", meta["name"])
     writer.labels_and_annotations(meta)
     writer.line(0, "Status:", (namespace.get("status") or {}).get("phase"))
+
     quotas = await session.client.resource("v1", "resourcequotas").list(meta["name"])
     limits = await session.client.resource("v1", "limitranges").list(meta["name"])
     writer.line(0, "")

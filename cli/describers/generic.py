@@ -30,6 +30,7 @@ def _split_camel_case(name: str) -> str:
 
 
 def _fields(writer: PrefixWriter, level: int, value: Object) -> None:
+    """Write a mapping's fields in alphabetical order, indenting nested ones."""
     for key, inner in sorted(value.items()):
         title = f"{_split_camel_case(key)}:"
         if isinstance(inner, dict):

@@ -10,6 +10,7 @@ async def describe_pod(session: Session, pod: Object, writer: PrefixWriter) -> N
     meta = pod["metadata"]
     spec = pod["spec"]
     status = pod.get("status") or {}
+
     writer.heading(pod)
     writer.line(0, "Priority:", spec.get("priority") or 0)
     if spec.get("priorityClassName"):
@@ -21,6 +22,7 @@ async def describe_pod(session: Session, pod: Object, writer: PrefixWriter) -> N
     if status.get("startTime"):
         writer.line(0, "Start Time:", long_time(status["startTime"]))
     writer.labels_and_annotations(meta)
+
     if meta.get("deletionTimestamp"):
         writer.line(0, "Status:", f"Terminating (lasts {age(meta['deletionTimestamp'])})")
         writer.line(0, "Termination Grace Period:", f"{meta.get('deletionGracePeriodSeconds')}s")
@@ -36,6 +38,7 @@ async def describe_pod(session: Session, pod: Object, writer: PrefixWriter) -> N
         writer.line(1, "IP:", entry["ip"])
     if controller(pod):
         writer.line(0, "Controlled By:", controller(pod))
+
     if spec.get("initContainers"):
         _containers(writer, "Init Containers", spec["initContainers"], status.get("initContainerStatuses"), pod=pod)
     _containers(writer, "Containers", spec["containers"], status.get("containerStatuses"), pod=pod)
@@ -49,7 +52,7 @@ async def describe_pod(session: Session, pod: Object, writer: PrefixWriter) -> N
 
 def _tolerations(writer: PrefixWriter, level: int, tolerations: list[Object] | None) -> None:
     texts = []
-    for toleration in sorted(tolerations or [], key=lambda t: t.get("key") or ""):
+    for toleration in sorted(tolerations or [], key=lambda entry: entry.get("key") or ""):
         text = toleration.get("key") or ""
         if toleration.get("value"):
             text += f"={toleration['value']}"
@@ -144,6 +147,7 @@ def _resources(writer: PrefixWriter, level: int, resources: Object) -> None:
 
 
 def _probe(probe: Object) -> str:
+    """Format a probe on one line, such as ``http-get http://:80/ delay=0s timeout=1s ...``."""
     timing = (
         f"delay={probe.get('initialDelaySeconds') or 0}s timeout={probe.get('timeoutSeconds')}s "
         f"period={probe.get('periodSeconds')}s "
@@ -180,6 +184,7 @@ def _environment(writer: PrefixWriter, level: int, container: Object, pod: Objec
 
 
 def _variable(variable: Object, pod: Object | None) -> str:
+    """Format an environment variable's value, or say where it comes from."""
     source = variable.get("valueFrom")
     if not source:
         return variable.get("value") or ""
@@ -212,7 +217,7 @@ def _field_of(pod: Object, path: str) -> str:
 
 def _mounts(writer: PrefixWriter, level: int, mounts: list[Object]) -> None:
     writer.section(level, "Mounts:", mounts)
-    for mount in sorted(mounts, key=lambda m: m["mountPath"]):
+    for mount in sorted(mounts, key=lambda entry: entry["mountPath"]):
         flags = ["ro" if mount.get("readOnly") else "rw"]
         if mount.get("subPath"):
             flags.append(f'path="{mount["subPath"]}"')
@@ -272,6 +277,7 @@ def _projected(writer: PrefixWriter, level: int, projected: Object) -> None:
 
 
 def pod_template(writer: PrefixWriter, template: Object) -> None:
+    """Describe a workload's pod template."""
     writer.line(0, "Pod Template:")
     meta = template.get("metadata") or {}
     spec = template["spec"]

@@ -9,6 +9,7 @@ from minik8s.cli.util.session import Session
 async def describe_service(session: Session, service: Object, writer: PrefixWriter) -> None:
     meta = service["metadata"]
     spec = service["spec"]
+
     writer.heading(service)
     writer.labels_and_annotations(meta)
     writer.line(0, "Selector:", labels_text(spec.get("selector")))
@@ -27,6 +28,7 @@ async def describe_service(session: Session, service: Object, writer: PrefixWrit
     ingress = ((service.get("status") or {}).get("loadBalancer") or {}).get("ingress") or []
     if ingress:
         writer.line(0, "LoadBalancer Ingress:", ", ".join(map(_format_ingress, ingress)))
+
     slices = await _slices(session, service)
     for port in spec.get("ports") or []:
         name = port.get("name") or "<unset>"
@@ -36,6 +38,7 @@ async def describe_service(session: Session, service: Object, writer: PrefixWrit
         if port.get("nodePort"):
             writer.line(0, "NodePort:", name, f"{port['nodePort']}/{protocol}")
         writer.line(0, "Endpoints:", _endpoints(slices, port.get("name") or ""))
+
     writer.line(0, "Session Affinity:", spec.get("sessionAffinity"))
     if spec.get("externalTrafficPolicy"):
         writer.line(0, "External Traffic Policy:", spec["externalTrafficPolicy"])
@@ -88,7 +91,7 @@ async def describe_endpoints(session: Session, endpoints: Object, writer: Prefix
     writer.line(0, "Subsets:")
     for subset in endpoints.get("subsets") or []:
         for field, title in (("addresses", "Addresses:"), ("notReadyAddresses", "NotReadyAddresses:")):
-            writer.line(1, title, ",".join(a["ip"] for a in subset.get(field) or []) or "<none>")
+            writer.line(1, title, ",".join(address["ip"] for address in subset.get(field) or []) or "<none>")
         if subset.get("ports"):
             writer.line(1, "Ports:")
             writer.line(2, "Name", "Port", "Protocol")

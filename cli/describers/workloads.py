@@ -14,10 +14,12 @@ async def describe_deployment(session: Session, deployment: Object, writer: Pref
     meta = deployment["metadata"]
     spec = deployment["spec"]
     status = deployment.get("status") or {}
+
     writer.heading(deployment)
     writer.line(0, "CreationTimestamp:", long_time(meta.get("creationTimestamp")))
     writer.labels_and_annotations(meta)
     writer.line(0, "Selector:", selector_text(spec["selector"]))
+
     counts = [
         f"{spec.get('replicas', 0)} desired",
         f"{status.get('updatedReplicas', 0)} updated",
@@ -36,6 +38,7 @@ async def describe_deployment(session: Session, deployment: Object, writer: Pref
             "RollingUpdateStrategy:",
             f"{rolling.get('maxUnavailable')} max unavailable, {rolling.get('maxSurge')} max surge",
         )
+
     pod_template(writer, spec["template"])
     writer.conditions(status.get("conditions"), reasons=True)
     owned = list((await revisions(session, deployment)).values())
@@ -73,6 +76,7 @@ async def describe_stateful_set(session: Session, stateful_set: Object, writer: 
     writer.line(0, "CreationTimestamp:", long_time(meta.get("creationTimestamp")))
     writer.line(0, "Selector:", selector_text(spec["selector"]))
     writer.labels_and_annotations(meta)
+
     total = (stateful_set.get("status") or {}).get("replicas", 0)
     writer.line(0, "Replicas:", f"{spec.get('replicas', 0)} desired | {total} total")
     strategy = spec.get("updateStrategy") or {}
@@ -82,6 +86,7 @@ async def describe_stateful_set(session: Session, stateful_set: Object, writer: 
             writer.line(1, name, strategy["rollingUpdate"][field])
     writer.line(0, "Pods Status:", await _pod_phases(session, stateful_set))
     pod_template(writer, spec["template"])
+
     claims = spec.get("volumeClaimTemplates") or []
     writer.section(0, "Volume Claims:", claims)
     for claim in claims:

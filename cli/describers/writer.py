@@ -38,7 +38,7 @@ class PrefixWriter:
         self._lines: list[str] = []
 
     def line(self, level: int, *cells: Any) -> None:
-        self._lines.append("  " * level + "\t".join("" if c is None else escaped(str(c)) for c in cells))
+        self._lines.append("  " * level + "\t".join("" if cell is None else escaped(str(cell)) for cell in cells))
 
     def section(self, level: int, title: str, items: object) -> None:
         """Write the title of a list whose items follow, with ``<none>`` beside it if there are no items."""

@@ -20,6 +20,7 @@ from minik8s.cluster import apifaults
 
 
 def main(argv: Sequence[str]) -> int:
+    """Run the API server until the suite stops it, then report the injected faults and return its exit code."""
     encoded, repeat, log, *command = argv
     if {"-h", "--help"} & {*command}:  # envtest reads the help to learn the supported flags
         os.execv(command[0], command)
@@ -32,6 +33,7 @@ def main(argv: Sequence[str]) -> int:
         ]
         code = foreground.run(command, dict(os.environ))
         entries = [json.loads(line) for line in injected if line.endswith("\n")]
+
     faults = [apifaults.InjectedFault(*(entry[key] for key in apifaults.InjectedFault._fields)) for entry in entries]
     summary = apifaults._summarize(faults, len(faults), int(settings["seed"]))
     repeat_hint = f"To repeat: mk8s envtest --faults={settings['seed']} {repeat}".rstrip()

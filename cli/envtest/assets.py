@@ -51,6 +51,7 @@ def _parse_arguments(argv: list[str]) -> EnvtestOptions:
 
 
 def main(argv: list[str]) -> int:
+    """Write the scripts for the mode that the flags select, and print their directory."""
     options = _parse_arguments(argv)
     mode = "controllers" if options.controllers else "apiserver"
     if options.node:
@@ -58,6 +59,7 @@ def main(argv: list[str]) -> int:
     if options.node and not system.LINUX:
         print(f"error: --node: {system.NO_CONTAINERS}", file=sys.stderr)
         return 1
+
     settings = None if options.faults is None else _fault_settings(options)
     # Suites with other faults, or none, may be running at the same time.
     name = f"{mode}-faults-{hashlib.sha256(settings.encode()).hexdigest()[:8]}" if settings else mode

@@ -34,12 +34,14 @@ _WITHOUT_NODE = ("--cluster-dns=", "--default-storage-class=", "--default-ingres
 
 
 def main(argv: Sequence[str]) -> int:
+    """Start the cluster, run the frontend API server until it exits, and remove the cluster."""
     mode, *flags = argv
     if {"-h", "--help"} & {*flags}:  # envtest reads the help to learn the supported flags
         os.execv(_APISERVER[0], [*_APISERVER, "--help"])
     node = mode == "node"
     inherited = (*_FROM_CLUSTER, _SERVICE_RANGE) if node else _FROM_CLUSTER
     flags = _without(flags, inherited)
+
     signal.signal(signal.SIGTERM, interrupt)
     try:
         cluster = temporary.start(_cluster_options(flags, node=node), Progress(sys.stderr))
@@ -49,7 +51,9 @@ def main(argv: Sequence[str]) -> int:
         print(f"error: {error}", file=sys.stderr)
         return 1
     try:
-        backend = next(p for p in plan(cluster.spec, cluster.home).processes if p.module == _APISERVER[-1])
+        backend = next(
+            process for process in plan(cluster.spec, cluster.home).processes if process.module == _APISERVER[-1]
+        )
         shared = [flag for flag in backend.flags if flag.startswith(inherited)]
         return foreground.run([*_APISERVER, *shared, *flags, "--endpoint-reconciler-type=none"], dict(os.environ))
     finally:

@@ -29,8 +29,8 @@ def _validated(schema: Object, *rules: tuple[str, str]) -> Object:
 
 def _unvalidated(schema: Object) -> Object:
     """Return a schema without its rules, for a binding: it must be able to hold any policy that was ever stored."""
-    kept = {key: value for key, value in schema.items() if key != _VALIDATIONS}
-    return {key: _unvalidated(value) if isinstance(value, dict) else value for key, value in kept.items()}
+    without_rules = {key: value for key, value in schema.items() if key != _VALIDATIONS}
+    return {key: _unvalidated(value) if isinstance(value, dict) else value for key, value in without_rules.items()}
 
 
 _VALIDATIONS = "x-kubernetes-validations"
@@ -296,6 +296,7 @@ def _condition(type_: str, field: str = "status") -> str:
 
 
 def _definition(kind: str, plural: str, short: str, schema: Object, *columns: Object) -> Object:
+    """Build the CRD of one kind, with a status subresource and these printer columns."""
     names = {"kind": kind, "plural": plural, "singular": kind.lower(), "categories": ["federation"]}
     version = {
         "name": API_VERSION.rpartition("/")[2],

@@ -124,6 +124,7 @@ async def _query_member(
 async def _fetch(
     member: Session, options: FederationGetOptions, cluster: str, headers: dict[str, str]
 ) -> list[_Response]:
+    """Fetch the named objects that one member has, and every page of the named types."""
     types, named = await builder.parse_names(member, options.words)
     responses = []
     for item in named:
@@ -178,7 +179,8 @@ def _merge(parts: list[_Response]) -> Object:
     for part in parts:
         for row in part.document.get("rows") or ():
             cells_by_name = {
-                c["name"]: cell for c, cell in zip(part.document["columnDefinitions"], row["cells"], strict=False)
+                definition["name"]: cell
+                for definition, cell in zip(part.document["columnDefinitions"], row["cells"], strict=False)
             }
             cells = [cells_by_name.get(name) for name in columns]
             rows.append({**row, "cells": [*cells[:1], part.cluster, *cells[1:]]})

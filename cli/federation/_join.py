@@ -57,6 +57,7 @@ async def _join(session: Session, options: FederationJoinOptions) -> int:
         with _MemberErrors(name, config):
             others = await _adopt.other_hubs(member, hub_id)
             former = await _former_hub(member, options.adopt, hub_id, others)
+
         await _install.install(hub, _deadline(options.timeout))
         try:
             with _MemberErrors(name, config):
@@ -80,6 +81,7 @@ async def _join(session: Session, options: FederationJoinOptions) -> int:
         if other != former:
             advice = f"if that is gone, 'mk8s federation join {name} --adopt {other}' takes its copies and removes it"
             print_error(escaped(f"Warning: {name} also has the cluster-admin account of the hub {other}; {advice}"))
+
     if home is None and not await _addon_has_run(hub):
         print(f"cluster/{name} registered. The hub is not a local cluster, so start the add-on yourself:")
         print(f"  {_addon_command(session)}")
@@ -150,6 +152,7 @@ class _MemberErrors:
 
 
 def _check_identity(name: str, member_id: str, hub_id: str, known: dict[str, Object]) -> None:
+    """Raise CliError unless this cluster may join under this name, or already has."""
     if member_id == hub_id:
         raise CliError(
             f"{name} is the hub, which cannot be its own member: a template and its copy would be one object. "
@@ -206,6 +209,7 @@ def _addon_hint(session: Session, home: Home | None) -> str:
 
 
 async def _await_ready(session: Session, name: str, home: Home | None, deadline: float) -> None:
+    """Wait until the add-on reports the member as Ready. Raises CliError at the monotonic ``deadline``."""
     began = time.monotonic()
     is_announced = False
     while True:

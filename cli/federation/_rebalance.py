@@ -21,23 +21,25 @@ _TRIGGER = "rescheduleTriggeredAt"
 
 
 async def rebalance(session: Session, options: FederationRebalanceOptions) -> int:
-    """Have the named workloads placed as their policies say now, even if that takes replicas from their volumes."""
+    """Place the named workloads as their policies now say, even if that takes replicas from their volumes."""
     _, named = await builder.parse_names(session, options.words)
     if not named:
         raise UsageError("name the workloads to move, such as 'mk8s federation rebalance statefulset/db'")
     if not await members(session.client):
         raise CliError("this cluster has no members: select the hub with --cluster-name")
+
     listed = (await session.client.resource(API_VERSION, "resourcebindings").list(session.namespace))["items"]
     by_uid = {binding["spec"]["resource"].get("uid"): binding for binding in listed}
-    chosen = {}
+    bindings = {}
     for item in named:  # all are checked before any moves
         template = await item.resource.at(session.client).get(item.name, item.namespace)
         binding = by_uid.get(meta.uid(template))
         if binding is None or "placement" not in binding["spec"]:
             raise CliError(f"no PropagationPolicy has placed {item.label}")
-        chosen[item.label] = binding
+        bindings[item.label] = binding
+
     deadline = time.monotonic() + (options.timeout or float("inf"))
-    for label, before in chosen.items():
+    for label, before in bindings.items():
         after = await _reschedule(session, label, before, deadline)
         scheduled = meta.get_condition(after, "Scheduled") or {}
         if scheduled.get("status") != "True" and scheduled.get("reason") != "ExceededQuota":

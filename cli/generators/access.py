@@ -38,6 +38,7 @@ def service_account(options: CreateServiceAccountOptions) -> Object:
 
 
 async def token(session: Session, options: CreateTokenOptions) -> int:
+    """Request a token for a service account, and print it."""
     name = one_name(options)
     spec: Object = {"audiences": options.audience or None, "expirationSeconds": int(options.duration) or None}
     if options.bound_object_kind:

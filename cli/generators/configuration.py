@@ -138,6 +138,7 @@ def tls_secret(options: CreateSecretTlsOptions) -> Object:
 
 @creates("secret")
 def docker_secret(options: CreateSecretDockerRegistryOptions) -> Object:
+    """Build a ``dockerconfigjson`` Secret from a file, or from one registry's credentials."""
     import json
 
     if options.from_file:

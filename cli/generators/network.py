@@ -78,6 +78,7 @@ def _backend(name: str, port: str) -> Object:
 
 @creates("ingress:")
 def ingress(options: CreateIngressOptions) -> Object:
+    """Build an Ingress from ``--rule``, ``--default-backend``, ``--class`` and ``--annotation``."""
     manifest = new_object("networking.k8s.io/v1", "Ingress", one_name(options))
     if not (options.rule or options.default_backend):
         raise CliError(

@@ -11,16 +11,17 @@ if TYPE_CHECKING:
     from minik8s.cli.options.shared import OverrideFlags
 
 
-def apply_overrides(options: OverrideFlags, made: Object) -> Object:
+def apply_overrides(options: OverrideFlags, manifest: Object) -> Object:
+    """Return the manifest with ``--overrides`` applied as a JSON merge patch."""
     import orjson
 
     from minik8s.apimachinery.patch import json_merge
 
     if not options.overrides:
-        return made
+        return manifest
     if options.override_type != "merge":
         raise CliError("--override-type: only merge is supported here")
     try:
-        return json_merge.apply(made, orjson.loads(options.overrides))
+        return json_merge.apply(manifest, orjson.loads(options.overrides))
     except orjson.JSONDecodeError as error:
         raise CliError(f"invalid --overrides: {error}") from None

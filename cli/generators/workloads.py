@@ -23,6 +23,7 @@ def command_of(options: GlobalOptions) -> list[str]:
 
 @creates("deployment:")
 def deployment(options: CreateDeploymentOptions) -> Object:
+    """Build a Deployment with one container for each ``--image``."""
     require(options, "image")
     name = one_name(options)
     command = command_of(options)
@@ -30,6 +31,7 @@ def deployment(options: CreateDeploymentOptions) -> Object:
         raise CliError("cannot specify multiple --image options and command")
     if options.replicas < 0:
         raise CliError("invalid --replicas, must be greater than or equal to 0")
+
     containers: list[Object] = []
     for image in options.image:
         container: Object = {"name": container_name(image), "image": image}
@@ -38,6 +40,7 @@ def deployment(options: CreateDeploymentOptions) -> Object:
         if options.port >= 0 and not containers:
             container["ports"] = [{"containerPort": options.port}]
         containers.append({**container, "resources": {}})
+
     labels = {"app": name}
     template = {"metadata": {"creationTimestamp": None, "labels": labels}, "spec": {"containers": containers}}
     spec = {"replicas": options.replicas, "selector": {"matchLabels": labels}, "template": template, "strategy": {}}
@@ -60,6 +63,7 @@ def _job_template(name: str, image: str, command: list[str], restart: str) -> Ob
 
 @creates("job:")
 async def job(session: Session, options: CreateJobOptions) -> Object:
+    """Build a Job that runs ``--image``, or one from the template of the CronJob in ``--from``."""
     name = one_name(options)
     command = command_of(options)
     if bool(options.image) == bool(options.from_):
@@ -69,11 +73,13 @@ async def job(session: Session, options: CreateJobOptions) -> Object:
         return {**new_object("batch/v1", "Job", name), "spec": spec, "status": {}}
     if command:
         raise CliError("cannot specify --from and command")
+
     kind, slash, source = options.from_.partition("/")
     resource = await session.mapper.resolve(kind)
     if (resource.group, resource.kind) != ("batch", "CronJob") or not slash:
         raise CliError("from must be an existing cronjob")
     cron_job = await resource.at(session.client).get(source, session.namespace)
+
     template = cron_job["spec"]["jobTemplate"]
     meta = template.get("metadata") or {}
     annotations = {**(meta.get("annotations") or {}), "cronjob.kubernetes.io/instantiate": "manual"}

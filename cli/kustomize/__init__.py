@@ -59,6 +59,7 @@ def build(folder: str) -> list[Object]:
 
 
 async def kustomize(session: Session, options: KustomizeOptions) -> int:
+    """Build a kustomization, and print it or write it to the file or directory in ``--output``."""
     from minik8s.cli.kustomize import external
     from minik8s.cli.printers.printing import dump_yaml
 
@@ -69,6 +70,7 @@ async def kustomize(session: Session, options: KustomizeOptions) -> int:
         for name, obj in _by_file_name(build(folder)):
             _write(Path(options.output, name), dump_yaml(obj))
         return 0
+
     _check_exists(folder)
     if program := external.find():
         text = program.output(folder).decode(errors="replace")

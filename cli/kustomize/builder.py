@@ -75,6 +75,7 @@ class _Accumulator:
                     generators.absorb(self.resources, generated, entry["behavior"])
 
     def _transform(self, kustomization: Spec, root: files.Root) -> None:
+        """Apply a kustomization's transformers, in kustomize's fixed order."""
         resources = self.resources
         fields = self.config.fields
         with within("patchesStrategicMerge"):
@@ -82,6 +83,7 @@ class _Accumulator:
         for place, entry in _entries(kustomization, "patches"):
             with within(place):
                 patches.apply_patch(resources, entry, root)
+
         if kustomization["namespace"]:
             with within("namespace"):
                 transformers.set_namespace(resources, kustomization["namespace"], self.config)
@@ -89,12 +91,14 @@ class _Accumulator:
             transformers.add_affix(resources, fields["namePrefix"], prefix=kustomization["namePrefix"])
         if kustomization["nameSuffix"]:
             transformers.add_affix(resources, fields["nameSuffix"], suffix=kustomization["nameSuffix"])
+
         for place, entry in _entries(kustomization, "labels"):
             with within(place):
                 transformers.add_pairs(resources, entry["pairs"], transformers.label_specs(entry, self.config))
         for field in ("commonLabels", "commonAnnotations"):
             with within(field):
                 transformers.add_pairs(resources, kustomization[field], fields[field])
+
         for place, entry in _entries(kustomization, "patchesJson6902"):
             with within(place):
                 patches.apply_json_6902(resources, entry, root)

@@ -37,6 +37,7 @@ def _checked_directive(directive: Node) -> str:
 
 
 def _merge_map(old: Node, patch: Map | None, schema: "Schema | None") -> Map | None:
+    """Merge two mappings field by field, obeying the patch's ``$patch`` directive."""
     for source in (old, patch):  # an object of a known kind is recognized at any depth
         if schema is None and isinstance(source, dict):
             schema = openapi.schema_of(text_of(source.get("apiVersion")), text_of(source.get("kind")))
@@ -58,6 +59,7 @@ def _merge_map(old: Node, patch: Map | None, schema: "Schema | None") -> Map | N
 
 
 def _merge_list(old: Node, patch: list[Node] | None, schema: MergedList) -> list[Node] | None:
+    """Merge two lists by key, or as sets. An item that holds only ``$patch`` is a directive for the whole list."""
     if is_null(old):
         old = patch
     elif patch:

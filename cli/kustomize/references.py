@@ -92,6 +92,7 @@ class _Referrer:
                     item.assign(Scalar(target.name))
 
     def _fix_mapping(self, kinds: list[Gvk], mapping: Map) -> None:
+        """Update a reference that is a mapping with a ``name`` and perhaps a ``namespace``."""
         if "name" not in mapping:
             raise BuildError("a reference has no 'name' field")
         namespace = text_of(mapping.get("namespace"))

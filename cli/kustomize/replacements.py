@@ -55,6 +55,7 @@ def _has_id(resource: Resource, selector: Spec) -> bool:
 
 
 def _source_value(resources: list[Resource], source: Spec) -> Node:
+    """Return the node that a replacement's ``source`` selects, or one part of it if there is a delimiter."""
     matches = [resource for resource in resources if _has_id(resource, source)]
     if len(matches) != 1:
         selector = ", ".join(f"{field}={source[field]}" for field in _ID_FIELDS if source[field])
@@ -116,6 +117,7 @@ def _condition(step: str) -> tuple[str, str] | None:
 
 
 def _targets(resources: list[Resource], target: Spec) -> Iterator[Resource]:
+    """Yield the resources that match a target's ``select`` and none of its ``reject`` selectors."""
     if target["select"] is None:
         raise BuildError("target must specify resources to select")
     matches = metadata_matcher(target["select"])
@@ -134,6 +136,7 @@ def _targets(resources: list[Resource], target: Spec) -> Iterator[Resource]:
 
 
 def _copy_to(resource: Resource, path: str, value: Node, options: Spec) -> None:
+    """Write the value into each field that ``path`` reaches, or into one part of it if there is a delimiter."""
     places = list(_places([resource.obj], 0, _steps(path), type(value) if options["create"] else None))
     if not places:
         raise BuildError("unable to find the field in the replacement target")

@@ -46,8 +46,8 @@ def check(parser: argparse.ArgumentParser, options: _FaultFlags) -> None:
     refinements = (options.fault_kinds, options.fault_rates, options.fault_spare)
     if options.faults is None and any(value is not None for value in refinements):
         parser.error("--fault-kinds, --fault-rates and --fault-spare need --faults")
-    chosen = dict(options.fault_rates or ())
-    if round(sum(chosen.get(kind, 0) for kind in WATCH_KINDS), 9) > 1:
+    chances = dict(options.fault_rates or ())
+    if round(sum(chances.get(kind, 0) for kind in WATCH_KINDS), 9) > 1:
         parser.error(
             "--fault-rates: an event gets one fault at most, so delay, close and expire may add up to 1 at most"
         )

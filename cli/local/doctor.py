@@ -32,6 +32,7 @@ def main(argv: list[str]) -> int:
     if options.apparmor_profile:
         print(remedies.apparmor_profile(), end="")
         return 0
+
     try:
         results = list(hostchecks.run(_host(options.runtime, options.container_runtime_endpoint)))
     except ClusterError as error:
@@ -39,6 +40,7 @@ def main(argv: list[str]) -> int:
         return 1
     if not system.LINUX:
         results.insert(0, ("containers", hostchecks.Finding(system.NO_CONTAINERS)))
+
     for name, finding in results:
         if finding is None:
             print(f"ok       {name}{_firewall_detail() if name == 'firewall' else ''}")
@@ -46,6 +48,7 @@ def main(argv: list[str]) -> int:
         print(f"{'error' if finding.fatal else 'warning':9}{name}")
         for line in finding.lines():
             print(f"         {line}")
+
     findings = [finding for _, finding in results if finding]
     fatal = any(finding.fatal for finding in findings)
     if fatal:
@@ -62,13 +65,19 @@ def _host(runtime: str | None, endpoint: str) -> hostchecks.Host:
         if runtime or endpoint:
             raise ClusterError(system.NO_CONTAINERS)
         return hostchecks.Host(Spec("doctor", nodes=0, bridged=False))
-    chosen = runtime or ("containerd" if endpoint else "native")
+    effective_runtime = runtime or ("containerd" if endpoint else "native")
     network_error = network.netns_error()
-    if chosen != "docker" and not has_root():
+    if effective_runtime != "docker" and not has_root():
         os.environ["PATH"] = rootless.search_path()
         rootless_error = rootless.probe()
         network_error = f"{network_error}, and {rootless_error}" if rootless_error else ""
-    spec = Spec("doctor", runtime=chosen, endpoint=endpoint, bridged=not network_error, iptables=network.has_iptables())
+    spec = Spec(
+        "doctor",
+        runtime=effective_runtime,
+        endpoint=endpoint,
+        bridged=not network_error,
+        iptables=network.has_iptables(),
+    )
     spec.rootless = spec.bridged and not has_root()
     return hostchecks.Host(spec, network_error, accept_less=runtime is not None)
 

@@ -37,10 +37,11 @@ def _run_reporting_errors(command: Callable[[Any], None], options: object) -> in
 
 
 def join(argv: list[str]) -> int:
-    about = (
+    """Run ``mk8s join``."""
+    description = (
         "Join this machine to a cluster on another machine. Without an address, resume the node that joined earlier."
     )
-    parser = parser_of("join", about, selection.DEFAULT)
+    parser = parser_of("join", description, selection.DEFAULT)
     parser.add_argument("server", nargs="?", metavar="ADDRESS:PORT", help="address of the cluster's API server")
     parser.add_argument("--token", help="bootstrap token from mk8s token create")
     parser.add_argument(
@@ -63,6 +64,7 @@ def join(argv: list[str]) -> int:
     parser.add_argument(
         "--timeout", type=seconds, default=120.0, metavar="DURATION", help="how long to wait (default: 2m)"
     )
+
     options: JoinFlags = parser.parse_args(argv)
     if options.server and not (options.token and options.discovery_token_ca_cert_hash):
         parser.error("--token and --discovery-token-ca-cert-hash are both required, to authenticate the cluster")
@@ -72,6 +74,7 @@ def join(argv: list[str]) -> int:
 
 
 def _join(options: JoinFlags) -> None:
+    """Join the cluster at the given address, or resume the node that joined earlier."""
     from minik8s.cluster.host import boot
     from minik8s.cluster.machines import joining
 
@@ -105,6 +108,7 @@ def _join(options: JoinFlags) -> None:
 
 
 def create(argv: list[str]) -> int:
+    """Run ``mk8s token create``."""
     parser = parser_of("token create", "Create a bootstrap token, and open the cluster to joining machines.")
     parser.add_argument("token", nargs="?", help="the token, such as abcdef.0123456789abcdef (default: a random one)")
     parser.add_argument("--ttl", type=seconds, metavar="DURATION", help="token lifetime (default: 24h; 0: unlimited)")
@@ -122,6 +126,7 @@ def create(argv: list[str]) -> int:
 
 
 def _create(options: TokenCreateOptions) -> None:
+    """Create a token, after reconfiguring the cluster for the machines that may join with it."""
     from cryptography import x509
 
     from minik8s.cluster import credentials
@@ -137,6 +142,7 @@ def _create(options: TokenCreateOptions) -> None:
     default_ttl = _CONTROL_PLANE_TOKEN_TTL if options.control_plane else _TOKEN_TTL
     ttl = default_ttl if options.ttl is None else options.ttl
     secret = tokens.secret(token, ttl, options.description, time.time())
+
     settings: Settings = {"machines": True}
     if options.control_plane:
         settings["store"] = tokens.address(spec)
@@ -148,6 +154,7 @@ def _create(options: TokenCreateOptions) -> None:
         from minik8s.cluster.lifecycle.up import UpOptions, up
 
         spec = up(UpOptions(home.name, settings=settings), Progress(quiet=True)).spec
+
     key = ""
     if options.control_plane:
         key = uploadcerts.new_key()

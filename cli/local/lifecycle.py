@@ -50,8 +50,9 @@ def seconds(text: str) -> float:
 
 
 def up(argv: list[str]) -> int:
-    about = "Create, resume or extend a cluster, and wait until it is ready."
-    parser = parser_of("up", about, selection.DEFAULT)
+    """Run ``mk8s up``."""
+    description = "Create, resume or extend a cluster, and wait until it is ready."
+    parser = parser_of("up", description, selection.DEFAULT)
     parser.set_defaults(name=None)  # an explicit --name, even "default", overrides the name in --config
     parser.add_argument(
         "--listen",
@@ -147,6 +148,7 @@ def parse_up(parser: Parser, argv: list[str]) -> argparse.Namespace:
     parser.add_argument(
         "--no-wait", dest="wait", action="store_false", help="do not wait for the workloads of -f to start"
     )
+
     options = parser.parse_args(argv)
     if not isinstance(options.etcd, str) and (options.etcd_cafile or options.etcd_certfile or options.etcd_keyfile):
         parser.error(
@@ -165,6 +167,7 @@ def _parse_etcd(text: str) -> int | str:
 
 
 def up_options(options: ClusterFlags) -> UpOptions:
+    """Convert the flags of ``up`` or ``with`` to the options of :func:`cluster.lifecycle.up.up`."""
     from minik8s.cli.local import up_config
     from minik8s.cluster.lifecycle.up import UpOptions
 
@@ -195,12 +198,14 @@ def interrupt(*_: object) -> NoReturn:
 
 
 def _up(options: UpFlags) -> int:
+    """Start the cluster, apply the manifests of ``-f``, and print what to do next."""
     from minik8s.cli.local import joined_node, up_config
 
     progress = Progress()
     start = up_config.read(options)
     if joined_node.has_joined(Home(options.name)):
         return joined_node.up(options, progress)
+
     deadline = deadline_of(options)
     result = start(up_options(options), progress)
     update_hub(result.home)
@@ -213,6 +218,7 @@ def _up(options: UpFlags) -> int:
                 f"interrupted: the cluster is up and stays so until: {_invocation()} down{_name_flag(options.name)}"
             )
             raise
+
     if options.merge_kubeconfig:
         _merge_kubeconfig(result, progress)
     up_config.finish(options, result, progress)
@@ -301,6 +307,7 @@ def _print_next_steps(result: Result, *, merged: bool) -> None:
 
 
 def down(argv: list[str]) -> int:
+    """Run ``mk8s down``."""
     parser = parser_of("down", "Stop a cluster and undo its changes to this machine. Its data is kept.")
     group = parser.add_mutually_exclusive_group()
     group.add_argument("--purge", action="store_true", help="also delete its data, certificates and logs")
@@ -335,6 +342,7 @@ def down(argv: list[str]) -> int:
                 up_config.remove_boot_unit(home)
     except Exception as error:
         return report(error)
+
     if not existed:
         print(f"there is no cluster {options.name}: nothing to do")
     elif options.purge:
@@ -372,6 +380,7 @@ def _refuse_if_elsewhere(home: Home, named: str | None, verb: str) -> None:
 
 
 def status(argv: list[str]) -> int:
+    """Run ``mk8s status``."""
     parser = parser_of(
         "status", "Show every process and node of a cluster. The exit code is 0 only if all are healthy."
     )
@@ -386,6 +395,7 @@ def status(argv: list[str]) -> int:
         cluster_status = collect(name)
     except Exception as error:
         return report(error)
+
     if not cluster_status.processes and (advice := sudo.running_elsewhere(options.name, "status")):
         cluster_status.problems.append(advice)
     if options.output == "json":
@@ -437,11 +447,12 @@ def _node_table(cluster: Status) -> list[list[Any]]:
 
 
 def print_columns(rows: list[list[Any]]) -> None:
+    """Print rows as left-aligned columns, with control characters escaped."""
     from minik8s.cli.printers.terminal import escaped
 
-    shown = [[escaped(str(cell)) for cell in row] for row in rows]
-    widths = [max(map(len, column)) for column in zip(*shown, strict=True)]
-    for row in shown:
+    table = [[escaped(str(cell)) for cell in row] for row in rows]
+    widths = [max(map(len, column)) for column in zip(*table, strict=True)]
+    for row in table:
         print("   ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip())
 
 

@@ -23,8 +23,8 @@ def add(argv: list[str]) -> int:
 
 
 def remove(argv: list[str]) -> int:
-    about = "Drain a node, remove it from the running cluster, and delete its data from this machine."
-    parser = parser_of("node remove", about)
+    description = "Drain a node, remove it from the running cluster, and delete its data from this machine."
+    parser = parser_of("node remove", description)
     parser.add_argument("node", metavar="NODE")
     parser.add_argument("--force", action="store_true", help="remove it even if it holds volumes, whose data is lost")
     parser.add_argument(
@@ -52,6 +52,7 @@ def _add(home: Home, options: NameOptions) -> int:
 
 
 def _remove(home: Home, options: NodeRemoveOptions) -> int:
+    """Drain a node and remove it. An unreachable node of another machine is only deleted from the API."""
     from minik8s.cli.root import run
 
     membership.running(home)
@@ -60,11 +61,13 @@ def _remove(home: Home, options: NodeRemoveOptions) -> int:
         asyncio.run(membership.delete_node(home, node))
         print(f"node/{node} removed")
         return 0
+
     claims = asyncio.run(membership.volumes(home, node))
     if claims and not options.force:
         raise ClusterError(
             f"{node} holds the data of {', '.join(claims)}: delete these claims first, or lose the data with --force"
         )
+
     flags = ["--ignore-daemonsets", "--delete-emptydir-data", "--force", f"--timeout={options.timeout}"]
     if run("drain", [node, *flags, f"--kubeconfig={home.own_kubeconfig}"]):
         raise ClusterError(f"{node} was not removed; mk8s uncordon {node} makes it schedulable again")

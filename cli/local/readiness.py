@@ -40,7 +40,7 @@ async def _wait_and_show(files: list[str], result: "Result", progress: Progress,
     from minik8s.cli.resource.manifests import read
     from minik8s.kubeclient import Client, Config
 
-    manifests = read([f for f in files if f != "-"])
+    manifests = read([file for file in files if file != "-"])
     async with Client(Config.load(str(result.home.own_kubeconfig)), user_agent="mk8s-up") as client:
         wanted = _workloads(manifests, has_nodes=bool(result.spec.node_names))
         if not await workloads.wait(client, wanted, progress, deadline):
@@ -88,7 +88,7 @@ async def _service_address(
     """Return the address and port of a Service's load balancer or NodePort; an empty address if it has neither."""
     service = await client.resource("v1", "services").get(name, namespace)
     spec = service["spec"]
-    ports = [p for p in spec.get("ports") or [] if p.get("nodePort") and p.get("protocol") == "TCP"]
+    ports = [entry for entry in spec.get("ports") or [] if entry.get("nodePort") and entry.get("protocol") == "TCP"]
     if not ports or not result.spec.node_names:
         return "", 0
     address = result.spec.reached_at(result.spec.node_names[0])

@@ -50,6 +50,7 @@ def _check_writable(target: Path, source: str) -> None:
 
 @concurrent
 async def _run(session: Session, scenario: Scenario, target: Path, *, keep: bool) -> int:
+    """Execute the scenario until it ends or a signal cancels it, and write the report to ``target``."""
     display = _Display(session.client, scenario)
     task = asyncio.create_task(display.run.execute(keep=keep))
 
@@ -63,6 +64,7 @@ async def _run(session: Session, scenario: Scenario, target: Path, *, keep: bool
             asyncio.get_running_loop().add_signal_handler(number, interrupt)
     async with display.progress.spinning("listing the cluster's nodes and pods"):
         await asyncio.wait([task])
+
     if display.run.result.steps:
         target.write_text(report.render(display.run.result), encoding="utf-8")
         display.progress.done(f"the report is in {escaped(str(target))}")

@@ -22,11 +22,11 @@ def save(argv: list[str]) -> int:
 
 
 def restore(argv: list[str]) -> int:
-    about = (
+    description = (
         "Restore all API objects from a snapshot, also into a stopped or damaged cluster. Deleted pods start again "
         "shortly; volume contents are not restored."
     )
-    return _run("restore", about, argv)
+    return _run("restore", description, argv)
 
 
 def rm(argv: list[str]) -> int:
@@ -37,8 +37,9 @@ def ls(argv: list[str]) -> int:
     return _run("ls", "List the snapshots of a cluster, one per line.", argv)
 
 
-def _run(verb: str, about: str, argv: list[str]) -> int:
-    parser = parser_of(f"snapshot {verb}", about)
+def _run(verb: str, description: str, argv: list[str]) -> int:
+    """Parse the arguments of the subcommand ``verb``, run it, and return its exit code."""
+    parser = parser_of(f"snapshot {verb}", description)
     if verb != "ls":
         parser.add_argument("snapshot", metavar="NAME", help="name of the snapshot")
     if verb == "restore":

@@ -31,12 +31,12 @@ _LISTED_FAULTS = 60
 
 def main(argv: list[str]) -> int:
     """Run the command after ``--`` with a temporary cluster and return its exit code. Progress goes to stderr."""
-    about = (
+    description = (
         "Start a cluster, run COMMAND with KUBECONFIG set to it, remove the cluster, and exit with the command's exit "
         "code."
     )
     usage = "mk8s with [flags] -- COMMAND [ARGUMENT...]"
-    parser = Parser(prog="mk8s with", usage=usage, description=about, allow_abbrev=False)
+    parser = Parser(prog="mk8s with", usage=usage, description=description, allow_abbrev=False)
     parser.set_defaults(name=temporary.NAME, boot=False, listen=[])
     parser.add_argument(
         "--faults",
@@ -47,6 +47,7 @@ def main(argv: list[str]) -> int:
         help="disturb the command's requests and watches with random faults that a real cluster can produce",
     )
     _faultflags.add(parser, default_kinds="all")
+
     dash = argv.index("--") if "--" in argv else len(argv)
     command = argv[dash + 1 :]
     if not command and not {"-h", "--help"} & {*argv}:
@@ -56,6 +57,7 @@ def main(argv: list[str]) -> int:
     if shutil.which(command[0]) is None:
         print(f"error: {command[0]}: there is no such command", file=sys.stderr)
         return _NOT_FOUND
+
     signal.signal(signal.SIGTERM, interrupt)
     try:
         return _with_cluster(options, command, argv[:dash])
@@ -64,6 +66,7 @@ def main(argv: list[str]) -> int:
 
 
 def _with_cluster(options: WithFlags, command: list[str], flags: list[str]) -> int:
+    """Start the cluster, run the command, and remove the cluster. ``flags`` are the arguments before ``--``."""
     from minik8s.cli.local import up_config
     from minik8s.cluster.lifecycle.up import Result
 

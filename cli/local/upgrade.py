@@ -17,12 +17,13 @@ if TYPE_CHECKING:
 
 
 def main(argv: list[str]) -> int:
-    about = (
+    """Run ``mk8s upgrade``."""
+    description = (
         "Upgrade a running cluster to this version of minik8s, one process at a time. Pods keep running and the API "
         "stays available. Run it with the new version's mk8s, or with the old one's to roll back. Run it on every "
         "machine of the cluster."
     )
-    parser = parser_of("upgrade", about)
+    parser = parser_of("upgrade", description)
     parser.add_argument(
         "--timeout",
         type=seconds,

@@ -93,6 +93,8 @@ async def wait(client: "Client", workloads: list[Workload], progress: Progress, 
 
 
 class _Waiter:
+    """Polls the pending workloads until each has started, or one has failed for too long."""
+
     def __init__(self, client: "Client", workloads: list[Workload], progress: Progress, deadline: Deadline) -> None:
         self._client = client
         self._progress = progress
@@ -102,6 +104,7 @@ class _Waiter:
         self._failing_since: dict[Workload, float] = {}
 
     async def run(self) -> bool:
+        """Return True once no workload is pending, or False after explaining why one will not start."""
         from minik8s.kubeclient import ApiError, TransportError
 
         began = time.monotonic()

@@ -67,6 +67,7 @@ def _end(span: Object) -> int:
 
 
 def _sightings(spans: list[Object]) -> Iterator[_Sighting]:
+    """Yield the spans that mark a milestone of a pod."""
     by_id = {span["spanId"]: span for span in spans}
     for span in spans:
         attributes = span["attributes"]

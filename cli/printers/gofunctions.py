@@ -130,6 +130,7 @@ def _print(*values: Any) -> str:
 
 
 def _printf(form: str, *values: Any) -> str:
+    """Format values like Go's ``fmt.Sprintf``, including its markers for a missing or mistyped operand."""
     import re
 
     remaining = iter(values)

@@ -164,6 +164,7 @@ class Template:
         variables.update({name: scope[name] for name in variables})
 
     def _range(self, node: Node, dot: Any, variables: dict[str, Any], output: list[str]) -> None:
+        """Run a ``range`` loop's body for each item, or its ``else`` part if there is none."""
         tokens = node.pipeline
         names = []
         if _DECLARE in tokens:
@@ -237,6 +238,7 @@ class Template:
         return value
 
     def _operand(self, token: Token, dot: Any, variables: dict[str, Any]) -> Any:
+        """Return the value of a literal, a field, a variable or the dot."""
         kind, text = token
         if kind == "dot":
             return dot

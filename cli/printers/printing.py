@@ -161,6 +161,7 @@ def print_objects(
         for name in names:
             print(name)
         return
+
     metadata = {"resourceVersion": ""} if list_metadata is None else list_metadata
     as_one_list: Any = {"apiVersion": "v1", "items": objects, "kind": "List", "metadata": metadata}
     value = as_one_list if as_list or len(objects) != 1 else objects[0]

@@ -128,6 +128,7 @@ class _Tree:
                 yield _row(span, step, depth, _label(span))
 
     def short_rows(self) -> Iterator[Row]:
+        """Yield the rows of the short form, which the module's docstring describes."""
         for step in self._steps:
             calls = [call for call in self._calls[step["spanId"]] if not _is_plumbing(call)]
             if step["kind"] != "consumer":

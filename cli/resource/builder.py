@@ -81,6 +81,7 @@ async def parse_names(session: Session, words: list[str]) -> tuple[list[ApiResou
             resource = await session.mapper.resolve(kind)
             selected.append(Info(resource, name, resource.in_namespace(session.namespace)))
         return [], selected
+
     types: list[ApiResource] = []
     for kind in words[0].split(","):
         types += await session.mapper.category(kind) or [await session.mapper.resolve(kind)]
@@ -137,6 +138,7 @@ async def fetched(session: Session, named: list[Info], failures: Failures | None
 
 
 async def _listed(session: Session, options: GlobalOptions, types: list[ApiResource]) -> list[Info]:
+    """List the objects of these types that the selectors or ``--all`` select."""
     selector = getattr(options, "selector", "")
     fields = getattr(options, "field_selector", "")
     everywhere = getattr(options, "all_namespaces", False)

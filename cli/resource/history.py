@@ -14,6 +14,6 @@ async def revisions(session: Session, obj: Object) -> dict[int, Object]:
     return dict(sorted((revision_number(revision), revision) for revision in owned))
 
 
-def revision_number(kept: Object) -> int:
+def revision_number(revision: Object) -> int:
     """Return the revision number of a ControllerRevision or a ReplicaSet; 0 if it has none."""
-    return int(kept.get("revision") or (kept["metadata"].get("annotations") or {}).get(REVISION) or 0)
+    return int(revision.get("revision") or (revision["metadata"].get("annotations") or {}).get(REVISION) or 0)

@@ -79,26 +79,26 @@ def _in_path(path: str, recursive: bool) -> Iterator[tuple[str, Object]]:
         raise CliError(f"{path}: {str(error.strerror).lower()}") from None
 
 
-def parse(text: bytes, where: str) -> Iterator[Object]:
+def parse(text: bytes, source: str) -> Iterator[Object]:
     """Parse a file's objects, with Lists flattened. Raises CliError with the file, the line and the cause."""
     from minik8s.componentbase.formats import reader
 
     try:
-        documents = reader.manifest_stream(text, where, warn=lambda warning: print_error(f"Warning: {warning}"))
+        documents = reader.manifest_stream(text, source, warn=lambda warning: print_error(f"Warning: {warning}"))
     except reader.ReadError as error:
         stage = "" if "JSON:" in error.cause or not error.line else "error converting YAML to JSON: yaml: "
-        raise CliError(f"error parsing {where}: {stage}{error.detail}") from None
+        raise CliError(f"error parsing {source}: {stage}{error.detail}") from None
     for document in documents:
         value = document.value
         if not isinstance(value, dict):
-            raise _invalid(where, document, len(documents) > 1, "invalid object to validate")
-        _check(value, document, where)
+            raise _invalid(source, document, len(documents) > 1, "invalid object to validate")
+        _check(value, document, source)
         for index, item in enumerate(value.get("items") or []):
-            _check(item, document, where, "items", index)
+            _check(item, document, source, "items", index)
         for index, manifest in enumerate(flattened(value)):
             # A single document may be a fragment, as for `debug --custom`. Commands that need its kind check it later.
             if (len(documents) > 1 or manifest is not value) and (missing := missing_type(manifest)):
-                raise _invalid(where, document, True, missing, "items", index)
+                raise _invalid(source, document, True, missing, "items", index)
             yield manifest
 
 

@@ -26,6 +26,7 @@ def is_ready(obj: Object) -> bool:
 
 
 def _has_rolled_out(kind: str, spec: Object, status: Object) -> bool:
+    """Return whether a workload's counts have reached the desired one, as far as it updates by itself."""
     if spec.get("paused"):
         return True
     strategy = spec.get("updateStrategy") or {}

@@ -48,7 +48,7 @@ def params(options: DryRunFlags) -> dict[str, str]:
     return query
 
 
-def report(options: OutputFlags, label: str, done: str, obj: Object) -> None:
+def report(options: OutputFlags, label: str, outcome: str, obj: Object) -> None:
     """Print a result line such as ``deployment.apps/web scaled``, or the object itself if ``-o`` is set."""
     if printing.output_format(options):
         if printing.output_format(options) == "yaml" and options in _printed:
@@ -56,7 +56,7 @@ def report(options: OutputFlags, label: str, done: str, obj: Object) -> None:
         _printed.add(options)
         printing.print_with_flags(options, [obj], [label], as_list=False)
     else:
-        print(f"{label} {done}{SUFFIXES[getattr(options, 'dry_run', 'none')]}", flush=True)
+        print(f"{label} {outcome}{SUFFIXES[getattr(options, 'dry_run', 'none')]}", flush=True)
 
 
 def without_resource_version(manifest: Object) -> Object:

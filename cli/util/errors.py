@@ -70,7 +70,9 @@ def write_error(path: object, error: OSError) -> CliError:
 
 def _format_invalid(details: Any) -> str:
     subject = f'The {details["kind"]} "{details.get("name", "")}"' if details.get("kind") else "The request"
-    causes = list(dict.fromkeys(f"{c.get('field', '')}: {c.get('message', '')}" for c in details.get("causes") or []))
+    causes = list(
+        dict.fromkeys(f"{entry.get('field', '')}: {entry.get('message', '')}" for entry in details.get("causes") or [])
+    )
     if not causes:
         return f"{subject} is invalid"
     return f"{subject} is invalid: " + (causes[0] if len(causes) == 1 else "".join(f"\n* {cause}" for cause in causes))

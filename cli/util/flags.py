@@ -130,9 +130,9 @@ def flags_of(lines: str) -> list[Flag]:
 
 def parse(flags: list[Flag], arguments: list[str]) -> Options:
     """Parse a command's arguments. Flags may appear anywhere before ``--``. Raises FlagError."""
-    names = {f.name: f for f in flags}
-    shorts = {f.short: f for f in flags if f.short}
-    options = Options(**{f.attribute: f.start() for f in flags})
+    names = {declared.name: declared for declared in flags}
+    shorts = {declared.short: declared for declared in flags if declared.short}
+    options = Options(**{declared.attribute: declared.start() for declared in flags})
 
     def set_flag(flag: Flag, text: str) -> None:
         options.given.add(flag.name)

@@ -60,7 +60,7 @@ def _selector(item: Info, refusal: str) -> dict[str, str]:
 def order(pod: Object) -> tuple[bool, str]:
     """Return a sort key that puts ready pods first, then older ones."""
     conditions = (pod.get("status") or {}).get("conditions") or []
-    ready = any(c["type"] == "Ready" and c["status"] == "True" for c in conditions)
+    ready = any(condition["type"] == "Ready" and condition["status"] == "True" for condition in conditions)
     return (not ready, pod["metadata"]["creationTimestamp"])
 
 
@@ -71,7 +71,7 @@ def containers_of(pod: Object) -> dict[str, str]:
     """
     spec: dict[str, Any] = pod["spec"]
     kinds = (("containers", ""), ("initContainers", " (init)"), ("ephemeralContainers", " (ephem)"))
-    return {c["name"]: suffix for field, suffix in kinds for c in spec.get(field) or []}
+    return {container["name"]: suffix for field, suffix in kinds for container in spec.get(field) or []}
 
 
 def default_container(pod: Object, *, quiet: bool = False) -> str:

@@ -20,6 +20,7 @@ def register(root: Path, venv: Path, site_packages: Path, project: dict[str, Any
     for earlier in site_packages.glob("__editable__.minik8s-*.pth"):
         earlier.unlink()
     info.mkdir(exist_ok=True)
+
     # A relative path holds by whichever path the checkout is mounted.
     is_inside = venv.resolve().parent == root.resolve()
     checkout = os.path.relpath(root, site_packages) if is_inside else root
@@ -33,6 +34,7 @@ def register(root: Path, venv: Path, site_packages: Path, project: dict[str, Any
         info / "direct_url.json": json.dumps({"url": root.as_uri(), "dir_info": {"editable": True}}),
         info / "entry_points.txt": "".join(_section(name, entries) for name, entries in groups.items()),
     }
+
     for path, text in files.items():
         if not path.exists() or path.read_text() != text:  # a cluster may be starting a component meanwhile
             path.write_text(text)

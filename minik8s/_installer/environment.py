@@ -107,6 +107,7 @@ class Environment:
         EnvBuilder(symlinks=True).create(self._venv)
 
     def _install(self, project: dict[str, Any], extra: str) -> None:
+        """Install the packages, register the checkout, compile it, and fetch the field descriptions."""
         began = time.monotonic()
         say(f"installing minik8s ({extra}) into {self._venv}: this happens once")
         config = PipConfig.load(self._venv)
@@ -120,6 +121,7 @@ class Environment:
             prefetch = threading.Thread(target=self._prefetch_descriptions, args=(config, Path(scratch)), daemon=True)
             if needs_descriptions:
                 prefetch.start()
+
             packages.install(self._venv, self._site_packages, config, self._requirements(extra))
             self._register(project)
             say("compiling what a start imports")
@@ -132,6 +134,7 @@ class Environment:
                     prefetch.join()
                 self._ensure_descriptions()
             on_failure.pop_all()
+
         if extra != "dev":  # most of its thousands of modules are never imported
             bytecode.compile_in_background(self._python, [self._site_packages])
         say(f"installed in {time.monotonic() - began:.1f} s")

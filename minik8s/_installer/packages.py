@@ -98,15 +98,16 @@ class _Installer:
         return process.returncode, output
 
     def _show(self, lines: Iterable[str]) -> str:
-        shown = []
+        """Print an installer's output without its noise, and return what was printed."""
+        printed = []
         noise = self.noise
         for line in lines:
             if line.lstrip().lower().startswith("error"):  # its details look like noise
                 noise = ()
             if line.strip() and not line.startswith(noise):
                 sys.stderr.write(f"      {line}")
-                shown.append(line)
-        return "".join(shown)
+                printed.append(line)
+        return "".join(printed)
 
 
 def install(venv: Path, site_packages: Path, config: PipConfig, requirements: Requirements) -> None:
@@ -146,14 +147,14 @@ def _uv(venv: Path, config: PipConfig, repair: bool) -> _Installer:
 
 def find_uv(venv: Path, config: PipConfig) -> str:
     """Return the path of a recent uv that runs: the one on the PATH, or the environment's, which may be downloaded."""
-    own = venv / "share/minik8s/uv"
-    for path in (shutil.which("uv"), str(own)):
+    downloaded = venv / "share/minik8s/uv"
+    for path in (shutil.which("uv"), str(downloaded)):
         if path and _uv_version(path) >= _OLDEST_UV:
             return path
-    _fetch_uv(own, config)
-    if _uv_version(str(own)) < _OLDEST_UV:
+    _fetch_uv(downloaded, config)
+    if _uv_version(str(downloaded)) < _OLDEST_UV:
         raise InstallError(f"the index has no uv that runs here and is {'.'.join(map(str, _OLDEST_UV))} or newer")
-    return str(own)
+    return str(downloaded)
 
 
 def _uv_version(path: str) -> tuple[int, ...]:
@@ -167,6 +168,7 @@ def _uv_version(path: str) -> tuple[int, ...]:
 
 
 def _fetch_uv(path: Path, config: PipConfig) -> None:
+    """Download uv's wheel from pip's index, and extract the program to ``path``."""
     if config.no_index:
         raise InstallError("pip is set to use no index, so uv cannot be fetched")
     say("fetching the installer uv")
@@ -185,6 +187,7 @@ def _fetch_uv(path: Path, config: PipConfig) -> None:
 
 
 def _pip(venv: Path, site_packages: Path, config: PipConfig, repair: bool) -> _Installer:
+    """Return the environment's pip, after installing it there if it is missing."""
     python = [str(venv / "bin/python"), "-I", "-u", "-m"]
     if repair:  # pip itself may be half there
         for path in [*site_packages.glob("pip"), *site_packages.glob("pip-*.dist-info")]:

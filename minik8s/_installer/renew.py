@@ -58,11 +58,11 @@ class _Resolver:
 
 def render(ranges: dict[str, list[str]], resolver: _Resolver, earlier: list[str]) -> str:
     """Return the lock file's text. All groups are resolved together first, so that any of them can be combined."""
-    everything = resolver.resolve([*(line for lines in ranges.values() for line in lines), *_OLDER_ON_MACS], earlier)
-    hashes = {lock.release(pin): digests for pin, digests in everything.items()}
+    all_pins = resolver.resolve([*(line for lines in ranges.values() for line in lines), *_OLDER_ON_MACS], earlier)
+    hashes = {lock.release(pin): digests for pin, digests in all_pins.items()}
     pins: dict[str, list[str]] = {}
     for group, lines in ranges.items():
-        resolved = resolver.resolve([*ranges["base"], *lines, *_OLDER_ON_MACS], list(everything))
+        resolved = resolver.resolve([*ranges["base"], *lines, *_OLDER_ON_MACS], list(all_pins))
         pins[group] = [pin for pin in resolved if pin not in pins.get("base", ())]
         if strays := [pin for pin in resolved if not hashes.get(lock.release(pin))]:
             raise InstallError(f"{strays[0]} of {group} has no hashes, or another version than with all extras")

@@ -128,6 +128,7 @@ def request_findings(runs: Sequence[Observation], titles: Sequence[str]) -> Iter
     if polled:
         explanation = "The operator polls or retries although nothing changes. A watch would cost the API server less."
         yield Finding("idle-requests", "Requests while idle", explanation, polled, is_warning=True)
+
     no_ops = Counter(runs[0].trace.no_ops)
     for observation in runs[1:]:
         no_ops &= observation.trace.no_ops
@@ -135,6 +136,7 @@ def request_findings(runs: Sequence[Observation], titles: Sequence[str]) -> Iter
         details = [f"{_describe(write)}: {count} in a run" for write, count in no_ops.most_common()]
         explanation = "These writes left their object as it was. Compare before you write."
         yield Finding("no-op-write", "Writes that change nothing", explanation, details, is_warning=True)
+
     if panics := set.intersection(*(observation.panics for observation in runs)):
         yield Finding("panic", "The operator panics", "It does so without any fault.", sorted(panics))
     if all(observation.exits for observation in runs):

@@ -149,6 +149,7 @@ class Baseline:
 
 
 def _compare(identity: Ref, expected: list[_View], actual: _View, saw_all: bool) -> Iterator[Difference]:
+    """Compare the objects with one identity: their number first, then their lifetimes and their fields."""
     usual = [view.groups[identity] for view in expected]
     group = actual.groups[identity]
     counts = [len(usual_group.versions) for usual_group in usual]
@@ -168,6 +169,7 @@ def _compare(identity: Ref, expected: list[_View], actual: _View, saw_all: bool)
 
 
 def _blocked_by(versions: Iterable[Version]) -> str:
+    """Return a remark that names the finalizers for which these objects' deletion waits, if any."""
     terminating = [version.obj["metadata"] for version in versions if "deletionTimestamp" in version.obj["metadata"]]
     finalizers = sorted({name for metadata in terminating for name in metadata.get("finalizers") or ()})
     return f": its deletion waits for the finalizer {', '.join(finalizers)}" if finalizers else ""
@@ -193,6 +195,7 @@ def _compare_lifetimes(identity: Ref, usual: list[_Group], group: _Group, saw_al
 
 
 def _compare_fields(identity: Ref, peers: list[dict[str, _Values]], actual: dict[str, _Values]) -> Iterator[Difference]:
+    """Compare each field on which the undisturbed runs (``peers``) agree, or that all of them have."""
     random_keys = _parents_of_random_keys(peers)
     for path in sorted({*peers[0], *actual}):
         expected = peers[0].get(path, ())

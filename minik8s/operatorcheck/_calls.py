@@ -58,6 +58,7 @@ class Call:
             self._parse(parts[3:])
 
     def _parse(self, parts: list[str]) -> None:
+        """Set the verb, namespace, resource and name from the path's segments after the API version."""
         watches = parts[0] == "watch" and len(parts) > 1
         parts = parts[1:] if watches else parts
         if parts[0] == "namespaces" and len(parts) > 2 and parts[2] not in ("status", "finalize"):

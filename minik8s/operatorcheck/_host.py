@@ -122,6 +122,7 @@ class Host:
         return {key: b64encode(path.read_bytes()).decode() for key, path in files.items()}
 
     def _launch(self, url: str) -> tuple[Sequence[str], Mapping[str, str]]:
+        """Write a kubeconfig for the proxy at ``url``, and return the operator's command and environment."""
         authority = b64encode(self._observer.proxy.authority.read_bytes()).decode()
         context = {"cluster": "check", "user": "operator", "namespace": self._setup.operator_namespace}
         kubeconfig = orjson.dumps({
@@ -135,6 +136,7 @@ class Host:
         write(self._folder / "operator.kubeconfig", kubeconfig)
         if self._root:  # for a client that ignores $KUBECONFIG
             self._root.write(Path("/", os.path.expanduser("~"), ".kube/config"), kubeconfig)
+
         stored = {ref: version.obj for ref, version in self._observer.recorder.objects.items()}
         variables = {**self._setup.environment(stored), **os.environ}
         direct = ",".join(filter(None, (variables.get("NO_PROXY") or variables.get("no_proxy"), *_LOOPBACK)))
@@ -158,6 +160,7 @@ class Host:
             target.unlink(missing_ok=True) if content is None else write(target, content)
 
     def _sync(self, mount: Mount) -> None:
+        """Bring a volume's files in line with its Secret or ConfigMap."""
         source = self._observer.recorder.objects.get(mount.source) if mount.source else None
         files = mount.files(source.obj if source else None)
         if self._root and not mount.sub_path:

@@ -118,6 +118,7 @@ class Injector:
         return max(self._highest_revision, self._recorder.revision)
 
     async def handle(self, call: Call, forward: Forward) -> Reply:
+        """Answer one request of the operator, and record the progress, permissions and Leases that it shows."""
         self.is_connected = True
         self._repeats[call.verb, call.path] += 1
         is_new = self._repeats[call.verb, call.path] <= (1 if call.is_bookkeeping else _REPEATS)
@@ -129,12 +130,14 @@ class Injector:
             self.in_flight -= is_progress
         if is_progress:
             self._hooks.progress()
+
         self.trace.permissions.update(permissions(call, reply.status))
         if call.plural == "leases" and call.verb in ("create", "update", "patch") and reply.status < 300:
             self.trace.leases.add((call.namespace, call.name or call.submitted_names()[0]))
         return reply
 
     async def _reply(self, call: Call, forward: Forward) -> Reply:
+        """Forward a request, unless the fault changes its answer."""
         if call.is_bookkeeping or call.header("upgrade"):
             return await forward(call)
         occurrence = self._occurrence(call)
@@ -171,6 +174,7 @@ class Injector:
         return point.fault if point.step == current_step and point.action == action else ""
 
     async def _write(self, call: Call, occurrence: Occurrence, forward: Forward) -> Reply:
+        """Forward a write, and inject the fault before or after it if it is the fault point."""
         if self._client and call.user != self._client and not call.header("user-agent").startswith(self._client):
             return await forward(call)
         if (fault := self._fault_at(self._numbering.peek(occurrence))) in ERROR_CODES:

@@ -78,6 +78,7 @@ class Proxy:
             upstream.close()
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, handler: Handler) -> None:
+        """Serve one connection of the operator until either side closes it."""
         try:
             subject = _subject(writer.get_extra_info("peercert"))
             upstream = self._upstream(subject)
@@ -168,6 +169,7 @@ def _subject(certificate: dict[str, Any] | None) -> tuple[str, ...]:
 
 
 async def _read_call(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, user: str) -> Call:
+    """Read one HTTP/1.1 request, without its hop-by-hop headers and asking for JSON instead of protobuf."""
     request_line, *lines = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1").split("\r\n")
     method, target, _ = request_line.split(" ")
     pairs = [(name.lower(), value.strip()) for name, _, value in (line.partition(":") for line in lines if line)]

@@ -82,6 +82,7 @@ class Recorder:
         return f"{_ROOT}clusterrolebindings/system:controller:{name}" in self._refs
 
     def _record(self, pair: dict[str, Any], *, deleted: bool) -> None:
+        """Apply one key-value pair of the store to ``objects``, and notify the listeners."""
         key = b64decode(pair["key"]).decode(errors="replace")
         if not key.startswith(_ROOT) or key.startswith(_IGNORED):
             return
@@ -91,6 +92,7 @@ class Recorder:
             else:
                 self.controller_accounts[key] = b64decode(pair["value"])
             return
+
         old: Version | None
         if deleted:
             if key not in self._refs:

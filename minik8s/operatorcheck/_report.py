@@ -91,6 +91,7 @@ def _counted(number: int, noun: str) -> str:
 
 
 def as_text(result: Result, repeat: Repeat) -> str:
+    """Render the report for the terminal."""
     sections = [["Steps:", *(f"  {step}" for step in result.steps)]] if result.steps else []
     if result.roles:
         sections.append(list(_role_lines(result)))
@@ -141,6 +142,7 @@ def _table(result: Result) -> Iterator[str]:
 
 
 def as_json(result: Result, repeat: Repeat) -> bytes:
+    """Render the report of ``--json``."""
     findings = [
         {
             "category": finding.category,

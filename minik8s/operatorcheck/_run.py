@@ -285,6 +285,7 @@ class Run:
         checked_revision = -1
         idle_since = last
         self.idle_requests = []
+
         while True:
             self.injector.requests.clear()
             await asyncio.sleep(_TICK)
@@ -298,6 +299,7 @@ class Run:
             else:
                 self.idle_requests += self.injector.requests
             self.idle_seconds = now - idle_since
+
             may_be_done = self._quiet >= min(BRIEF_QUIET, seconds) and not self.injector.awaited
             if is_done and may_be_done and checked_revision != self._recorder.revision:
                 checked_revision = self._recorder.revision

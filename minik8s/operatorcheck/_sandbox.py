@@ -219,6 +219,7 @@ class _Helper:
 
 
 def main(descriptor: str, root: str = "", network: str = "") -> None:
+    """Run the helper: enter the namespaces, serve the parent until it goes, and then kill the operator."""
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda *_: sys.exit(1))
     problem = ""

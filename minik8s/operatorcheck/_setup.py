@@ -147,6 +147,7 @@ class Setup:
         return service
 
     def mounts(self) -> list[Mount]:
+        """Return the Secret, ConfigMap and emptyDir volumes of the operator's container."""
         volumes = {volume["name"]: volume for volume in self.template["spec"].get("volumes") or ()}
         mounts = []
         for mount in self.container.get("volumeMounts") or ():
@@ -203,6 +204,7 @@ class Setup:
         for ref, service in self.webhook_services().items() if relayed else ():
             service["spec"].pop("selector", None)
             objects[ref] = service
+
         data = {key: b64encode(value).decode() for key, value in certificate.items()}
         for ref in self._certificate_secrets():
             objects.setdefault(ref, {**_new("Secret", ref.namespace, ref.name), "data": data})

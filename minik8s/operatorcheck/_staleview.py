@@ -32,9 +32,10 @@ async def read(call: Call, revision: int, forward: Forward) -> Reply:
     listed = await forward(call.with_query(**exact))
     if call.verb == "list" or listed.status != 200:
         return listed
-    whole = listed.json()
-    head = {"apiVersion": whole["apiVersion"], "kind": whole["kind"].removesuffix("List")}
-    objects = [{**head, **item} for item in whole["items"]]
+
+    object_list = listed.json()
+    type_fields = {"apiVersion": object_list["apiVersion"], "kind": object_list["kind"].removesuffix("List")}
+    objects = [{**type_fields, **item} for item in object_list["items"]]
     if call.verb == "watch":
         watch = await forward(call.with_query(resourceVersion=str(revision)))
         watch.stream = watch.stream and _after_initial_events(objects, watch.stream)

@@ -175,8 +175,8 @@ class User:
             await client.delete(name, namespace, propagation_policy="Background")
         else:
             path = client.path(namespace, name)
-            chosen = change.edit or await self._first_valid(path, edits(change.body))
-            change.edit = change.edit or chosen  # unless another run has chosen meanwhile
+            edit = change.edit or await self._first_valid(path, edits(change.body))
+            change.edit = change.edit or edit  # unless another run has chosen meanwhile
             await self._edit(path, change.edit, dry_run=False)
 
     async def _first_valid(self, path: str, candidates: list[Object]) -> Object:
@@ -204,9 +204,9 @@ class User:
         while not (resource := self._served(target)):
             await self._observer.recorder.catch_up()
             if not self._is_defined(target) or time.monotonic() > deadline:
-                where = f" in {target.api_version}" if target.api_version else ""
+                version_note = f" in {target.api_version}" if target.api_version else ""
                 raise StepRefused(
-                    f"the cluster has no kind {target.kind!r}{where}: add its CustomResourceDefinition with --setup"
+                    f"the cluster has no kind {target.kind!r}{version_note}: add its CustomResourceDefinition with --setup"
                 )
             await asyncio.sleep(0.05)
             await self._observer.discover()

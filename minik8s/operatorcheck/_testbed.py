@@ -80,6 +80,7 @@ class Testbed:
         self._cleanup.push_async_callback(self.observer.close)
         await self.observer.start()
         self.user = User(self.observer, plan.namespace, plan.settle)
+
         certificate = self._serving_certificate()
         try:
             for change in applying(plan.setup.to_apply(certificate, relayed=bool(plan.command))):
@@ -87,6 +88,7 @@ class Testbed:
         except StepRefused as error:
             raise CheckError(f"in the setup, {error}") from None
         await self.observer.calm()
+
         if plan.command:
 
             def isolate() -> None:
@@ -148,12 +150,12 @@ class Pool:
     @contextlib.asynccontextmanager
     async def testbed(self) -> AsyncIterator[Testbed]:
         """Yield a testbed in the state after the setup."""
-        bed = await self._acquire()
+        testbed = await self._acquire()
         try:
-            await bed.reset()
-            yield bed
+            await testbed.reset()
+            yield testbed
         finally:
-            self._idle.append(bed)
+            self._idle.append(testbed)
             self._slots.release()
 
     async def run(self, work: Callable[[Testbed], Awaitable[_T]]) -> _T:
@@ -161,8 +163,8 @@ class Pool:
         taken: set[int] = set()
         while True:
             try:
-                async with self.testbed() as bed:
-                    return await work(bed)
+                async with self.testbed() as testbed:
+                    return await work(testbed)
             except PortTaken as error:
                 if error.port in taken or len(taken) == _PORT_CHOICES:
                     raise
@@ -182,24 +184,25 @@ class Pool:
                 raise
 
     async def _start(self) -> Testbed:
-        bed = Testbed(self._plan)
-        self._all.append(bed)
+        """Start one more testbed. Once the first is up, open the pool's other slots."""
+        testbed = Testbed(self._plan)
+        self._all.append(testbed)
         async with self._starting:  # ``up`` keeps the ports that it reserves in a global
-            await bed.start_cluster()
-        await bed.set_up()
+            await testbed.start_cluster()
+        await testbed.set_up()
         if len(self._all) == 1:  # the first shows that the setup is valid, and whether copies can run side by side
-            if bed.host and bed.host.isolation_problem:
+            if testbed.host and testbed.host.isolation_problem:
                 self._size = 1
                 self._warn(
-                    f"{bed.host.isolation_problem}. So one copy of the operator runs at a time, on this machine's "
+                    f"{testbed.host.isolation_problem}. So one copy of the operator runs at a time, on this machine's "
                     "ports, and without its Deployment's volumes"
                 )
             for _ in range(self._size - 1):
                 self._slots.release()
-        return bed
+        return testbed
 
     async def close(self) -> None:
-        results = await asyncio.gather(*(bed.close() for bed in self._all), return_exceptions=True)
+        results = await asyncio.gather(*(testbed.close() for testbed in self._all), return_exceptions=True)
         for error in filter(None, results):
             self._warn(f"cleaning up failed: {error}")
 

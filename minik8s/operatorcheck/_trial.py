@@ -74,14 +74,18 @@ def _differences(baseline: Baseline, point: Point | None, step: int, checkpoint:
 class Trial:
     """One run on a testbed. Without an ``expectation``, only ``observe`` works."""
 
-    def __init__(self, bed: Testbed, plan: Plan, expectation: Expectation | None, point: Point | None = None) -> None:
-        self._bed = bed
+    def __init__(
+        self, testbed: Testbed, plan: Plan, expectation: Expectation | None, point: Point | None = None
+    ) -> None:
+        self._testbed = testbed
         self._plan = plan
         self._expectation = expectation
         self._point = point
         names = expectation.baseline.names if expectation else Names()
         watches = expectation.watches if expectation else frozenset()
-        self._run = Run(bed.observer, bed.operator, point, RunOptions(plan.namespace, names, watches, _MAX_EXITS))
+        self._run = Run(
+            testbed.observer, testbed.operator, point, RunOptions(plan.namespace, names, watches, _MAX_EXITS)
+        )
         self._injector = self._run.injector
         self._applied: set[Ref] = set()
         self._deleted: set[Ref] = set()
@@ -101,18 +105,18 @@ class Trial:
         self._run.check_running()
 
     def _check_ports(self) -> None:
-        if self._bed.host:
-            self._bed.host.check()
+        if self._testbed.host:
+            self._testbed.host.check()
 
     async def _perform(self, step: int) -> None:
         self._deleted = set()
         if step:
             self._run.begin_step()
             for change in self._plan.steps[step - 1].changes:
-                ref = await self._bed.user.perform(change, self._check)
+                ref = await self._testbed.user.perform(change, self._check)
                 (self._deleted if change.verb == "delete" else self._applied).add(ref)
 
-    async def _reach(self, step: int, seconds: float = 0.0) -> Checkpoint:
+    async def _await_state(self, step: int, seconds: float = 0.0) -> Checkpoint:
         """Wait until the state is the expected one, or else nothing has happened for the usual quiet or ``seconds``."""
         if self._expectation is None:
             checkpoint = await self._run.rest(max(seconds, self._plan.settle))
@@ -139,14 +143,14 @@ class Trial:
             for step in range(last + 1):
                 try:
                     await self._perform(step)
-                    checkpoint = await self._reach(step)
+                    checkpoint = await self._await_state(step)
                     if self._expectation is None:
                         observation.idle.append(Idle(self._run.idle_requests, self._run.idle_seconds))
                     if linger and step == last:
                         checkpoint = await self._run.rest(timeout)
                     elif self._is_stuck(checkpoint):
                         await self._run.rest(timeout, lambda later: not self._is_stuck(later))
-                        checkpoint = await self._reach(step)
+                        checkpoint = await self._await_state(step)
                         self._run.longest_pause += self._plan.settle  # the pause began in the first wait
                 except StepRefused as error:
                     raise CheckError(await self._refusal(step, error)) from None
@@ -192,11 +196,12 @@ class Trial:
         return outcome
 
     async def _disturb(self, outcome: Outcome, baseline: Baseline, patience: Patience) -> None:
+        """Run the steps, and record in ``outcome`` the first one after which the state is wrong."""
         point = outcome.point
         for step in range(baseline.steps):
             outcome.step = step
             await self._perform(step)
-            if point.fault.startswith("unseen") and step >= point.step and await self._stays_blind(step, point):
+            if point.fault.startswith("unseen") and step >= point.step and await self._keeps_watch_silent(step, point):
                 continue
             checkpoint = await self._final_state(step, patience)
             if point.fault == "stale" and not self._differences(step, checkpoint):
@@ -213,17 +218,17 @@ class Trial:
 
     async def _final_state(self, step: int, patience: Patience) -> Checkpoint:
         """Return the state after a step. If it is wrong but could heal, wait for as long as ``patience`` allows."""
-        checkpoint = await self._reach(step)
+        checkpoint = await self._await_state(step)
         differences = self._differences(step, checkpoint)
         can_heal = (
             self._injector.has_injected and differences and all(difference.can_heal for difference in differences)
         )
         if can_heal and (seconds := patience(step, differences)):
             self._waited_in = step
-            return await self._reach(step, seconds)
+            return await self._await_state(step, seconds)
         return checkpoint
 
-    async def _stays_blind(self, step: int, point: Point) -> bool:
+    async def _keeps_watch_silent(self, step: int, point: Point) -> bool:
         """Let the cluster come to rest behind the silent watch, and then expire it, unless it stays silent for the next
         step. It does so only if all that this step deleted is gone: else the next one would change dying objects.
         """

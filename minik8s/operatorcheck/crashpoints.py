@@ -116,6 +116,7 @@ class Explorer:
 
     @contextlib.contextmanager
     def _operator_behind_proxy(self, command: list[str], environment: Mapping[str, str]) -> Iterator[None]:
+        """Set up the operator's process and the observer, whose proxy replaces the server's URL for it."""
         with tempfile.TemporaryDirectory() as name, contextlib.closing(Sandbox(control.environment())) as sandbox:
             folder = Path(name)
 

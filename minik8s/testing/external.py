@@ -20,14 +20,14 @@ def kubeconfig(context: str, folder: Path) -> Path:
     contexts = {entry["name"]: entry for entry in config["contexts"]}
     if context not in contexts:
         raise ClusterError(f"your kubeconfig has no context {context!r} (it has: {', '.join(contexts) or 'none'})")
-    chosen = contexts[context]["context"]
+    selected = contexts[context]["context"]
     document = {
         "apiVersion": "v1",
         "kind": "Config",
         "current-context": context,
         "contexts": [contexts[context]],
-        "clusters": [entry for entry in config["clusters"] if entry["name"] == chosen["cluster"]],
-        "users": [entry for entry in config["users"] if entry["name"] == chosen.get("user")],
+        "clusters": [entry for entry in config["clusters"] if entry["name"] == selected["cluster"]],
+        "users": [entry for entry in config["users"] if entry["name"] == selected.get("user")],
     }
     target = folder / "kubeconfig"
     write(target, orjson.dumps(document))

@@ -156,6 +156,7 @@ class Objects:
     async def _watch(
         self, resource: ApiResource, name: str, namespace: str | None, wait: "_Wait", timeout: float
     ) -> Object:
+        """List and watch one object until the condition holds. Raises TimeoutError after ``timeout`` seconds."""
         client = resource.at(self.client)
         field = f"metadata.name={name}"
         deadline = asyncio.get_running_loop().time() + timeout
@@ -175,6 +176,7 @@ class Objects:
     async def _timeout_message(
         self, resource: ApiResource, reference: str, namespace: str | None, wait: "_Wait", timeout: float
     ) -> str:
+        """Explain a wait that timed out, with the object's diagnosis, last state and events."""
         place = f" in namespace {namespace}" if namespace else ""
         lines = [f"{reference}{place}: not {wait.text} within {timeout:g} s"]
         if wait.error:
@@ -241,10 +243,10 @@ def as_yaml(obj: Object) -> str:
 
 def format_event(event: Object) -> str:
     """Format an event as one line: ``Warning  Failed  pod/web-0  the message (x3)``."""
-    about = event.get("involvedObject") or {}
+    involved = event.get("involvedObject") or {}
     count = event.get("count") or 1
     times = f" (x{count})" if count > 1 else ""
-    subject = f"{str(about.get('kind')).lower()}/{about.get('name')}"
+    subject = f"{str(involved.get('kind')).lower()}/{involved.get('name')}"
     return f"{event.get('type', ''):8}{event.get('reason', ''):20} {subject}: {event.get('message', '')}{times}"
 
 

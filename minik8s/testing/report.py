@@ -79,6 +79,7 @@ class FailureReporter:
         return "\n".join(format_event(event) for event in sorted(events, key=_timestamp)[-_EVENTS:])
 
     def _pods(self) -> str:
+        """Return each pod's diagnosis, and the end of its log unless the diagnosis includes that."""
         parts = []
         for pod in self._cluster.list("pods"):
             name = pod["metadata"]["name"]
@@ -90,7 +91,9 @@ class FailureReporter:
                 raise
             parts.append(f"--- {diagnosis.text()}")
             containers = (pod.get("status") or {}).get("containerStatuses") or []
-            has_run = any("waiting" not in (c.get("state") or {}) or c.get("restartCount") for c in containers)
+            has_run = any(
+                "waiting" not in (status.get("state") or {}) or status.get("restartCount") for status in containers
+            )
             is_log_shown = len(containers) == 1 and any(finding.log for finding in diagnosis.findings)
             if has_run and not is_log_shown:
                 log = self._cluster.kubectl("logs", name, "--all-containers", f"--tail={_POD_LINES}", timeout=10)
