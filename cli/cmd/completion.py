@@ -63,11 +63,7 @@ def complete(arguments: list[str]) -> int:
     if prefix.startswith("-"):
         _print_candidates([(f"--{flag.name}", flag.help) for flag in sorted(flags)], prefix)
     elif command is None or (subcommands_of(name) and not rest):
-        listed = (
-            subcommands_of(name)
-            if command
-            else [candidate for candidate in COMMANDS.values() if " " not in candidate.name]
-        )
+        listed = subcommands_of(name if command else "")
         _print_candidates([(candidate.name.rpartition(" ")[2], candidate.summary) for candidate in listed], prefix)
     if command is None or command.flags is None or prefix.startswith("-") or not command.function:
         return 0

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from minik8s.cli.printers import printing
 from minik8s.cli.util.errors import CliError, UsageError, write_error
+from minik8s.cli.util.flags import _key_values
 from minik8s.cli.util.session import Session, kubeconfig_path, pretty_json
 from minik8s.componentbase.auth import kubeconfigfile
 from minik8s.componentbase.formats import reader
@@ -47,11 +48,7 @@ class Kubeconfig:
     def __init__(
         self, options: GlobalOptions, *, together: bool = False, holding: tuple[str, str] | None = None
     ) -> None:
-        explicit_path = kubeconfig_path(options)
-        paths = (
-            [explicit_path] if explicit_path else list(filter(None, os.environ.get("KUBECONFIG", "").split(os.pathsep)))
-        )
-        paths = paths or [os.path.expanduser("~/.kube/config")]
+        paths = _kubeconfig_paths(options)
         documents = {file: kubeconfigfile.read(file) for file in paths if os.path.exists(file)}
         holders = [file for file, document in documents.items() if holding and _holds(document, *holding)]
         file = next(iter(holders or documents), paths[-1])
@@ -90,6 +87,14 @@ class Kubeconfig:
             statefile.write(self.path.resolve(), printing.dump_yaml(document).encode())
         except OSError as error:
             raise write_error(self.path, error) from None
+
+
+def _kubeconfig_paths(options: GlobalOptions) -> list[str]:
+    """Return the file that the options select, else those in $KUBECONFIG, else the default one."""
+    if path := kubeconfig_path(options):
+        return [path]
+    paths = [path for path in os.environ.get("KUBECONFIG", "").split(os.pathsep) if path]
+    return paths or [os.path.expanduser("~/.kube/config")]
 
 
 def _entry_name(entry: Document) -> str:
@@ -295,7 +300,7 @@ async def set_credentials(session: Session, options: ConfigSetCredentialsOptions
     if any(name.startswith("exec-") for name in options.given):
         user["exec"] = _exec_config(options, user.get("exec") or {})
     if options.auth_provider:
-        arguments = dict(text.partition("=")[::2] for text in options.auth_provider_arg)
+        arguments = _key_values(options.auth_provider_arg)
         user["auth-provider"] = {"name": options.auth_provider, "config": arguments or None}
     _set_file(options, user, "client-certificate")
     _set_file(options, user, "client-key")
@@ -306,7 +311,8 @@ async def set_credentials(session: Session, options: ConfigSetCredentialsOptions
 
 def _exec_config(options: ConfigSetCredentialsOptions, existing: Document) -> Document:
     """Return a user's ``exec`` credential plugin configuration, updated with the ``--exec-*`` flags that were set."""
-    variables = [dict(zip(("name", "value"), text.partition("=")[::2], strict=True)) for text in options.exec_env]
+    assignments = (text.partition("=") for text in options.exec_env)
+    variables = [{"name": name, "value": value} for name, _, value in assignments]
     flags = {
         "exec-api-version": ("apiVersion", options.exec_api_version),
         "exec-arg": ("args", options.exec_arg),
@@ -342,12 +348,10 @@ def _set_file(options: EmbedFlags, inner: Document, field: str) -> None:
 def _minified(config: Kubeconfig) -> Document:
     """Return the kubeconfig with only the current context, its cluster and its user."""
     context = config.find("contexts", config.current)
+    if context is None and config.current:
+        raise CliError(f'context "{config.current}" does not exist')
     if context is None:
-        raise CliError(
-            f'context "{config.current}" does not exist'
-            if config.current
-            else "current-context must exist in order to minify"
-        )
+        raise CliError("current-context must exist in order to minify")
     entries = {section: config.find(section, context["context"].get(key, "")) for section, key in _SECTIONS.items()}
     entries["contexts"] = context
     return {**config.document, **{section: [entry] if entry else None for section, entry in entries.items()}}

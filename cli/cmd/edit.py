@@ -78,11 +78,9 @@ async def edit_text(options: EditorFlags, item: Info, text: str, send: Callable[
         try:
             changed = await send(body)
         except (ApiError, CliError, ValueError) as error:
-            rejection = (
-                f'{item.resource.plural} "{item.name}" was not valid: {error}'
-                if isinstance(error, ApiError)
-                else str(error)
-            )
+            rejection = str(error)
+            if isinstance(error, ApiError):
+                rejection = f'{item.resource.plural} "{item.name}" was not valid: {error}'
             comment = "".join(f"# {line}\n" for line in rejection.splitlines()) + "#\n"
             continue
         writer.report(options, item.label, "edited", changed)

@@ -86,9 +86,7 @@ async def _find_prunable(
     Only the namespaces of the ``applied`` objects are searched.
     """
     applied_keys = {(obj["kind"], obj["metadata"].get("namespace"), obj["metadata"]["name"]) for obj in applied}
-    namespaces = list(
-        dict.fromkeys(obj["metadata"].get("namespace") for obj in applied if obj["metadata"].get("namespace"))
-    )
+    namespaces = dict.fromkeys(obj["metadata"]["namespace"] for obj in applied if obj["metadata"].get("namespace"))
     places = [(resource, namespace) for namespace in namespaces for resource in resources if resource.namespaced]
     places += [(resource, None) for resource in resources if not resource.namespaced]
     items = []
@@ -96,10 +94,8 @@ async def _find_prunable(
         listed = await list_all(session, options, resource, namespace, label_selector=options.selector)
         for obj in listed["items"]:
             meta = obj["metadata"]
-            if (
-                LAST_APPLIED in (meta.get("annotations") or {})
-                and (resource.kind, namespace, meta["name"]) not in applied_keys
-            ):
+            was_applied = LAST_APPLIED in (meta.get("annotations") or {})
+            if was_applied and (resource.kind, namespace, meta["name"]) not in applied_keys:
                 obj = {"apiVersion": resource.api_version, "kind": resource.kind, **obj}
                 items.append(Info(resource, meta["name"], namespace, obj))
     return items

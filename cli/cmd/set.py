@@ -35,12 +35,7 @@ if TYPE_CHECKING:
 
 _VARIABLE = re.compile(r"[-._a-zA-Z][-._a-zA-Z0-9]*")
 _SOURCES = {"ConfigMap": "configMapKeyRef", "Secret": "secretKeyRef"}
-#: How kubectl's errors go on after "failed to patch", by the text of success.
-_PATCHED = {
-    "image updated": " image update to pod template:",
-    "env updated": " env update to pod template:",
-    "resource requirements updated": " resources update to pod template",
-}
+
 _QUANTITY = re.compile(r"([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)")
 
 
@@ -51,6 +46,7 @@ async def _update(
     outcome: str,
     change: Callable[[Info, Object], None],
     failures: Failures | None = None,
+    error_prefix: str = "failed to patch:",
 ) -> int:
     """Call ``change`` on a copy of each object that ``targets`` selects, and send the difference as a patch.
 
@@ -86,7 +82,7 @@ async def _update(
             if writer.dry_run(options) != "client":
                 changed = await writer.send(session, options, "PATCH", item, patch, content_type=media_type)
         except ApiError as error:
-            failures.add(CliError(f"failed to patch{_PATCHED.get(outcome, ':')} {error.message}"))
+            failures.add(CliError(f"{error_prefix} {error.message}"))
             continue
         writer.report(options, item.label, outcome, changed)
     return failures.report()
@@ -147,7 +143,8 @@ async def set_image(session: Session, options: SetImageOptions) -> int:
             for container in named:
                 container["image"] = image
 
-    return await _update(session, options, targets, "image updated", change, failures)
+    error_prefix = "failed to patch image update to pod template:"
+    return await _update(session, options, targets, "image updated", change, failures, error_prefix)
 
 
 async def set_env(session: Session, options: SetEnvOptions) -> int:
@@ -174,7 +171,8 @@ async def set_env(session: Session, options: SetEnvOptions) -> int:
             if variables or "env" in container:
                 container["env"] = variables
 
-    return await _update(session, options, targets, "env updated", change)
+    error_prefix = "failed to patch env update to pod template:"
+    return await _update(session, options, targets, "env updated", change, error_prefix=error_prefix)
 
 
 def _literal_entries(words: list[str], prefix: str) -> list[Object]:
@@ -209,7 +207,8 @@ def _env_lines(text: str) -> list[str]:
     """Return the assignments of one ``--env``. ``-`` reads them from standard input, without comments."""
     if text != "-":
         return [text]
-    return [line for line in (line.partition("#")[0] for line in sys.stdin.read().splitlines()) if "=" in line]
+    lines = [line.partition("#")[0] for line in sys.stdin.read().splitlines()]
+    return [line for line in lines if "=" in line]
 
 
 async def _list_env(session: Session, options: SetEnvOptions, item: Info) -> None:
@@ -299,7 +298,9 @@ async def set_resources(session: Session, options: SetResourcesOptions) -> int:
                 if values:
                     resources[field] = {**(resources.get(field) or {}), **values}
 
-    return await _update(session, options, options.words, "resource requirements updated", change)
+    outcome = "resource requirements updated"
+    error_prefix = "failed to patch resources update to pod template"
+    return await _update(session, options, options.words, outcome, change, error_prefix=error_prefix)
 
 
 async def set_service_account(session: Session, options: SetServiceAccountOptions) -> int:

@@ -32,11 +32,10 @@ def _taints(words: list[str]) -> tuple[list[Object], list[Object]]:
         text = word.removesuffix("-")
         rest, _, effect = text.partition(":")
         key, equals, value = rest.partition("=")
-        if effect not in _EFFECTS and (effect or not word.endswith("-")):
-            problem = (
-                f"taint effect: {effect}, unsupported taint effect" if effect else f"taint spec: {word}, {_NO_KEY}"
-            )
-            raise UsageError(f"invalid {problem}")
+        if effect and effect not in _EFFECTS:
+            raise UsageError(f"invalid taint effect: {effect}, unsupported taint effect")
+        if not effect and not word.endswith("-"):
+            raise UsageError(f"invalid taint spec: {word}, {_NO_KEY}")
         if word.endswith("-"):
             removed.append({"key": key, "effect": effect})
         else:

@@ -108,11 +108,9 @@ def _by_file_name(objects: list[Object]) -> list[tuple[str, Object]]:
     has_several_namespaces = len({resource_id.effective_namespace for resource_id in ids} - {NO_NAMESPACE}) > 1
     names = []
     for resource_id in ids:
-        namespace = (
-            resource_id.effective_namespace
-            if has_several_namespaces and resource_id.effective_namespace != NO_NAMESPACE
-            else ""
-        )
+        namespace = resource_id.effective_namespace
+        if namespace == NO_NAMESPACE or not has_several_namespaces:
+            namespace = ""
         names.append("_".join(filter(None, (namespace, *resource_id.gvk, resource_id.name))).lower() + ".yaml")
         if "/" in names[-1] or "\0" in names[-1]:
             raise CliError(f"cannot write {resource_id} to a file of its own: {names[-1]!r} is not a file name")

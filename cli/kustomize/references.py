@@ -100,9 +100,9 @@ class _Referrer:
         original = any(map(self._can_refer_to, self._index.moved_from.get(namespace, {}).values()))
 
         def in_namespace(candidate: _Candidate) -> bool:
-            return "namespace" not in mapping or namespace == (
-                candidate.original_namespace if original else candidate.namespace
-            )
+            if "namespace" not in mapping:
+                return True
+            return namespace == (candidate.original_namespace if original else candidate.namespace)
 
         if target := self._find(kinds, text_of(mapping["name"]), in_namespace, attrgetter("name", "namespace")):
             nodes.set_field(mapping, "name", Scalar(target.name))

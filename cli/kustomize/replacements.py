@@ -128,10 +128,11 @@ def _targets(resources: list[Resource], target: Spec) -> Iterator[Resource]:
     ]
     by_id = [selector for selector in target["reject"] if any(selector[field] for field in _ID_FIELDS)]
     for resource in resources:
-        rejected = any(matcher(resource) for matcher in by_metadata) or any(
-            _has_id(resource, selector) for selector in by_id
-        )
-        if _has_id(resource, target["select"]) and matches(resource) and not rejected:
+        if any(matcher(resource) for matcher in by_metadata):
+            continue
+        if any(_has_id(resource, selector) for selector in by_id):
+            continue
+        if _has_id(resource, target["select"]) and matches(resource):
             yield resource
 
 

@@ -94,6 +94,21 @@ def report(error: Exception) -> int:
 
 def parse_up(parser: Parser, argv: list[str]) -> argparse.Namespace:
     """Add the flags that ``up`` and ``with`` share to the parser, then parse and validate ``argv``."""
+    _add_cluster_flags(parser)
+    options = parser.parse_args(argv)
+    has_etcd_files = options.etcd_cafile or options.etcd_certfile or options.etcd_keyfile
+    if has_etcd_files and not isinstance(options.etcd, str):
+        parser.error(
+            "--etcd-cafile, --etcd-certfile and --etcd-keyfile require --etcd to be the URL of an external etcd"
+        )
+    for manifest in options.filename:
+        is_file = manifest != "-" and "://" not in manifest
+        if is_file and not os.path.exists(manifest):
+            parser.error(f"-f {manifest}: there is no such file")
+    return options
+
+
+def _add_cluster_flags(parser: Parser) -> None:
     parser.add_argument("--nodes", type=int, metavar="N", help="number of nodes (default: 1; 0: control plane only)")
     hollow.add_flags(parser)
     parser.add_argument(
@@ -148,16 +163,6 @@ def parse_up(parser: Parser, argv: list[str]) -> argparse.Namespace:
     parser.add_argument(
         "--no-wait", dest="wait", action="store_false", help="do not wait for the workloads of -f to start"
     )
-
-    options = parser.parse_args(argv)
-    if not isinstance(options.etcd, str) and (options.etcd_cafile or options.etcd_certfile or options.etcd_keyfile):
-        parser.error(
-            "--etcd-cafile, --etcd-certfile and --etcd-keyfile require --etcd to be the URL of an external etcd"
-        )
-    for manifest in options.filename:
-        if manifest != "-" and "://" not in manifest and not os.path.exists(manifest):
-            parser.error(f"-f {manifest}: there is no such file")
-    return options
 
 
 def _parse_etcd(text: str) -> int | str:

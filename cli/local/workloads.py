@@ -176,9 +176,8 @@ class _Waiter:
 
         That may be intended, so it counts as a failure only for a Deployment.
         """
-        unscheduled = bool(problems) and all(
-            problem.reason in ("Unschedulable", "SchedulingGated") for problem in problems
-        )
+        reasons = {problem.reason for problem in problems}
+        unscheduled = bool(reasons) and reasons <= {"Unschedulable", "SchedulingGated"}
         return unscheduled and self._deadline.stalled >= _TRANSIENT_SECONDS
 
     async def _pods(self, workload: Workload, live: Object) -> list[Object]:
@@ -191,11 +190,8 @@ class _Waiter:
             return [live]
         if workload.kind == "Deployment":
             replica_sets = await self._owned("apps/v1", "replicasets", live)
-            current = [
-                replica_set
-                for replica_set in replica_sets
-                if workload_rules.revision(replica_set) == workload_rules.revision(live)
-            ]
+            revision = workload_rules.revision(live)
+            current = [replica_set for replica_set in replica_sets if workload_rules.revision(replica_set) == revision]
             return await self._owned("v1", "pods", current[0]) if current and workload_rules.is_observed(live) else []
         return await self._owned("v1", "pods", live)
 
@@ -258,10 +254,12 @@ def has_started(pod: Object) -> bool:
     if any("running" in (container.get("state") or {}) for container in status.get("initContainerStatuses") or ()):
         return True
     states = [container.get("state") or {} for container in status.get("containerStatuses") or ()]
-    running = bool(states) and all(
-        "running" in state or state.get("terminated", {}).get("exitCode") == 0 for state in states
-    )
-    return status.get("phase") == "Succeeded" or running
+    is_running = bool(states) and all(map(_runs_or_has_succeeded, states))
+    return status.get("phase") == "Succeeded" or is_running
+
+
+def _runs_or_has_succeeded(state: Object) -> bool:
+    return "running" in state or state.get("terminated", {}).get("exitCode") == 0
 
 
 def _pods_have_started(live: Object, pods: list[Object]) -> bool:

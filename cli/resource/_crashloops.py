@@ -19,10 +19,8 @@ async def crash_loop(client: Client, obj: Object, since: float) -> str:
         return ""
     pods = [obj] if obj["kind"] == "Pod" else []
     if obj["kind"] in _WORKLOADS:
-        spec_selector = obj["spec"]["selector"]
-        selector = (
-            from_set(spec_selector) if obj["kind"] == "ReplicationController" else from_label_selector(spec_selector)
-        )
+        parse = from_set if obj["kind"] == "ReplicationController" else from_label_selector
+        selector = parse(obj["spec"]["selector"])
         listed = await client.resource("v1", "pods").list(meta.namespace(obj), label_selector=str(selector))
         pods = [pod for pod in listed["items"] if not meta.condition_is_true(pod, "Ready")]
         if obj["status"].get("observedGeneration", 0) < obj["metadata"].get("generation", 0):

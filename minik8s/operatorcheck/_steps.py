@@ -24,6 +24,7 @@ _SHORT_NAMES = {short: resource.plural for resource in RESOURCES for short in re
 _WEBHOOK_TIMEOUT = 45.0
 _COUNT = re.compile(r"(?i).*(replicas|size|count|instances|workers|members|parallelism)")
 _TEXT = re.compile(r"(?i).*(text|message|value|greeting|description|title|content|foo)")
+_MAX_EDITS = 8
 _UPDATE_LABEL = "minik8s.io/updated"
 
 
@@ -65,6 +66,14 @@ class Step(NamedTuple):
     changes: Sequence[Change]
 
 
+class _Edit(NamedTuple):
+    """A new value for one field of a sample. Those of a lower ``rank`` are tried first."""
+
+    rank: int
+    path: tuple[str | int, ...]
+    value: object
+
+
 def applying(objects: Sequence[Object]) -> list[Change]:
     """Return the changes that apply objects, Namespaces and CRDs first. A ``generateName`` becomes a fixed name."""
     changes = []
@@ -98,24 +107,30 @@ def edits(sample: Object) -> list[Object]:
     """Return JSON patch operations that a user might make, the most telling first: one more replica, another image,
     other text. The last one, a label, suits every object.
     """
-    ranked: list[tuple[int, tuple[str | int, ...], object]] = []
+    candidates: list[_Edit] = []
     content = {key: sample[key] for key in ("spec", "data") if key in sample and sample["kind"] != "Secret"}
     for path, value in _scalars(content, ()):
         key = str(path[-1])
         if type(value) is int and _COUNT.fullmatch(key):
-            ranked.append((0, path, value + 1))
+            candidates.append(_Edit(0, path, value + 1))
         elif isinstance(value, str) and key == "image" and "@" not in value:
-            ranked.append((1, path, f"{value}-updated" if ":" in value.rpartition("/")[2] else f"{value}:updated"))
+            has_tag = ":" in value.rpartition("/")[2]
+            candidates.append(_Edit(1, path, f"{value}-updated" if has_tag else f"{value}:updated"))
         elif isinstance(value, str) and (path[0] == "data" or _TEXT.fullmatch(key)):
-            ranked.append((2, path, str(int(value) + 1) if re.fullmatch(r"[0-9]{1,9}", value) else _other_text(value)))
-    ranked.sort(key=lambda edit: (edit[0], len(edit[1])))
-    replacements = [{"op": "replace", "path": _pointer(path), "value": value} for _, path, value in ranked[:8]]
+            candidates.append(_Edit(2, path, _other_text(value)))
+    candidates.sort(key=lambda edit: (edit.rank, len(edit.path)))
+    replacements = [
+        {"op": "replace", "path": _pointer(path), "value": value} for _, path, value in candidates[:_MAX_EDITS]
+    ]
     return [*replacements, {"op": "add", "path": _pointer(("metadata", "labels", _UPDATE_LABEL)), "value": "true"}]
 
 
 def _other_text(text: str) -> str:
-    """Return a changed text. Padded base64 stays valid, as in a Secret's data."""
-    return f"bmV3{text}" if re.fullmatch(r"(?:[\w+/]{4})+", text.replace("=", "A")) else f"{text}-updated"
+    """Return a changed text. A number stays one, and padded base64 stays valid, as in a Secret's data."""
+    if re.fullmatch(r"[0-9]{1,9}", text):
+        return str(int(text) + 1)
+    is_base64 = re.fullmatch(r"(?:[\w+/]{4})+", text.replace("=", "A"))
+    return f"bmV3{text}" if is_base64 else f"{text}-updated"
 
 
 def _scalars(value: Any, path: tuple[str | int, ...]) -> Iterator[tuple[tuple[str | int, ...], Any]]:
@@ -206,7 +221,8 @@ class User:
             if not self._is_defined(target) or time.monotonic() > deadline:
                 version_note = f" in {target.api_version}" if target.api_version else ""
                 raise StepRefused(
-                    f"the cluster has no kind {target.kind!r}{version_note}: add its CustomResourceDefinition with --setup"
+                    f"the cluster has no kind {target.kind!r}{version_note}: add its CustomResourceDefinition with "
+                    "--setup"
                 )
             await asyncio.sleep(0.05)
             await self._observer.discover()

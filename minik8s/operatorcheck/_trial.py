@@ -220,10 +220,8 @@ class Trial:
         """Return the state after a step. If it is wrong but could heal, wait for as long as ``patience`` allows."""
         checkpoint = await self._await_state(step)
         differences = self._differences(step, checkpoint)
-        can_heal = (
-            self._injector.has_injected and differences and all(difference.can_heal for difference in differences)
-        )
-        if can_heal and (seconds := patience(step, differences)):
+        can_heal = differences and all(difference.can_heal for difference in differences)
+        if self._injector.has_injected and can_heal and (seconds := patience(step, differences)):
             self._waited_in = step
             return await self._await_state(step, seconds)
         return checkpoint

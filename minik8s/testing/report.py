@@ -91,9 +91,7 @@ class FailureReporter:
                 raise
             parts.append(f"--- {diagnosis.text()}")
             containers = (pod.get("status") or {}).get("containerStatuses") or []
-            has_run = any(
-                "waiting" not in (status.get("state") or {}) or status.get("restartCount") for status in containers
-            )
+            has_run = any(map(_has_run, containers))
             is_log_shown = len(containers) == 1 and any(finding.log for finding in diagnosis.findings)
             if has_run and not is_log_shown:
                 log = self._cluster.kubectl("logs", name, "--all-containers", f"--tail={_POD_LINES}", timeout=10)
@@ -109,6 +107,10 @@ class FailureReporter:
                 problems = [line for line in lines[first:] if not re.match(r"[ID]\d{4} ", line)]
                 parts += [f"--- {name}", *problems[-_COMPONENT_LINES:]]
         return "\n".join(parts)
+
+
+def _has_run(container_status: Object) -> bool:
+    return "waiting" not in (container_status.get("state") or {}) or bool(container_status.get("restartCount"))
 
 
 def _timestamp(event: Object) -> str:
