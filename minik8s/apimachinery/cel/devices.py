@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from minik8s.apimachinery import quantity
 from minik8s.apimachinery.cel.environment import Pool
-from minik8s.apimachinery.cel.errors import Budget, CompileError, EvaluationError, Failure
+from minik8s.apimachinery.cel.errors import Budget, CompileError, EvaluationError, Failure, NoSuchKey
 from minik8s.apimachinery.cel.library.versions import parse
 from minik8s.apimachinery.cel.program import Program
 from minik8s.apimachinery.cel.schemas import Types
@@ -26,11 +26,15 @@ _DEVICE: Final[Object] = {
         "allowMultipleAllocations": {"type": "boolean"},
     },
 }
-_HINT = "consider using CEL optional chaining (.? followed by orValue()) or guarding the check with has() for optional fields"
+_HINT = (
+    "consider using CEL optional chaining (.? followed by orValue()) "
+    "or guarding the check with has() for optional fields"
+)
 
 
 @cache
-def _known() -> tuple[str, Pool]:
+def _environment() -> tuple[str, Pool]:
+    """Return the CEL type name of ``device``, and the pool that declares it."""
     types = Types()
     return types.of(_DEVICE), Pool(types.descriptors(), bindings=True)
 
@@ -39,9 +43,9 @@ class Selector:
     """A compiled device selector. The constructor raises CompileError with upstream's message."""
 
     def __init__(self, expression: str) -> None:
-        kind, pool = _known()
+        device_type, pool = _environment()
         try:
-            self._program = Program(expression, {"device": kind}, pool)
+            self._program = Program(expression, {"device": device_type}, pool)
         except CompileError as error:
             raise CompileError(f"compilation failed: {error}") from None
         if self._program.type not in ("bool", "dyn"):
@@ -50,12 +54,14 @@ class Selector:
     def matches(self, seen: Object, budget: Budget) -> bool:
         """Evaluate the selector on a device converted by :func:`device_variable`. Raises EvaluationError."""
         try:
-            found = self._program.evaluate({"device": seen}, budget)
+            matched = self._program.evaluate({"device": seen}, budget)
+        except NoSuchKey as error:
+            raise EvaluationError(f"{error}. {_HINT}") from None
         except Failure as error:
-            raise EvaluationError(f"{error}. {_HINT}" if "no such key:" in str(error) else str(error)) from None
-        if type(found) is not bool:
+            raise EvaluationError(str(error)) from None
+        if type(matched) is not bool:
             raise EvaluationError("CEL result could not be converted to bool")
-        return found
+        return matched
 
 
 def selector_error(expression: str) -> str:
@@ -69,6 +75,8 @@ def selector_error(expression: str) -> str:
 
 @named("map")
 class _Domains(dict[str, dict[str, Any]]):
+    """Attributes or capacities by domain, where an unknown domain is empty."""
+
     def __missing__(self, domain: str) -> dict[str, Any]:
         return {}
 
@@ -80,19 +88,19 @@ def device_variable(driver: str, device: Object) -> Object:
     attributes = _Domains()
     capacity = _Domains()
     for name, attribute in (device.get("attributes") or {}).items():
-        domain, _, own = name.rpartition("/")
-        attributes.setdefault(domain or driver, {})[own] = _value(attribute)
+        domain, _, short_name = name.rpartition("/")
+        attributes.setdefault(domain or driver, {})[short_name] = _attribute_value(attribute)
     for name, amount in (device.get("capacity") or {}).items():
-        domain, _, own = name.rpartition("/")
-        capacity.setdefault(domain or driver, {})[own] = quantity.parse(str(amount["value"]))
-    shared = bool(device.get("allowMultipleAllocations"))
-    return {"driver": driver, "attributes": attributes, "capacity": capacity, "allowMultipleAllocations": shared}
+        domain, _, short_name = name.rpartition("/")
+        capacity.setdefault(domain or driver, {})[short_name] = quantity.parse(str(amount["value"]))
+    is_shareable = bool(device.get("allowMultipleAllocations"))
+    return {"driver": driver, "attributes": attributes, "capacity": capacity, "allowMultipleAllocations": is_shareable}
 
 
-def _value(attribute: Object) -> Any:
+def _attribute_value(attribute: Object) -> Any:
     if "version" in attribute:
         return parse(attribute["version"])
-    found = next((attribute[kind] for kind in ("int", "bool", "string") if kind in attribute), None)
-    if found is None:
+    value = next((attribute[kind] for kind in ("int", "bool", "string") if kind in attribute), None)
+    if value is None:
         raise EvaluationError("unsupported attribute value")
-    return found
+    return value

@@ -39,51 +39,55 @@ def format_checker_error(text: str, expression: str) -> str:
     text = text.partition(": ")[2].removesuffix(" [INVALID_ARGUMENT]").removesuffix(" [CANCELLED]")
     lines = expression.split("\n")
 
-    def reworded(found: re.Match[str]) -> str:
-        line = int(found[1])
-        column = int(found[2])
-        what = found[3]
-        for pattern, words in _REWORDED:
-            what = pattern.sub(words, what)
-        what = strip_packages(what)
+    def reword(match: re.Match[str]) -> str:
+        line = int(match[1])
+        column = int(match[2])
+        message = match[3]
+        for pattern, replacement in _REWORDED:
+            message = pattern.sub(replacement, message)
+        message = strip_packages(message)
         before = lines[line - 1][: column - 1] if 0 < line <= len(lines) else ""
-        return f"ERROR: <input>:{line}:{column}: {_with_receiver(what, before)}"
+        return f"ERROR: <input>:{line}:{column}: {_with_receiver(message, before)}"
 
-    return _LOCATED.sub(reworded, _without_repeated(text))
+    return _LOCATED.sub(reword, _drop_follow_ups(text))
 
 
-def _without_repeated(text: str) -> str:
+def _drop_follow_ups(text: str) -> str:
     """Drop follow-up errors caused by an earlier error. Each error is one line plus two lines of source snippet."""
     first, *rest = text.split("\nERROR: ")
-    kept = [first]
-    for complaint in rest:
-        lines = complaint.split("\n")
-        kept.append("\n".join(["", *lines[3:]])[1:] if "*error*" in lines[0] else f"ERROR: {complaint}")
-    return "\n".join(filter(None, kept))
+    errors = [first]
+    for error in rest:
+        lines = error.split("\n")
+        is_follow_up = "*error*" in lines[0]
+        errors.append("\n".join(lines[3:]) if is_follow_up else f"ERROR: {error}")
+    return "\n".join(filter(None, errors))
 
 
-def _with_receiver(what: str, before: str) -> str:
-    """Reword a "no matching overload" message ``what`` as cel-go does for a method call: the argument types ``(int,
+def _with_receiver(message: str, before: str) -> str:
+    """Reword a "no matching overload" message as cel-go does for a method call: the argument types ``(int,
     string)`` become ``int.(string)``. Other messages are returned unchanged.
 
     ``before`` is the source line up to the error, which shows whether the call has a receiver.
     """
-    call = _CALL(what)
-    if not call or not before.rstrip().endswith(call[1]):
-        return what
-    if not before.rstrip().removesuffix(call[1]).rstrip().endswith("."):
-        return what
-    end = _first_comma(call[2])
-    receiver = call[2][:end]
-    rest = call[2][end:].removeprefix(", ")
-    return f"found no matching overload for '{call[1]}' applied to '{receiver}.({rest})'"
+    call = _CALL(message)
+    if not call:
+        return message
+    function, types = call.groups()
+    before = before.rstrip()
+    is_method_call = before.endswith(function) and before.removesuffix(function).rstrip().endswith(".")
+    if not is_method_call:
+        return message
+    end = _first_comma(types)
+    receiver = types[:end]
+    arguments = types[end:].removeprefix(", ")
+    return f"found no matching overload for '{function}' applied to '{receiver}.({arguments})'"
 
 
 def _first_comma(types: str) -> int:
     """Return the index of the first top-level comma in a list of types, skipping commas as in ``map(string, int)``."""
     depth = 0
-    for place, character in enumerate(types):
+    for index, character in enumerate(types):
         depth += (character in "(<") - (character in ")>")
         if character == "," and not depth:
-            return place
+            return index
     return len(types)

@@ -18,12 +18,16 @@ from minik8s.componentbase import optional
 _CONFIGURATION = """
 stdlib:
   exclude_functions: [{{name: string}}]
-extensions: [{{name: optional}}, {{name: sets}}, {{name: two-var-comprehensions}}, {{name: lists}}{more}]
+extensions: [{{name: optional}}, {{name: sets}}, {{name: two-var-comprehensions}}, {{name: lists}}{extra_extensions}]
 """
 
-#: The name prefixes of Kubernetes' own types.
-_OURS = ("kubernetes.", "net.")
+#: The field number of ``ParsedExpr.expr``.
+_PARSED_EXPR = 2
 
+#: The name prefixes of Kubernetes' own types.
+_KUBERNETES_TYPES = ("kubernetes.", "net.")
+
+#: Variables as (name, type name) pairs.
 Declared = tuple[tuple[str, str], ...]
 
 
@@ -54,22 +58,27 @@ class Pool:
         enables ``cel.bind``, which upstream offers only to device selectors.
         """
         self._descriptors = descriptors
-        self._making = making
-        self._more = ", {name: bindings}" if bindings else ""
+        self._container = making
+        self._extra_extensions = ", {name: bindings}" if bindings else ""
         self._environments: dict[tuple[Declared, bool], Any] = {}
-        self._names = {text: f"_{place}" for place, text in enumerate(dict.fromkeys((*types, "dyn")))} if types else {}
+        self._placeholders = (
+            {text: f"_{index}" for index, text in enumerate(dict.fromkeys((*types, "dyn")))} if types else {}
+        )
 
     def environment(self, variables: Declared, fast: bool) -> Any:
-        found = self._environments.get((variables, fast))
-        if found is None:
+        """Return the cached checker environment that declares ``variables``. ``fast`` selects the Pratt parser."""
+        environment = self._environments.get((variables, fast))
+        if environment is None:
             if missing := optional.missing("cel_expr_python"):
                 raise CompileError(missing)
             from cel_expr_python import cel
 
-            options = _options(variables, fast, self._making, self._more)
-            found = cel.NewEnv(**options) if self._descriptors is None else cel.NewEnv(self._descriptors, **options)
-            self._environments[variables, fast] = found
-        return found
+            options = _options(variables, fast, self._container, self._extra_extensions)
+            environment = (
+                cel.NewEnv(**options) if self._descriptors is None else cel.NewEnv(self._descriptors, **options)
+            )
+            self._environments[variables, fast] = environment
+        return environment
 
     def together(self, expression: str, variables: Declared) -> Checked | None:
         """Type-check an expression in the one environment that declares a placeholder variable for each of the pool's
@@ -78,23 +87,23 @@ class Pool:
         To give a variable its type, the expression is wrapped as ``[_1].map(self, expression)``, where the
         placeholder ``_1`` has the type that ``self`` should have.
         """
-        if not all(text in self._names for _, text in variables):
+        if not all(type_name in self._placeholders for _, type_name in variables):
             return None
-        environment = self.environment(tuple((name, text) for text, name in self._names.items()), True)
-        whole = f"{expression}\n"  # it may end in a comment
-        for name, text in variables:
-            whole = f"[{self._names[text]}].map({name}, {whole})"
+        environment = self.environment(tuple((name, type_name) for type_name, name in self._placeholders.items()), True)
+        wrapped = f"{expression}\n"  # it may end in a comment
+        for name, type_name in variables:
+            wrapped = f"[{self._placeholders[type_name]}].map({name}, {wrapped})"
         try:
             # reject unbalanced parentheses, which could close the wrapper
             environment.compile(expression, disable_check=True)
-            found = _checked(environment, whole)
+            checked = _compile(environment, wrapped)
         except RuntimeError:
             return None
         depth = len(variables)
-        return Checked(found.data, found.type.removeprefix("list<" * depth).removesuffix(">" * depth), depth)
+        return Checked(checked.data, checked.type.removeprefix("list<" * depth).removesuffix(">" * depth), depth)
 
 
-_COMMON = Pool()
+_DEFAULT_POOL = Pool()
 
 
 @cache
@@ -109,35 +118,37 @@ def dispatch() -> dict[str, Dispatch]:
 def check(expression: str, variables: Mapping[str, str], pool: Pool | None = None) -> Checked:
     """Parse and type-check an expression. Raises CompileError."""
     declared = tuple(sorted(variables.items()))
-    if pool is not None and (found := pool.together(expression, declared)) is not None:
-        return found
+    if pool is not None and (checked := pool.together(expression, declared)) is not None:
+        return checked
     # Only the slow parser's syntax errors match upstream's, so retry with it on failure.
-    environment = (pool or _COMMON).environment(declared, True)
+    environment = (pool or _DEFAULT_POOL).environment(declared, True)
     try:
-        return _checked(environment, expression)
+        return _compile(environment, expression)
     except RuntimeError:
-        environment = (pool or _COMMON).environment(declared, False)
+        environment = (pool or _DEFAULT_POOL).environment(declared, False)
     try:
-        return _checked(environment, expression)
+        return _compile(environment, expression)
     except RuntimeError as error:
-        text = str(error)
-    if not text.startswith(("INVALID_ARGUMENT: ", "CANCELLED: ")):
-        raise RuntimeError(text)  # our own declarations are inconsistent
-    raise CompileError(format_checker_error(text, expression))
+        message = str(error)
+    if not message.startswith(("INVALID_ARGUMENT: ", "CANCELLED: ")):
+        raise RuntimeError(message)  # our own declarations are inconsistent
+    raise CompileError(format_checker_error(message, expression))
 
 
 def parse(expression: str) -> Node | None:
     """Parse an expression without type checking. Return None on a syntax error."""
     try:
-        parsed = _COMMON.environment((), True).compile(expression, disable_check=True)
+        parsed = _DEFAULT_POOL.environment((), True).compile(expression, disable_check=True)
     except RuntimeError:
         return None
-    return Reader().node(next(value for number, value in parts(parsed.serialize()) if number == 2))
+    root = next(value for number, value in parts(parsed.serialize()) if number == _PARSED_EXPR)
+    return Reader().node(root)
 
 
-def _checked(environment: Any, expression: str) -> Checked:
+def _compile(environment: Any, expression: str) -> Checked:
     checked = environment.compile(expression)
-    return Checked(checked.serialize(), strip_packages("".join(map(_lower, _WORDS(checked.return_type().name())))))
+    type_name = "".join(map(_lower, _WORDS(checked.return_type().name())))
+    return Checked(checked.serialize(), strip_packages(type_name))
 
 
 def _lower(word: str) -> str:
@@ -148,14 +159,14 @@ def _lower(word: str) -> str:
 _WORDS = re.compile(r"(\W)").split
 
 
-def _options(variables: Declared, fast: bool, making: str, more: str) -> dict[str, Any]:
+def _options(variables: Declared, fast: bool, container: str, extra_extensions: str) -> dict[str, Any]:
     from cel_expr_python import cel
 
     return {
-        "container": making,
-        "config": cel.NewEnvConfigFromYaml(_CONFIGURATION.format(more=more)),
+        "container": container,
+        "config": cel.NewEnvConfigFromYaml(_CONFIGURATION.format(extra_extensions=extra_extensions)),
         "variables": {name: type_of(text) for name, text in variables} | _type_names(),
-        "functions": _declarations(bool(making)),
+        "functions": _declarations(bool(container)),
         "options": cel.Options(enable_pratt_parser=fast),
     }
 
@@ -163,25 +174,28 @@ def _options(variables: Declared, fast: bool, making: str, more: str) -> dict[st
 @cache
 def _type_names() -> dict[str, Any]:
     """Declare type names such as ``net.IP`` as variables, so that ``type(x)`` can be compared with them."""
-    return {name: type_of("dyn") for name in NAMES.values() if name.startswith(_OURS)}
+    return {name: type_of("dyn") for name in NAMES.values() if name.startswith(_KUBERNETES_TYPES)}
 
 
 @cache
-def _declarations(making: bool) -> list[Any]:
+def _declarations(with_patches: bool) -> list[Any]:
     from cel_expr_python import cel
 
     by_name: dict[str, list[Overload]] = {}
-    for overload in (*DECLARED, *(PATCHES if making else ())):
+    for overload in (*DECLARED, *(PATCHES if with_patches else ())):
         by_name.setdefault(overload.name, []).append(overload)
-    return [cel.FunctionDecl(name, [_declaration(overload) for overload in found]) for name, found in by_name.items()]
+    return [
+        cel.FunctionDecl(name, [_declaration(overload) for overload in overloads])
+        for name, overloads in by_name.items()
+    ]
 
 
 def _declaration(overload: Overload) -> Any:
     from cel_expr_python import cel
 
-    identity = "_".join([overload.name, *overload.parameters])
+    overload_id = "_".join([overload.name, *overload.parameters])
     parameters = [type_of(parameter) for parameter in overload.parameters]
-    return cel.Overload(identity, type_of(overload.result), parameters, overload.member)
+    return cel.Overload(overload_id, type_of(overload.result), parameters, overload.member)
 
 
 def type_of(text: str) -> Any:
@@ -196,6 +210,6 @@ def type_of(text: str) -> Any:
         return cel.Type.List(type_of(inner[:-1]))
     if outer == "optional_type":
         return cel.Type.DYN
-    if outer.startswith(_OURS):
+    if outer.startswith(_KUBERNETES_TYPES):
         return cel.Type.AbstractType(text, [])
     return {"timestamp": cel.Type.TIMESTAMP, "duration": cel.Type.DURATION}.get(text) or cel.Type(text)

@@ -23,6 +23,10 @@ class Failure(EvaluationError):
     """An evaluation error that ``&&`` and ``||`` ignore if the other operand determines the result."""
 
 
+class NoSuchKey(Failure):
+    """A map or object lacks the selected key."""
+
+
 class OutOfBudget(EvaluationError):
     """Evaluation exceeded its cost budget. Logical operators never ignore this error."""
 
@@ -43,7 +47,7 @@ class Budget:
 
     def walk(self, size: int, passes: int = 1) -> None:
         """Charge for scanning ``size`` characters or elements ``passes`` times."""
-        self.spend(-(-size * passes // 10))
+        self.spend(-(-size * passes // 10))  # a tenth of a unit each, rounded up
 
     def exhausted(self) -> NoReturn:
         raise OutOfBudget("operation cancelled: actual cost limit exceeded")

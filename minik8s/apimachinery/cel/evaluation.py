@@ -13,7 +13,8 @@ from operator import itemgetter
 from typing import Any, NamedTuple
 
 from minik8s.apimachinery.cel.environment import dispatch
-from minik8s.apimachinery.cel.errors import Failure
+from minik8s.apimachinery.cel.errors import Failure, NoSuchKey
+from minik8s.apimachinery.cel.functions import Dispatch
 from minik8s.apimachinery.cel.tree import Call, Comprehension, Constant, ListOf, MapOf, Node, Select, StructOf, Variable
 from minik8s.apimachinery.cel.values import NAMES, NO_SUCH_OVERLOAD, Optional, Struct, Type
 
@@ -46,50 +47,54 @@ class Built(NamedTuple):
 
 
 def build(node: Node, variables: Collection[str]) -> Built:
+    """Compile an AST that may read the given variables."""
     builder = _Builder(variables)
-    run = _with_cost(builder.piece(node))
+    run = _with_cost(builder.compile(node))
     return Built(run, builder.size, builder.used)
 
 
 def _with_cost(piece: Piece) -> Run:
+    """Return a closure that charges the piece's minimum cost to the budget, then runs it."""
     run, cost = piece
     if not cost:
         return run
 
-    def paid(frame: Frame) -> Any:
+    def charge_and_run(frame: Frame) -> Any:
         budget = frame[0]
         budget.left -= cost
         if budget.left < 0:
             budget.exhausted()
         return run(frame)
 
-    return paid
+    return charge_and_run
 
 
 class _Builder:
+    """Compiles each kind of AST node, and allocates frame slots for the variables."""
+
     def __init__(self, variables: Collection[str]) -> None:
-        self._known = variables
-        self._places: dict[str, int] = {}
+        self._variables = variables
+        self._slots: dict[str, int] = {}
         self.size = 1
         self.used: dict[str, int] = {}
 
-    def piece(self, node: Node) -> Piece:
-        return _KINDS[type(node)](self, node)
+    def compile(self, node: Node) -> Piece:
+        return _COMPILERS[type(node)](self, node)
 
     def variable(self, node: Variable) -> Piece:
         name = node.name
-        if name in self._places:  # a comprehension variable
-            return itemgetter(self._places[name]), 1
-        if name not in self._known:
+        if name in self._slots:  # a comprehension variable
+            return itemgetter(self._slots[name]), 1
+        if name not in self._variables:
             value = _TYPES.get(name, Type(name))
             return (lambda _: value), 0
         if name not in self.used:
             self.used[name] = self.size
             self.size += 1
-        place = self.used[name]
+        slot = self.used[name]
 
         def run(frame: Frame) -> Any:
-            value = frame[place]
+            value = frame[slot]
             if value is MISSING:
                 raise Failure(f"no such attribute(s): {name}")
             return value
@@ -97,7 +102,7 @@ class _Builder:
         return run, 1
 
     def select(self, node: Select) -> Piece:
-        operand, cost = self.piece(node.operand)
+        operand, cost = self.compile(node.operand)
         field = node.field
         if node.test:
             return _presence(operand, field), cost
@@ -106,7 +111,7 @@ class _Builder:
             try:
                 return operand(frame)[field]
             except KeyError:
-                raise Failure(f"no such key: {field}") from None
+                raise NoSuchKey(f"no such key: {field}") from None
             except TypeError:
                 raise Failure(NO_SUCH_OVERLOAD) from None
 
@@ -116,32 +121,42 @@ class _Builder:
         if not node.optional and all(isinstance(element, Constant) for element in node.elements):
             value = [element.value for element in node.elements if isinstance(element, Constant)]
             return (lambda _: value), 0
-        pieces = [self.piece(element) for element in node.elements]
+        pieces = [self.compile(element) for element in node.elements]
         runs = [run for run, _ in pieces]
         cost = _LIST_COST + sum(cost for _, cost in pieces)
         if not node.optional:
             return (lambda frame: [run(frame) for run in runs]), cost
         optional = node.optional
 
-        def some(frame: Frame) -> Any:
-            values = ((run(frame), place in optional) for place, run in enumerate(runs))
-            return [value.value if maybe else value for value, maybe in values if not maybe or value.present]
+        def run_with_optionals(frame: Frame) -> Any:
+            values = []
+            for index, run in enumerate(runs):
+                element = run(frame)
+                if index not in optional:
+                    values.append(element)
+                elif element.present:
+                    values.append(element.value)
+            return values
 
-        return some, cost
+        return run_with_optionals, cost
 
     def map(self, node: MapOf) -> Piece:
-        entries = [(self.piece(key), self.piece(value), optional) for key, value, optional in node.entries]
-        cost = _MAP_COST + sum(key[1] + value[1] for key, value, _ in entries)
-        runs = [(key[0], value[0], optional) for key, value, optional in entries]
+        cost = _MAP_COST
+        runs = []
+        for key_node, value_node, optional in node.entries:
+            run_key, key_cost = self.compile(key_node)
+            run_value, value_cost = self.compile(value_node)
+            cost += key_cost + value_cost
+            runs.append((run_key, run_value, optional))
 
         def run(frame: Frame) -> Any:
-            found = {}
+            mapping = {}
             for key, value, optional in runs:
                 item = value(frame)
                 if optional and not item.present:
                     continue
-                found[_hashable(key(frame))] = item.value if optional else item
-            return found
+                mapping[_hashable(key(frame))] = item.value if optional else item
+            return mapping
 
         return run, cost
 
@@ -151,10 +166,10 @@ class _Builder:
         return (lambda frame: Struct(node.name, run(frame))), cost - _MAP_COST + _STRUCT_COST
 
     def call(self, node: Call) -> Piece:
-        if special := _SPECIAL.get(node.function):
-            return special(self, *node.arguments)
+        if compile_operator := _SHORT_CIRCUITING.get(node.function):
+            return compile_operator(self, *node.arguments)
         table = dispatch()[node.function]
-        pieces = [self.piece(argument) for argument in node.arguments]
+        pieces = [self.compile(argument) for argument in node.arguments]
         runs = [run for run, _ in pieces]
         cost = table.price + sum(cost for _, cost in pieces)
         if len(runs) == 2:
@@ -162,44 +177,45 @@ class _Builder:
 
         def run(frame: Frame) -> Any:
             arguments = [argument(frame) for argument in runs]
-            function, paid = table[tuple(map(type, arguments))]
-            return function(frame[0], *arguments) if paid else function(*arguments)
+            function, takes_budget = table[tuple(map(type, arguments))]
+            return function(frame[0], *arguments) if takes_budget else function(*arguments)
 
         return run, cost
 
-    def both(self, left: Node, right: Node) -> Piece:
+    def logical_and(self, left: Node, right: Node) -> Piece:
         return self._logical(left, right, decisive=False)
 
-    def either(self, left: Node, right: Node) -> Piece:
+    def logical_or(self, left: Node, right: Node) -> Piece:
         return self._logical(left, right, decisive=True)
 
     def _logical(self, left: Node, right: Node, decisive: bool) -> Piece:
-        one, cost = self.piece(left)
-        other = _with_cost(self.piece(right))
+        """Compile ``&&`` or ``||``. ``decisive`` is the operand value that alone determines the result."""
+        run_left, cost = self.compile(left)
+        run_right = _with_cost(self.compile(right))
 
         def run(frame: Frame) -> bool:
             try:
-                value = one(frame)
+                value = run_left(frame)
                 if value is decisive:
                     return decisive
                 if type(value) is not bool:
                     raise Failure(NO_SUCH_OVERLOAD)
             except Failure as failure:
                 frame[0].spend(_FAILURE_COST)
-                if _decides(other, frame, decisive):
+                if _decides(run_right, frame, decisive):
                     return decisive
                 raise failure.with_traceback(None) from None
-            value = other(frame)
+            value = run_right(frame)
             if type(value) is not bool:
                 raise Failure(NO_SUCH_OVERLOAD)
             return value
 
         return run, cost
 
-    def choose(self, condition: Node, yes: Node, no: Node) -> Piece:
-        test, cost = self.piece(condition)
-        then = _with_cost(self.piece(yes))
-        otherwise = _with_cost(self.piece(no))
+    def choose(self, condition: Node, if_true: Node, if_false: Node) -> Piece:
+        test, cost = self.compile(condition)
+        then = _with_cost(self.compile(if_true))
+        otherwise = _with_cost(self.compile(if_false))
 
         def run(frame: Frame) -> Any:
             value = test(frame)
@@ -209,79 +225,84 @@ class _Builder:
 
         return run, cost
 
-    def fold(self, node: Comprehension) -> Piece:
-        values, cost = self.piece(node.range)
-        start, first = self._start(node.start)
-        outer = dict(self._places)
-        accumulator = self._place(node.accumulator)
-        places = (self._place(node.variable), self._place(node.second) if node.second else 0)
+    def comprehension(self, node: Comprehension) -> Piece:
+        values, cost = self.compile(node.range)
+        start, start_cost = self._initial_value(node.start)
+        outer = dict(self._slots)
+        accumulator = self._allocate_slot(node.accumulator)
+        slots = (self._allocate_slot(node.variable), self._allocate_slot(node.second) if node.second else 0)
+
         step = node.step
         if isinstance(step, Call) and step.function in _DECISIVE and step.arguments[0] == Variable(node.accumulator):
+            # The macro is ``all`` or ``exists``.
             decisive = _DECISIVE[step.function]
-            run = _quantifier(values, places, _with_cost(self.piece(step.arguments[1])), decisive)
-            self._places = outer
+            run = _quantifier(values, slots, _with_cost(self.compile(step.arguments[1])), decisive)
+            self._slots = outer
             return run, cost + 1
-        condition = None if node.condition == Constant(True) else self.piece(node.condition)[0]
-        body = _with_cost(self._growing(step, node.accumulator))
-        self._places = {**outer, node.accumulator: accumulator}
-        result, last = self.piece(node.result)
-        self._places = outer
-        enter = _entering(body, places)
+
+        condition = None if node.condition == Constant(True) else self.compile(node.condition)[0]
+        body = _with_cost(self._step(step, node.accumulator))
+        self._slots = {**outer, node.accumulator: accumulator}
+        result, result_cost = self.compile(node.result)
+        self._slots = outer
+        run_body = _bind_loop_variables(body, slots)
         pairs = bool(node.second)
 
-        def run_fold(frame: Frame) -> Any:
+        def run_comprehension(frame: Frame) -> Any:
             items = values(frame)
             frame[accumulator] = start(frame)
-            for item in _rounds(items, pairs):
+            for item in _iterate(items, pairs):
                 if condition is not None and condition(frame) is False:
                     break
-                frame[accumulator] = enter(frame, item)
+                frame[accumulator] = run_body(frame, item)
             return result(frame)
 
-        return run_fold, cost + first + last
+        return run_comprehension, cost + start_cost + result_cost
 
-    def _start(self, node: Node) -> Piece:
-        """Compile an accumulator's initial value. An empty list is created on each run, so that it can grow in place."""
+    def _initial_value(self, node: Node) -> Piece:
+        """Compile an accumulator's initial value. An empty list is new on each run, so it can grow in place."""
         if node == ListOf([], set()):
             return (lambda _: []), _LIST_COST
-        return self.piece(node)
+        return self.compile(node)
 
-    def _growing(self, step: Node, accumulator: str) -> Piece:
+    def _step(self, step: Node, accumulator: str) -> Piece:
         """Compile a comprehension step, turning ``accumulator + [value]`` into an append to avoid quadratic cost."""
         if isinstance(step, Call) and step.function == "_?_:_" and step.arguments[2] == Variable(accumulator):
-            test, cost = self.piece(step.arguments[0])
-            then = _with_cost(self._growing(step.arguments[1], accumulator))
-            place = self._places[accumulator]
+            test, cost = self.compile(step.arguments[0])
+            then = _with_cost(self._step(step.arguments[1], accumulator))
+            slot = self._slots[accumulator]
 
             def choose(frame: Frame) -> Any:
                 value = test(frame)
                 if type(value) is not bool:
                     raise Failure(NO_SUCH_OVERLOAD)
-                return then(frame) if value else frame[place]
+                return then(frame) if value else frame[slot]
 
             return choose, cost + 1
         if not isinstance(step, Call) or step.function != "_+_" or step.arguments[0] != Variable(accumulator):
-            return self.piece(step)
+            return self.compile(step)
         added = step.arguments[1]
         if not isinstance(added, ListOf) or len(added.elements) != 1:
-            return self.piece(step)
-        value, cost = self.piece(added.elements[0])
-        place = self._places[accumulator]
+            return self.compile(step)
+        value, cost = self.compile(added.elements[0])
+        slot = self._slots[accumulator]
 
         def append(frame: Frame) -> Any:
-            frame[place].append(value(frame))
-            return frame[place]
+            frame[slot].append(value(frame))
+            return frame[slot]
 
         return append, cost + _LIST_COST + 1
 
-    def _place(self, name: str) -> int:
+    def _allocate_slot(self, name: str) -> int:
         """Allocate a new frame slot, so that an inner variable does not overwrite an outer one of the same name."""
-        self._places = {**self._places, name: self.size}
+        self._slots = {**self._slots, name: self.size}
         self.size += 1
         return self.size - 1
 
 
 def _presence(operand: Run, field: str) -> Run:
+    """Compile ``has(operand.field)``."""
+
     def run(frame: Frame) -> bool:
         value = operand(frame)
         if type(value) is Optional:
@@ -294,17 +315,20 @@ def _presence(operand: Run, field: str) -> Run:
     return run
 
 
-def _binary(table: Any, left: Run, right: Run) -> Run:
+def _binary(table: Dispatch, left: Run, right: Run) -> Run:
+    """Compile a call with two arguments, the common case, without building an argument list."""
+
     def run(frame: Frame) -> Any:
-        a = left(frame)
-        b = right(frame)
-        function, paid = table[type(a), type(b)]
-        return function(frame[0], a, b) if paid else function(a, b)
+        left_value = left(frame)
+        right_value = right(frame)
+        function, takes_budget = table[type(left_value), type(right_value)]
+        return function(frame[0], left_value, right_value) if takes_budget else function(left_value, right_value)
 
     return run
 
 
 def _decides(run: Run, frame: Frame, decisive: bool) -> bool:
+    """Report whether ``run`` evaluates to ``decisive``, ignoring its errors."""
     try:
         return run(frame) is decisive
     except Failure:
@@ -317,7 +341,7 @@ def _hashable(key: Any) -> Any:
     return key
 
 
-def _rounds(items: Any, pairs: bool) -> Iterable[Any]:
+def _iterate(items: Any, pairs: bool) -> Iterable[Any]:
     """Iterate over a list's values or a map's keys; with ``pairs``, over (index, value) or (key, value)."""
     if isinstance(items, list):
         return enumerate(items) if pairs else items
@@ -326,37 +350,37 @@ def _rounds(items: Any, pairs: bool) -> Iterable[Any]:
     raise Failure(NO_SUCH_OVERLOAD)
 
 
-def _entering(body: Run, places: tuple[int, int]) -> Callable[[Frame, Any], Any]:
+def _bind_loop_variables(body: Run, slots: tuple[int, int]) -> Callable[[Frame, Any], Any]:
     """Wrap the compiled body of a comprehension in a function of (frame, item) that first stores the item in the loop
     variable's slot. ``places`` has the slots of the two loop variables; the second is 0 if there is only one.
     """
-    one, other = places
+    first_slot, second_slot = slots
 
     def single(frame: Frame, item: Any) -> Any:
-        frame[one] = item
+        frame[first_slot] = item
         return body(frame)
 
     def pair(frame: Frame, item: Any) -> Any:
-        frame[one], frame[other] = item
+        frame[first_slot], frame[second_slot] = item
         return body(frame)
 
-    return pair if other else single
+    return pair if second_slot else single
 
 
-def _quantifier(values: Run, places: tuple[int, int], test: Run, decisive: bool) -> Run:
+def _quantifier(values: Run, slots: tuple[int, int], test: Run, decisive: bool) -> Run:
     """Compile the macro ``all`` (``decisive`` is False) or ``exists`` (True).
 
     Evaluation stops at the first element for which ``test`` gives ``decisive``. An error from another element is
     raised only if there is no such element.
     """
-    enter = _entering(test, places)
-    pairs = bool(places[1])
+    run_body = _bind_loop_variables(test, slots)
+    pairs = bool(slots[1])
 
     def run(frame: Frame) -> bool:
         failure: Failure | None = None
-        for item in _rounds(values(frame), pairs):
+        for item in _iterate(values(frame), pairs):
             try:
-                value = enter(frame, item)
+                value = run_body(frame, item)
                 if value is decisive:
                     return decisive
                 if type(value) is not bool:
@@ -372,8 +396,12 @@ def _quantifier(values: Run, places: tuple[int, int], test: Run, decisive: bool)
 
 
 _DECISIVE = {"_&&_": False, "_||_": True}
-_SPECIAL: dict[str, Callable[..., Piece]] = {"_&&_": _Builder.both, "_||_": _Builder.either, "_?_:_": _Builder.choose}
-_KINDS: dict[type, Callable[[_Builder, Any], Piece]] = {
+_SHORT_CIRCUITING: dict[str, Callable[..., Piece]] = {
+    "_&&_": _Builder.logical_and,
+    "_||_": _Builder.logical_or,
+    "_?_:_": _Builder.choose,
+}
+_COMPILERS: dict[type, Callable[[_Builder, Any], Piece]] = {
     Constant: lambda _, node: ((lambda _, value=node.value: value), 0),
     Variable: _Builder.variable,
     Select: _Builder.select,
@@ -381,5 +409,5 @@ _KINDS: dict[type, Callable[[_Builder, Any], Piece]] = {
     ListOf: _Builder.list,
     MapOf: _Builder.map,
     StructOf: _Builder.struct,
-    Comprehension: _Builder.fold,
+    Comprehension: _Builder.comprehension,
 }

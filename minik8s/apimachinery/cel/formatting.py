@@ -34,21 +34,28 @@ def format_double(number: float) -> str:
 
 
 def parse_timestamp(text: str) -> Timestamp | None:
-    found = _RFC3339(text)
-    if not found:
+    """Parse an RFC 3339 timestamp. Return None if it is invalid."""
+    match = _RFC3339(text)
+    if not match:
         return None
-    year, month, day, hour, minute, second = map(int, found.groups()[:6])
-    fraction, sign, hours, minutes = found.groups()[6:]
-    zone = timezone(timedelta(hours=int(hours), minutes=int(minutes)) * (1 if sign == "+" else -1)) if sign else UTC
+    year, month, day, hour, minute, second = map(int, match.groups()[:6])
+    fraction, sign, hours, minutes = match.groups()[6:]
+    zone = UTC
+    if sign:
+        offset = timedelta(hours=int(hours), minutes=int(minutes))
+        zone = timezone(offset if sign == "+" else -offset)
     try:
         moment = datetime(year, month, day, hour, minute, second, tzinfo=zone)
     except ValueError:
         return None
-    since = moment - _EPOCH
-    return timestamp((since.days * 86400 + since.seconds) * 10**9 + int((fraction or "0")[:9].ljust(9, "0")))
+    since_epoch = moment - _EPOCH
+    seconds = since_epoch // timedelta(seconds=1)
+    nanoseconds = int((fraction or "0")[:9].ljust(9, "0"))
+    return timestamp(seconds * 10**9 + nanoseconds)
 
 
 def format_timestamp(moment: Timestamp) -> str:
+    """Format a timestamp as RFC 3339 in UTC, without trailing zeros in the fraction."""
     fraction = f".{moment % 10**9:09d}".rstrip("0").rstrip(".")
     return moment.datetime().strftime("%Y-%m-%dT%H:%M:%S").rjust(19, "0") + fraction + "Z"
 

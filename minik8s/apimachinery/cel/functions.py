@@ -34,13 +34,16 @@ class Overload(NamedTuple):
 
 
 def _matches(parameter: str, kind: type) -> bool:
-    name = _PLAIN.get(parameter.partition("<")[0], parameter.partition("<")[0])
+    """Report whether a parameter of a CEL type, such as ``list<int>``, accepts values of a Python type."""
+    name = parameter.partition("<")[0]
+    name = _RUNTIME_NAMES.get(name, name)
     return name == "dyn" or name == NAMES.get(kind)
 
 
 #: Maps type names in signatures to their run-time names.
-_PLAIN = {"timestamp": "google.protobuf.Timestamp", "duration": "google.protobuf.Duration", "null": "null_type"}
+_RUNTIME_NAMES = {"timestamp": "google.protobuf.Timestamp", "duration": "google.protobuf.Duration", "null": "null_type"}
 
+#: An implementation, and whether it takes the cost budget.
 Ready = tuple[Callable[..., Any], bool]
 
 
@@ -83,11 +86,12 @@ class Library:
         return register
 
     def add(self, signature: str, run: Callable[..., Any], paid: bool = False, price: int = 1) -> Self:
-        found = _SIGNATURE(signature)
-        assert found, signature
-        receiver = found["receiver"]
-        parameters = [*([receiver] if receiver else []), *(p for p in found["parameters"].split(", ") if p)]
+        """Register ``run`` as the implementation of one signature."""
+        match = _SIGNATURE(signature)
+        assert match, signature
+        receiver = match["receiver"]
+        parameters = [name for name in (receiver, *match["parameters"].split(", ")) if name]
         self.overloads.append(
-            Overload(found["name"], bool(receiver), tuple(parameters), found["result"], run, paid, price)
+            Overload(match["name"], bool(receiver), tuple(parameters), match["result"], run, paid, price)
         )
         return self

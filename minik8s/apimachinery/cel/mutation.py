@@ -23,10 +23,10 @@ from minik8s.apimachinery.cel.values import Duration, Struct, Timestamp, type_na
 
 _Field = descriptor_pb2.FieldDescriptorProto
 #: Limits on the object types in one expression: their number and their depth. Types beyond them stay undeclared.
-_MOST = 500
-_DEEPEST = 50
-_ANY: Final = (_Field.TYPE_MESSAGE, ".google.protobuf.Value")
-_PATCH: Final = {**dict.fromkeys(("op", "path", "from"), (_Field.TYPE_STRING, "")), "value": _ANY}
+_MAX_TYPES = 500
+_MAX_DEPTH = 50
+_DYN_FIELD: Final = (_Field.TYPE_MESSAGE, ".google.protobuf.Value")
+_JSON_PATCH_FIELDS: Final = {**dict.fromkeys(("op", "path", "from"), (_Field.TYPE_STRING, "")), "value": _DYN_FIELD}
 
 
 def pool_for(expression: str, types: Types) -> Pool:
@@ -34,24 +34,24 @@ def pool_for(expression: str, types: Types) -> Pool:
     and the ``Object...`` types that the expression constructs. Raises CompileError if it is nested too deeply.
     """
     try:
-        names = _named(parse(expression))
+        names = _constructed_types(parse(expression))
     except RecursionError:
         raise CompileError("expression is nested too deeply") from None
     pool = types.descriptors()
-    for name, known in {"JSONPatch": _PATCH, **names}.items():
-        pool.AddSerializedFile(_declared(name, known).SerializeToString())
+    for name, field_types in {"JSONPatch": _JSON_PATCH_FIELDS, **names}.items():
+        pool.AddSerializedFile(_file_descriptor(name, field_types).SerializeToString())
     depth = max((name.count(".") + 1 for name in names), default=1)
     return Pool(pool, making=".".join("_" * depth))
 
 
-def _named(tree: Node | None) -> dict[str, dict[str, Any]]:
+def _constructed_types(tree: Node | None) -> dict[str, dict[str, Any]]:
     """Collect the object types that an AST constructs, with the fields it sets on each."""
     names: dict[str, dict[str, Any]] = {}
     for node in _nodes(tree):
-        if not isinstance(node, StructOf) or (node.name not in names and len(names) >= _MOST):
+        if not isinstance(node, StructOf) or (node.name not in names and len(names) >= _MAX_TYPES):
             continue
-        if f"{node.name}.".startswith("Object.") and node.name.count(".") < _DEEPEST:
-            names.setdefault(node.name, {}).update((name, _ANY) for name, _, _ in node.fields)
+        if f"{node.name}.".startswith("Object.") and node.name.count(".") < _MAX_DEPTH:
+            names.setdefault(node.name, {}).update((name, _DYN_FIELD) for name, _, _ in node.fields)
     return names
 
 
@@ -61,18 +61,19 @@ def _nodes(part: Any) -> Iterator[Any]:
         yield part
         part = [getattr(part, field.name) for field in fields(part)]
     if isinstance(part, list | tuple):
-        for each in part:
-            yield from _nodes(each)
+        for child in part:
+            yield from _nodes(child)
 
 
-def _declared(name: str, known: dict[str, Any]) -> Any:
-    outer, _, own = name.rpartition(".")
+def _file_descriptor(name: str, field_types: dict[str, Any]) -> Any:
+    """Declare the object type ``name`` as a protobuf message, in a file and synthetic package of its own."""
+    outer, _, short_name = name.rpartition(".")
     package = ".".join(["_"] * (name.count(".") + 1) + ([outer] if outer else []))
     file = descriptor_pb2.FileDescriptorProto(name=f"{name}.made", package=package, syntax="proto2")
     file.dependency.append(struct_pb2.DESCRIPTOR.name)
-    message = file.message_type.add(name=own)
+    message = file.message_type.add(name=short_name)
     message.options.deprecated_legacy_json_field_conflicts = True
-    for number, (field, (kind, type_of)) in enumerate(known.items(), 1):
+    for number, (field, (kind, type_of)) in enumerate(field_types.items(), 1):
         added = message.field.add(name=field, json_name=field, number=number, type=kind, label=_Field.LABEL_OPTIONAL)
         if type_of:
             added.type_name = type_of
@@ -86,8 +87,8 @@ def to_json(value: Any, budget: Budget) -> Any:
     """Convert a CEL value to JSON. Raises EvaluationError if it has no JSON form."""
     budget.spend(1)
     if isinstance(value, dict):
-        if odd := next((key for key in value if not isinstance(key, str)), None):
-            raise EvaluationError(f'map key "{odd}" is of type {type_name(odd)}, not string')
+        if bad_key := next((key for key in value if not isinstance(key, str)), None):
+            raise EvaluationError(f'map key "{bad_key}" is of type {type_name(bad_key)}, not string')
         return {key: to_json(item, budget) for key, item in value.items()}
     if isinstance(value, list):
         return [to_json(item, budget) for item in value]
@@ -110,7 +111,10 @@ def type_name_errors(value: Any, budget: Budget, path: str = "") -> Iterator[str
     if isinstance(value, Struct):
         path = path or value.name
         if value.name != path:
-            yield f'unexpected type name "{value.name}", expected "{path}", which matches field name path from root Object type'
+            yield (
+                f'unexpected type name "{value.name}", expected "{path}", '
+                "which matches field name path from root Object type"
+            )
         for field, item in value.items():
             yield from type_name_errors(item, budget, f"{path}.{field}")
     elif isinstance(value, list | dict):

@@ -32,8 +32,8 @@ class Program:
         """Evaluate the expression; ``values.py`` lists the result types. Raises EvaluationError."""
         frame = self._frame.copy()
         frame[0] = budget
-        for name, place in self._variables:
-            frame[place] = values.get(name, MISSING)
+        for name, slot in self._variables:
+            frame[slot] = values.get(name, MISSING)
         try:
             return self._run(frame)
         except RecursionError:

@@ -23,7 +23,7 @@ _Field = descriptor_pb2.FieldDescriptorProto
 _PACKAGE: Final = "schema"
 _STRING: Final[Object] = {"type": "string"}
 #: Maximum lengths of the metadata fields that every resource exposes. ``generateName`` leaves room for a suffix.
-_NAMES: Final = {"name": 253, "generateName": 252}
+_MAX_NAME_LENGTHS: Final = {"name": 253, "generateName": 252}
 
 #: Maps CEL types to protobuf field types.
 _SCALARS: Final = {
@@ -40,15 +40,15 @@ _FORMATS: Final = {"byte": "bytes", "duration": "duration", "date": "timestamp",
 
 
 def as_resource(schema: Object) -> Object:
-    """Add the fields that rules can read on every resource: apiVersion, kind, metadata.name and metadata.generateName."""
+    """Add the fields that rules can read on every resource: apiVersion, kind, and the names in metadata."""
     fields = schema.get("properties") or {}
-    known = (fields.get("metadata") or {}).get("properties") or {}
+    metadata_fields = (fields.get("metadata") or {}).get("properties") or {}
     names = {
-        name: {**_STRING, "maxLength": min(most, (known.get(name) or {}).get("maxLength", most))}
-        for name, most in _NAMES.items()
+        name: {**_STRING, "maxLength": min(limit, (metadata_fields.get(name) or {}).get("maxLength", limit))}
+        for name, limit in _MAX_NAME_LENGTHS.items()
     }
-    seen = {"apiVersion": _STRING, "kind": _STRING, "metadata": {"type": "object", "properties": names}}
-    return {**schema, "properties": {**fields, **seen}}
+    standard_fields = {"apiVersion": _STRING, "kind": _STRING, "metadata": {"type": "object", "properties": names}}
+    return {**schema, "properties": {**fields, **standard_fields}}
 
 
 class Types:
@@ -60,43 +60,43 @@ class Types:
 
     def __init__(self, name: Callable[[str], str | None] = escape) -> None:
         self._name = name
-        self._asked: list[str] = []
+        self._registered: list[str] = []
         self._file = descriptor_pb2.FileDescriptorProto(name="schema.proto", package=_PACKAGE, syntax="proto2")
-        for known in (duration_pb2, struct_pb2, timestamp_pb2):
-            self._file.dependency.append(known.DESCRIPTOR.name)
+        for module in (duration_pb2, struct_pb2, timestamp_pb2):
+            self._file.dependency.append(module.DESCRIPTOR.name)
 
     @cached_property
     def pool(self) -> Pool:
-        return Pool(self.descriptors(), self._asked)
+        return Pool(self.descriptors(), self._registered)
 
     def descriptors(self) -> descriptor_pool.DescriptorPool:
         """Return a new descriptor pool with all registered types, which the caller may extend."""
         pool = descriptor_pool.DescriptorPool()
-        for known in (duration_pb2, struct_pb2, timestamp_pb2):
-            pool.AddSerializedFile(known.DESCRIPTOR.serialized_pb)
+        for module in (duration_pb2, struct_pb2, timestamp_pb2):
+            pool.AddSerializedFile(module.DESCRIPTOR.serialized_pb)
         pool.AddSerializedFile(self._file.SerializeToString())
         return pool
 
     def of(self, schema: Object) -> str:
         """Register a schema and return its CEL type name, or "" if rules cannot access it."""
-        found = self._of(schema)
-        if found:
-            self._asked.append(found)
-        return found
+        type_name = self._declare(schema)
+        if type_name:
+            self._registered.append(type_name)
+        return type_name
 
-    def _of(self, schema: Object) -> str:
+    def _declare(self, schema: Object) -> str:
         if schema.get("x-kubernetes-int-or-string"):
             return "dyn"
         if schema.get("x-kubernetes-embedded-resource"):
             schema = as_resource(schema)
         kind = schema.get("type")
         items = schema.get("items")
-        extra = schema.get("additionalProperties")
+        additional = schema.get("additionalProperties")
         if kind == "array":
-            inner = self._of(items) if isinstance(items, dict) else ""
+            inner = self._declare(items) if isinstance(items, dict) else ""
             return f"list<{inner}>" if inner else ""
-        if kind == "object" and isinstance(extra, dict):
-            inner = self._of(extra)
+        if kind == "object" and isinstance(additional, dict):
+            inner = self._declare(additional)
             return f"map<string,{inner}>" if inner else ""
         if kind == "object":
             return self._message(schema.get("properties") or {})
@@ -106,42 +106,43 @@ class Types:
 
     def _message(self, properties: Object) -> str:
         message = descriptor_pb2.DescriptorProto()
-        message.options.deprecated_legacy_json_field_conflicts = True  # see `_field`
+        message.options.deprecated_legacy_json_field_conflicts = True  # see `_add_field`
         for name, schema in properties.items():
             identifier = self._name(name)
-            kind = self._of(schema)
+            kind = self._declare(schema)
             if identifier and kind:
-                _add(message, identifier, kind)
+                _add_property(message, identifier, kind)
                 if name in RESERVED and identifier != name:  # a reserved word needs no escape after a dot
-                    _add(message, name, kind)
+                    _add_property(message, name, kind)
         message.name = f"Object{len(self._file.message_type)}"
         self._file.message_type.append(message)
         return f"{_PACKAGE}.{message.name}"
 
 
-def _add(message: Any, name: str, kind: str) -> None:
+def _add_property(message: descriptor_pb2.DescriptorProto, name: str, kind: str) -> None:
+    """Add a field of the CEL type ``kind`` to a message, with an entry message if it is a map."""
     outer, _, inner = kind.partition("<")
     # protobuf requires this name
     entry_name = "".join(part[:1].upper() + part[1:] for part in name.split("_")) + "Entry"
-    if outer != "map" or any(known.name == entry_name for known in message.nested_type):
-        _field(message, name, inner[:-1] if outer == "list" else kind, repeated=outer == "list")
+    if outer != "map" or any(nested.name == entry_name for nested in message.nested_type):
+        _add_field(message, name, inner[:-1] if outer == "list" else kind, repeated=outer == "list")
         return
     entry = message.nested_type.add(name=entry_name)
     entry.options.map_entry = True
-    _field(entry, "key", "string")
-    _field(entry, "value", inner[:-1].partition(",")[2])
+    _add_field(entry, "key", "string")
+    _add_field(entry, "value", inner[:-1].partition(",")[2])
     field = message.field.add(name=name, json_name=name, number=len(message.field) + 1, type=_Field.TYPE_MESSAGE)
     field.label = _Field.LABEL_REPEATED
     field.type_name = entry_name
 
 
-def _field(message: Any, name: str, kind: str, repeated: bool = False) -> None:
+def _add_field(message: descriptor_pb2.DescriptorProto, name: str, kind: str, repeated: bool = False) -> None:
     """Add a field to a message. Nested lists and maps fall back to ``ListValue`` and ``Struct``."""
-    looser = {"list": ".google.protobuf.ListValue", "map": ".google.protobuf.Struct"}.get(kind.partition("<")[0])
-    number, type_name = _SCALARS.get(kind, (_Field.TYPE_MESSAGE, looser or f".{kind}"))
+    fallback = {"list": ".google.protobuf.ListValue", "map": ".google.protobuf.Struct"}.get(kind.partition("<")[0])
+    field_type, type_name = _SCALARS.get(kind, (_Field.TYPE_MESSAGE, fallback or f".{kind}"))
     label = _Field.LABEL_REPEATED if repeated else _Field.LABEL_OPTIONAL
     # By default protobuf derives the same JSON name for `jwksUri` and `jwks_uri`, and rejects the message.
-    field = message.field.add(name=name, json_name=name, type=number, label=label, number=len(message.field) + 1)
+    field = message.field.add(name=name, json_name=name, type=field_type, label=label, number=len(message.field) + 1)
     if type_name:
         field.type_name = type_name
 
@@ -157,50 +158,63 @@ def view(schema: Object) -> View | None:
         return None
     kind = schema.get("type")
     items = schema.get("items")
-    extra = schema.get("additionalProperties")
+    additional = schema.get("additionalProperties")
     if kind == "number":
         return lambda value: float(value) if type(value) is int else value
     if kind == "string":
-        return _TEXTS.get(schema.get("format") or "")
+        return _STRING_VIEWS.get(schema.get("format") or "")
     if kind == "array" and isinstance(items, dict):
-        seen = _each(view(items), lambda below: lambda value: [below(item) for item in value], list)
-        return _unordered(schema, seen)
-    if kind == "object" and isinstance(extra, dict):
-        return _each(view(extra), lambda below: lambda value: {k: below(item) for k, item in value.items()}, dict)
-    fields = {name: seen for name, field in (schema.get("properties") or {}).items() if (seen := view(field))}
-    if kind != "object" or not fields:
+        return _with_list_type(schema, _list_view(items))
+    if kind == "object" and isinstance(additional, dict):
+        return _map_view(additional)
+    if kind == "object":
+        return _object_view(schema.get("properties") or {})
+    return None
+
+
+def _list_view(item_schema: Object) -> View | None:
+    convert = view(item_schema)
+    if convert is None:
         return None
-    return lambda value: (
-        {name: fields[name](item) if name in fields else item for name, item in value.items()}
-        if isinstance(value, dict)
-        else value
-    )
+    return lambda value: [convert(item) for item in value] if isinstance(value, list) else value
 
 
-def _unordered(schema: Object, seen: View | None) -> View | None:
+def _map_view(value_schema: Object) -> View | None:
+    convert = view(value_schema)
+    if convert is None:
+        return None
+    return lambda value: {key: convert(item) for key, item in value.items()} if isinstance(value, dict) else value
+
+
+def _object_view(properties: Object) -> View | None:
+    views = {name: field_view for name, field in properties.items() if (field_view := view(field))}
+
+    def convert(value: Any) -> Any:
+        if not isinstance(value, dict):
+            return value
+        return {name: views[name](item) if name in views else item for name, item in value.items()}
+
+    return convert if views else None
+
+
+def _with_list_type(schema: Object, list_view: View | None) -> View | None:
+    """Extend a list's view so that a list of type ``set`` or ``map`` becomes an ``UnorderedList``."""
     if schema.get("x-kubernetes-list-type") not in ("set", "map"):
-        return seen
+        return list_view
     keys = tuple(schema.get("x-kubernetes-list-map-keys") or ())
-    first = seen or (lambda value: value)
-    return lambda value: UnorderedList(first(value), keys) if isinstance(value, list) else value
+    convert = list_view or (lambda value: value)
+    return lambda value: UnorderedList(convert(value), keys) if isinstance(value, list) else value
 
 
-def _each(below: View | None, through: Callable[[View], View], kind: type) -> View | None:
-    if below is None:
-        return None
-    seen = through(below)
-    return lambda value: seen(value) if isinstance(value, kind) else value
-
-
-def _parsed(parse: Callable[[str], Any]) -> View:
+def _lenient(parse: Callable[[str], Any]) -> View:
     """Wrap a string parser so that invalid input is returned unchanged; schema validation reports it."""
 
     def run(value: Any) -> Any:
         try:
-            found = parse(value) if isinstance(value, str) else None
+            parsed = parse(value) if isinstance(value, str) else None
         except ValueError:
             return value
-        return value if found is None else found
+        return value if parsed is None else parsed
 
     return run
 
@@ -212,9 +226,9 @@ def _bytes(text: str) -> bytes:
         raise ValueError from error
 
 
-_TEXTS: Final[dict[str, View]] = {
-    "byte": _parsed(_bytes),
-    "duration": _parsed(parse_duration),
-    "date": _parsed(lambda text: parse_timestamp(text + "T00:00:00Z")),
-    "date-time": _parsed(parse_timestamp),
+_STRING_VIEWS: Final[dict[str, View]] = {
+    "byte": _lenient(_bytes),
+    "duration": _lenient(parse_duration),
+    "date": _lenient(lambda text: parse_timestamp(text + "T00:00:00Z")),
+    "date-time": _lenient(parse_timestamp),
 }

@@ -12,6 +12,32 @@ from minik8s.apimachinery.cel.escaping import unescape
 from minik8s.apimachinery.cel.values import UInt
 from minik8s.apimachinery.protowire import packed, wire
 
+# Field numbers in cel-spec's checked.proto and syntax.proto, named MESSAGE_FIELD.
+_ANY_VALUE = 2
+_CHECKED_TYPE_MAP = 3
+_CHECKED_EXPR = 4
+_MAP_ENTRY_KEY = 1
+_MAP_ENTRY_VALUE = 2
+_TYPE_MESSAGE = 9
+_EXPR_ID = 2
+_IDENT_NAME = 1
+_SELECT_OPERAND = 1
+_SELECT_FIELD = 2
+_SELECT_TEST_ONLY = 3
+_CALL_FUNCTION = 2
+_LIST_ELEMENTS = 1
+_STRUCT_NAME = 1
+_STRUCT_ENTRIES = 2
+_ENTRY_FIELD_KEY = 2
+_ENTRY_MAP_KEY = 3
+_ENTRY_VALUE = 4
+_ENTRY_OPTIONAL = 5
+#: The fields of ``Expr.Comprehension``, by the attributes of our ``Comprehension``.
+_COMPREHENSION_NAMES = {"variable": 1, "second": 8, "accumulator": 3}
+_COMPREHENSION_NODES = {"start": 4, "condition": 5, "step": 6, "result": 7, "range": 2}
+
+_LENGTH_DELIMITED = 2  # a protobuf wire type
+
 
 @dataclass(slots=True)
 class Constant:
@@ -97,10 +123,10 @@ def read(checked: bytes, around: int = 0, reader: "Reader | None" = None) -> Nod
     reader = reader or Reader()
     expression = b""
     for number, value in parts(checked):
-        if number == 4:
+        if number == _CHECKED_EXPR:
             expression = value
-        elif number == 3 and _is_message(value):
-            reader.messages.add(fields(value)[1])
+        elif number == _CHECKED_TYPE_MAP and _is_message(value):
+            reader.messages.add(fields(value)[_MAP_ENTRY_KEY])
     node = reader.node(expression)
     for _ in range(around):
         match node:
@@ -113,16 +139,17 @@ def parts(checked: bytes) -> Iterator[tuple[int, Any]]:
     """Yield (field number, value) of a packed ``CheckedExpr``: 2 is a reference map entry, 3 a type map entry, 4 the
     AST.
     """
-    packed = next(value for number, _, value in wire(checked) if number == 2)
-    return ((number, value) for number, _, value in wire(packed))
+    message = next(value for number, _, value in wire(checked) if number == _ANY_VALUE)
+    return ((number, value) for number, _, value in wire(message))
 
 
 def _is_message(entry: bytes) -> bool:
     """Report whether a type map entry has a message type."""
-    return 9 in fields(fields(entry).get(2, b""))
+    return _TYPE_MESSAGE in fields(fields(entry).get(_MAP_ENTRY_VALUE, b""))
 
 
 def fields(data: bytes) -> dict[int, Any]:
+    """Decode a protobuf message into its values by field number. A repeated field keeps its last value."""
     return {number: value for number, _, value in wire(data)}
 
 
@@ -135,7 +162,7 @@ class Reader:
 
     def node(self, data: bytes) -> Node:
         for number, _, value in wire(data):
-            if number > 2:
+            if number > _EXPR_ID:
                 return _KINDS[number](self, value)
         return Constant(None)  # an identifier of a type without a value
 
@@ -145,20 +172,21 @@ class Reader:
         return Constant(None)
 
     def variable(self, data: bytes) -> Node:
-        return Variable(fields(data)[1].decode())
+        return Variable(fields(data)[_IDENT_NAME].decode())
 
     def select(self, data: bytes) -> Node:
-        known = fields(data)
-        name = known[2].decode()
-        if "__" in name and fields(known[1]).get(2) in self.messages:
+        select = fields(data)
+        operand = select[_SELECT_OPERAND]
+        name = select[_SELECT_FIELD].decode()
+        if "__" in name and fields(operand).get(_EXPR_ID) in self.messages:
             name = unescape(name)
-        return Select(self.node(known[1]), name, 3 in known)
+        return Select(self.node(operand), name, test=_SELECT_TEST_ONLY in select)
 
     def call(self, data: bytes) -> Node:
         function = ""
         arguments = []
         for number, _, value in wire(data):
-            if number == 2:
+            if number == _CALL_FUNCTION:
                 function = value.decode()
             else:
                 arguments.append(self.node(value))
@@ -168,26 +196,35 @@ class Reader:
         elements: list[Node] = []
         optional: set[int] = set()
         for number, wire_type, value in wire(data):
-            if number == 1:
+            if number == _LIST_ELEMENTS:
                 elements.append(self.node(value))
             else:
-                optional.update(packed(value) if wire_type == 2 else [value])
+                optional.update(packed(value) if wire_type == _LENGTH_DELIMITED else [value])
         return ListOf(elements, optional)
 
     def entries(self, data: bytes) -> Node:
-        entries = [fields(value) for number, _, value in wire(data) if number == 2]
-        if name := fields(data).get(1):
-            made = [(entry[2].decode(), self.node(entry[4]), 5 in entry) for entry in entries]
-            return StructOf(name.decode().lstrip("_."), made)  # see ``mutation.py``
-        return MapOf([(self.node(entry[3]), self.node(entry[4]), 5 in entry) for entry in entries])
+        """Decode a ``CreateStruct``: an object construction if it names a type, else a map literal."""
+        entries = [fields(value) for number, _, value in wire(data) if number == _STRUCT_ENTRIES]
+        if name := fields(data).get(_STRUCT_NAME):
+            initializers = [(entry[_ENTRY_FIELD_KEY].decode(), *self._entry_value(entry)) for entry in entries]
+            return StructOf(name.decode().lstrip("_."), initializers)  # see ``mutation.py``
+        return MapOf([(self.node(entry[_ENTRY_MAP_KEY]), *self._entry_value(entry)) for entry in entries])
+
+    def _entry_value(self, entry: dict[int, Any]) -> tuple[Node, bool]:
+        """Return an entry's value, and whether it is optional."""
+        return self.node(entry[_ENTRY_VALUE]), _ENTRY_OPTIONAL in entry
 
     def fold(self, data: bytes) -> Node:
-        known = fields(data)
-        names = [known.get(number, b"").decode() for number in (1, 8, 3)]
-        start, condition, step, result = (self.node(known[number]) for number in (4, 5, 6, 7))
-        return Comprehension(names[0], names[1], self.node(known[2]), names[2], start, condition, step, result)
+        """Decode a comprehension."""
+        encoded = fields(data)
+        names = {attribute: encoded.get(number, b"").decode() for attribute, number in _COMPREHENSION_NAMES.items()}
+        nodes: dict[str, Any] = {
+            attribute: self.node(encoded[number]) for attribute, number in _COMPREHENSION_NODES.items()
+        }
+        return Comprehension(**names, **nodes)
 
 
+#: Decoders by the field number of ``Expr.expr_kind``.
 _KINDS: dict[int, Callable[[Reader, bytes], Node]] = {
     3: Reader.constant,
     4: Reader.variable,
@@ -203,6 +240,7 @@ def _int64(value: int) -> int:
     return value - (1 << 64) if value >> 63 else value
 
 
+#: Decoders by the field number of ``Constant.constant_kind``.
 _CONSTANTS: dict[int, Callable[[Any], Any]] = {
     1: lambda _: None,
     2: bool,

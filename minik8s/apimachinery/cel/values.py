@@ -22,9 +22,12 @@ MAX_INT = (1 << 63) - 1
 MIN_INT = -(1 << 63)
 MAX_UINT = (1 << 64) - 1
 
+#: The cost of computing the identity of one item of an ``UnorderedList``.
+UNORDERED_ITEM_COST = 5
+
 #: The first and the last second that a timestamp can name: the years 1 to 9999.
-_FIRST = -62135596800
-_LAST = 253402300799
+_MIN_TIMESTAMP_SECONDS = -62135596800
+_MAX_TIMESTAMP_SECONDS = 253402300799
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
@@ -92,11 +95,12 @@ class UnorderedList(list[Any]):
         self.keys = keys
 
     def by_identity(self, items: list[Any]) -> dict[Any, Any]:
+        """Index ``items`` by their key fields, or by their whole value if this list is a set."""
         return {self._identity(item): item for item in items}
 
     def _identity(self, item: Any) -> Any:
-        told = [item.get(key) for key in self.keys] if self.keys and isinstance(item, dict) else item
-        return orjson.dumps(told, default=str, option=orjson.OPT_SORT_KEYS | orjson.OPT_NON_STR_KEYS)
+        identity = [item.get(key) for key in self.keys] if self.keys and isinstance(item, dict) else item
+        return orjson.dumps(identity, default=str, option=orjson.OPT_SORT_KEYS | orjson.OPT_NON_STR_KEYS)
 
     def joined(self, others: list[Any]) -> "UnorderedList":
         """Return the union with ``others``: items with the same key are replaced in place, new items are appended."""
@@ -162,7 +166,7 @@ def duration(nanoseconds: int) -> Duration:
 
 
 def timestamp(nanoseconds: int) -> Timestamp:
-    if _FIRST <= nanoseconds // 10**9 <= _LAST:
+    if _MIN_TIMESTAMP_SECONDS <= nanoseconds // 10**9 <= _MAX_TIMESTAMP_SECONDS:
         return Timestamp(nanoseconds)
     raise Failure("timestamp overflow")
 
@@ -172,8 +176,8 @@ def find(container: Any, key: Any) -> Optional:
     if type(container) is Optional:
         return container[key]
     if isinstance(container, list):
-        place = list_index(key)
-        return Optional(container[place]) if 0 <= place < len(container) else NONE
+        index = list_index(key)
+        return Optional(container[index]) if 0 <= index < len(container) else NONE
     if isinstance(container, str | bytes):
         raise Failure(NO_SUCH_OVERLOAD)
     try:
@@ -192,17 +196,16 @@ def list_index(key: Any) -> int:
 
 
 def equal(budget: Budget, one: Any, other: Any) -> bool:
-    """Compare two values by CEL equality, where only numbers are equal across types. Charges for each element compared."""
+    """Compare two values by CEL equality, where only numbers are equal across types. Charges for each element compared.
+    """
     kind = type(one)
     if kind is UnorderedList and isinstance(other, list):
-        budget.spend(1 + 5 * (len(one) + len(other)))
-        known = one.by_identity(other)
-        mine = one.by_identity(one)
-        return (
-            len(one) == len(other)
-            and mine.keys() == known.keys()
-            and all(equal(budget, v, known[k]) for k, v in mine.items())
-        )
+        budget.spend(1 + UNORDERED_ITEM_COST * (len(one) + len(other)))
+        other_items = one.by_identity(other)
+        items = one.by_identity(one)
+        if len(one) != len(other) or items.keys() != other_items.keys():
+            return False
+        return all(equal(budget, item, other_items[key]) for key, item in items.items())
     if type(other) is UnorderedList:
         return isinstance(one, list) and equal(budget, other, one)
     if kind is not type(other):

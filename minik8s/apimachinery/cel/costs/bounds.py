@@ -4,15 +4,19 @@ import math
 from dataclasses import dataclass
 from typing import Final
 
+#: The largest uint64, which stands for an unbounded cost or size.
 MOST: Final = (1 << 64) - 1
 
 
 def times(one: int, other: int) -> int:
+    """Multiply two costs or sizes, saturating at ``MOST``."""
     return min(one * other, MOST)
 
 
 @dataclass(frozen=True, slots=True)
 class Bounds:
+    """A closed interval, like cel-go's ``CostEstimate`` and ``SizeEstimate``."""
+
     least: int
     most: int
 
@@ -36,12 +40,13 @@ def _scaled(number: int, factor: float) -> int:
 
 
 def exactly(number: int) -> Bounds:
+    """Return the interval that contains only ``number``."""
     return Bounds(number, number)
 
 
-NOTHING: Final = exactly(0)
+ZERO: Final = exactly(0)
 ONE: Final = exactly(1)
 UNKNOWN: Final = Bounds(0, MOST)
 
-#: The identity element of ``|``.
-NONE_YET: Final = Bounds(MOST, 0)
+#: The empty interval, which is the identity element of ``|``.
+EMPTY: Final = Bounds(MOST, 0)

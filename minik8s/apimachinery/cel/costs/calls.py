@@ -1,60 +1,77 @@
 """The estimated cost of each CEL function, excluding the cost of its arguments. Unlisted functions cost one unit.
 
-An estimator takes the arguments, receiver first, and returns the cost and, if known, the size of the result.
+An estimator takes the arguments, receiver first, and returns a ``CallEstimate``.
 """
 
 import math
 from collections.abc import Callable, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
-from minik8s.apimachinery.cel.costs.bounds import MOST, NOTHING, ONE, Bounds, times
+from minik8s.apimachinery.cel.costs.bounds import MOST, ONE, ZERO, Bounds, times
 from minik8s.apimachinery.cel.costs.estimates import Estimate
 
-Price = tuple[Bounds, Bounds | None]
+
+class CallEstimate(NamedTuple):
+    """The cost of a call, and the size of its result if that is known."""
+
+    cost: Bounds
+    result_size: Bounds | None = None
+
+
 Arguments = Sequence[Estimate]
+_Estimator = Callable[[Arguments], CallEstimate]
 
 #: Cost per character of a string, and of a regular expression.
-_TEXT = 0.1
-_PATTERN = 0.25
+_STRING_TRAVERSAL_FACTOR = 0.1
+_REGEX_LENGTH_FACTOR = 0.25
 #: The length of the longest regular expression behind a named format.
-_LONGEST_FORMAT: Final = 128
-_TEXTS: Final = ("string", "bytes")
-_ADDRESS: Final = Bounds(4, 16)
+_MAX_FORMAT_REGEX_SIZE: Final = 128
+#: One for the call, and ten for creating a list.
+_NEW_LIST_COST: Final = Bounds(11, 11)
+_MAX_BYTES_PER_CHARACTER: Final = 4
+_STRING_TYPES: Final = ("string", "bytes")
+_IP_SIZE: Final = Bounds(4, 16)
 """The size of an IP address in bytes."""
 
 
-def price(function: str, overload: str, arguments: Arguments, items: Bounds) -> Price:
+def estimate_call_cost(function: str, overload: str, arguments: Arguments, items: Bounds) -> CallEstimate:
     """Estimate one call of a CEL function. Return its cost and the size of its result, or None if that is unknown.
 
     ``overload`` is the id of the overload that the type checker chose. ``items`` bounds the size of each item of the
     first argument, if that is a list.
     """
     if function in ("find", "findAll"):
-        return _matching(arguments)[0], Bounds(0, arguments[0].length.most)
+        return CallEstimate(_regex_match(arguments).cost, Bounds(0, arguments[0].length.most))
     if function == "join":
-        return _joined(arguments, items)
+        return _join(arguments, items)
     if function in _SEARCHES:
-        return _searched(function, arguments[0], items), None
-    known = _FUNCTIONS.get(function) or _OVERLOADS.get(overload)
-    return known(arguments) if known else (ONE, None)
+        return CallEstimate(_search_cost(function, arguments[0], items))
+    estimator = _FUNCTIONS.get(function) or _OVERLOADS.get(overload)
+    return estimator(arguments) if estimator else CallEstimate(ONE)
 
 
-def _walk(factor: float = 1, of: int = 0, *, keeps: bool = False) -> Callable[[Arguments], Price]:
-    """Return an estimator for a function that scans the string argument at index ``of``, ``factor`` times. With
-    ``keeps``, the result is estimated to be as long as that argument.
+def _traversal(passes: float = 1, index: int = 0, *, same_size: bool = False) -> _Estimator:
+    """Return an estimator for a function that scans the string argument at ``index``, ``passes`` times.
+
+    With ``same_size``, the result is estimated to be as long as that argument.
     """
 
-    def cost(arguments: Arguments) -> Price:
-        size = arguments[of].length
-        return size.scaled(factor * _TEXT), size if keeps else None
+    def estimate(arguments: Arguments) -> CallEstimate:
+        size = arguments[index].length
+        return CallEstimate(size.scaled(passes * _STRING_TRAVERSAL_FACTOR), size if same_size else None)
 
-    return cost
+    return estimate
 
 
-def _matching(arguments: Arguments) -> Price:
+def _traversal_cost(size: Bounds) -> Bounds:
+    """Return the cost of scanning a string of this size once."""
+    return size.scaled(_STRING_TRAVERSAL_FACTOR)
+
+
+def _regex_match(arguments: Arguments) -> CallEstimate:
     """Estimate the cost of a regular expression match, which is non-zero even for an empty string."""
     text, pattern = arguments[:2]
-    return (text.length + ONE).scaled(_TEXT) * pattern.length.scaled(_PATTERN), None
+    return CallEstimate(_traversal_cost(text.length + ONE) * pattern.length.scaled(_REGEX_LENGTH_FACTOR))
 
 
 # --- lists ------------------------------------------------------------------------------------------------------------
@@ -62,78 +79,86 @@ def _matching(arguments: Arguments) -> Price:
 _SEARCHES: Final = frozenset(("isSorted", "sum", "max", "min", "indexOf", "lastIndexOf", "includes"))
 
 
-def _searched(function: str, where: Estimate, items: Bounds) -> Bounds:
+def _search_cost(function: str, target: Estimate, item_size: Bounds) -> Bounds:
     """Estimate the cost of scanning a list (string items cost per character) or of searching a string."""
-    inner = where.type.inner
-    if inner is not None:
-        return where.length * (ONE + items.scaled(_TEXT) if inner.name in _TEXTS else ONE)
-    return where.length if function == "includes" else where.length.scaled(_TEXT)
+    item_type = target.type.inner
+    if item_type is None:
+        return target.length if function == "includes" else _traversal_cost(target.length)
+    item_cost = ONE + _traversal_cost(item_size) if item_type.name in _STRING_TYPES else ONE
+    return target.length * item_cost
 
 
-def _paired(factor: int) -> Callable[[Arguments], Price]:
+def _set_comparison(factor: int) -> _Estimator:
     """Return an estimator for comparing every item of one list with every item of another."""
-    return lambda arguments: ((arguments[0].length * arguments[1].length).scaled(factor) + ONE, None)
+    return lambda arguments: CallEstimate((arguments[0].length * arguments[1].length).scaled(factor) + ONE)
 
 
-def _new_list(size: Bounds, factor: float = 1) -> Price:
-    return size.scaled(factor) + Bounds(11, 11), size
+def _new_list(size: Bounds, factor: float = 1) -> CallEstimate:
+    """Estimate building a list of ``size`` items, at a cost of ``factor`` for each."""
+    return CallEstimate(size.scaled(factor) + _NEW_LIST_COST, size)
 
 
-def _number(argument: Estimate, otherwise: int) -> int:
+def _int_literal(argument: Estimate, default: int) -> int:
     """Return the argument's value if it is an integer literal, else ``otherwise``."""
-    return max(argument.literal, 0) if type(argument.literal) is int else otherwise
+    return max(argument.literal, 0) if type(argument.literal) is int else default
 
 
-def _sliced(arguments: Arguments) -> Price:
+def _slice(arguments: Arguments) -> CallEstimate:
     """Estimate the cost of ``slice``. Like upstream, the size wraps around if the end is before the start."""
-    size = (_number(arguments[2], arguments[0].length.most) - _number(arguments[1], 0)) % (MOST + 1)
+    start = _int_literal(arguments[1], 0)
+    end = _int_literal(arguments[2], arguments[0].length.most)
+    size = (end - start) % (MOST + 1)
     return _new_list(Bounds(size, size))
 
 
-def _range(arguments: Arguments) -> Price:
-    size = _number(arguments[0], MOST)
+def _range(arguments: Arguments) -> CallEstimate:
+    size = _int_literal(arguments[0], MOST)
     return _new_list(Bounds(size, size))
 
 
-def _flattened(arguments: Arguments) -> Price:
-    return _new_list(arguments[0].length, _number(arguments[1], MOST) if len(arguments) > 1 else 1)
+def _flatten(arguments: Arguments) -> CallEstimate:
+    depth = _int_literal(arguments[1], MOST) if len(arguments) > 1 else 1
+    return _new_list(arguments[0].length, depth)
 
 
-def _each_with_each(factor: float, of: int = 0) -> Callable[[Arguments], Price]:
-    return lambda arguments: _new_list(arguments[of].length * arguments[of].length, factor)
+def _self_comparison(factor: float, index: int = 0) -> _Estimator:
+    """Return an estimator for comparing every item of the list at ``index`` with every other."""
+    return lambda arguments: _new_list(arguments[index].length * arguments[index].length, factor)
 
 
-def _joined(arguments: Arguments, items: Bounds) -> Price:
+def _join(arguments: Arguments, items: Bounds) -> CallEstimate:
     count = arguments[0].length
-    size = count * items if arguments[0].type.inner is not None else NOTHING
+    size = count * items if arguments[0].type.inner is not None else ZERO
     if len(arguments) > 1:
-        size += arguments[1].length * Bounds(max(count.least - 1, 0), max(count.most - 1, 0))
-    return size.scaled(_TEXT), size
+        separators = Bounds(max(count.least - 1, 0), max(count.most - 1, 0))
+        size += arguments[1].length * separators
+    return CallEstimate(_traversal_cost(size), size)
 
 
-def _concatenated(arguments: Arguments) -> Price:
+def _concatenate(arguments: Arguments) -> CallEstimate:
     size = arguments[0].length + arguments[1].length
-    return size.scaled(_TEXT), size
+    return CallEstimate(_traversal_cost(size), size)
 
 
 # --- strings --------------------------------------------------------------------------------------------------------
 
 
-def _split(arguments: Arguments) -> Price:
+def _split(arguments: Arguments) -> CallEstimate:
     """Estimate the cost of ``split``: at worst one part per character, unless the call has a literal limit."""
     size = arguments[0].length
-    most = arguments[2].literal if len(arguments) > 2 else None
-    return size.scaled(2 * _TEXT), Bounds(0, size.most if type(most) is not int else most % (MOST + 1))
+    limit = arguments[2].literal if len(arguments) > 2 else None
+    max_parts = limit % (MOST + 1) if type(limit) is int else size.most
+    return CallEstimate(size.scaled(2 * _STRING_TRAVERSAL_FACTOR), Bounds(0, max_parts))
 
 
-def _replaced(arguments: Arguments) -> Price:
+def _replace(arguments: Arguments) -> CallEstimate:
     text, old, new = (argument.length for argument in arguments[:3])
-    longest = _after(text.most, old.least, new.most, old.least >= new.most)
-    shortest = _after(text.least, old.most, new.least, old.most <= new.least)
-    return text.scaled(2 * _TEXT), Bounds(shortest, longest)
+    longest = _replaced_size(text.most, old.least, new.most, unchanged=old.least >= new.most)
+    shortest = _replaced_size(text.least, old.most, new.least, unchanged=old.most <= new.least)
+    return CallEstimate(text.scaled(2 * _STRING_TRAVERSAL_FACTOR), Bounds(shortest, longest))
 
 
-def _after(text: int, old: int, new: int, unchanged: bool) -> int:
+def _replaced_size(text: int, old: int, new: int, unchanged: bool) -> int:
     """Estimate a string's length after ``replace`` has made as many replacements as possible.
 
     ``text``, ``old`` and ``new`` are the lengths of the string, the pattern and the replacement. An empty pattern
@@ -145,117 +170,130 @@ def _after(text: int, old: int, new: int, unchanged: bool) -> int:
     return text if unchanged else times(math.ceil(float(text) / float(old)), new)
 
 
-def _contained(arguments: Arguments) -> Price:
-    text, part = (argument.length.scaled(_TEXT) for argument in arguments)
-    return text * part, None
+def _contains(arguments: Arguments) -> CallEstimate:
+    text, substring = arguments
+    return CallEstimate(_traversal_cost(text.length) * _traversal_cost(substring.length))
 
 
-def _compared(arguments: Arguments) -> Price:
+def _compare(arguments: Arguments) -> CallEstimate:
     """Estimate the cost of a comparison, which is bounded by the shorter operand."""
-    most = min(argument.length.most for argument in arguments)
-    return Bounds(min(most, 1), most).scaled(_TEXT), None
+    shorter = min(argument.length.most for argument in arguments)
+    return CallEstimate(_traversal_cost(Bounds(min(shorter, 1), shorter)))
 
 
-def _as_bytes(arguments: Arguments) -> Price:
+def _string_to_bytes(arguments: Arguments) -> CallEstimate:
     size = arguments[0].length
-    return size.scaled(_TEXT), Bounds(size.least, times(size.most, 4))
+    return CallEstimate(_traversal_cost(size), Bounds(size.least, times(size.most, _MAX_BYTES_PER_CHARACTER)))
 
 
-def _as_text(arguments: Arguments) -> Price:
+def _bytes_to_string(arguments: Arguments) -> CallEstimate:
     size = arguments[0].length
-    return size.scaled(_TEXT), Bounds(size.least // 4, size.most)
+    return CallEstimate(_traversal_cost(size), Bounds(size.least // _MAX_BYTES_PER_CHARACTER, size.most))
 
 
-def _quoted(arguments: Arguments) -> Price:
+def _quote(arguments: Arguments) -> CallEstimate:
     """Estimate the cost of ``strings.quote``, assuming that every character is escaped."""
     size = arguments[0].length
-    return size.scaled(_TEXT), size * Bounds(1, 2) + Bounds(2, 2)
+    escaped = size * Bounds(1, 2)
+    quotes = Bounds(2, 2)
+    return CallEstimate(_traversal_cost(size), escaped + quotes)
 
 
 # --- Kubernetes' types ------------------------------------------------------------------------------------------------
 
 
-def _equal(arguments: Arguments) -> Price:
-    one, other = arguments
-    if one.type == other.type and one.type.name in _SAME:
-        most = _SAME[one.type.name]
-        if not most:  # a URL: use the length of its text
-            most = 1 if other.size is None else other.size.most
-        return Bounds(1, most).scaled(_TEXT), None
-    return _compared(arguments)
+def _equal(arguments: Arguments) -> CallEstimate:
+    left, right = arguments
+    if left.type != right.type or left.type.name not in _EQUALITY_SIZES:
+        return _compare(arguments)
+    size = _EQUALITY_SIZES[left.type.name]
+    if not size:  # a URL: use the length of its text
+        size = 1 if right.size is None else right.size.most
+    return CallEstimate(_traversal_cost(Bounds(1, size)))
 
 
 #: The size that an equality check compares, by type.
-_SAME: Final = {
+_EQUALITY_SIZES: Final = {
     **dict.fromkeys(("net.IP", "net.CIDR", "kubernetes.Quantity", "kubernetes.Semver"), 1),
     "kubernetes.NamedFormat": 64,
     "kubernetes.URL": 0,
 }
 
 
-def _address(arguments: Arguments) -> Price:
+def _ip(arguments: Arguments) -> CallEstimate:
     """Estimate the cost of ``ip``: constant on a CIDR, linear when parsing a string."""
-    return (ONE, None) if arguments[0].type.name == "net.CIDR" else _walk()(arguments)
+    return CallEstimate(ONE) if arguments[0].type.name == "net.CIDR" else _traversal()(arguments)
 
 
-def _within(passes: int, more: Bounds) -> Callable[[Arguments], Price]:
-    """Return an estimator for ``containsIP`` or ``containsCIDR``, including the parsing of a string argument.
-    ``passes`` is how often the address bytes are scanned (2 or 3), and ``more`` is a fixed additional cost.
-    """
-
-    def cost(arguments: Arguments) -> Price:
-        other = arguments[1]
-        compared = (_ADDRESS + _ADDRESS).scaled(_TEXT) + (_ADDRESS.scaled(_TEXT) if passes > 2 else NOTHING) + more
-        return compared + (other.length.scaled(_TEXT) if other.type.name == "string" else NOTHING), None
-
-    return cost
+def _contains_ip(arguments: Arguments) -> CallEstimate:
+    """Estimate ``containsIP``: comparing two addresses, and parsing the argument if it is a string."""
+    cost = _traversal_cost(_IP_SIZE + _IP_SIZE)
+    if arguments[1].type.name == "string":
+        cost += _traversal_cost(arguments[1].length)
+    return CallEstimate(cost)
 
 
-def _validated(arguments: Arguments) -> Price:
-    return arguments[1].length.scaled(_TEXT).scaled(_LONGEST_FORMAT * _PATTERN), None
+def _contains_cidr(arguments: Arguments) -> CallEstimate:
+    """Estimate ``containsCIDR``, which also masks an address and compares the prefix lengths."""
+    return CallEstimate(_contains_ip(arguments).cost + _traversal_cost(_IP_SIZE) + ONE)
 
 
-_FUNCTIONS: Final[dict[str, Callable[[Arguments], Price]]] = {
-    **dict.fromkeys(("url", "jsonpatch.escapeKey", "lowerAscii", "upperAscii", "substring", "trim"), _walk(keeps=True)),
-    **dict.fromkeys(("cidr", "isIP", "isCIDR", "quantity", "isQuantity", "semver", "isSemver", "format"), _walk()),
-    "ip": _address,
-    "ip.isCanonical": _walk(2),
-    "containsIP": _within(2, NOTHING),
-    "containsCIDR": _within(3, ONE),
-    "validate": _validated,
+def _validate_format(arguments: Arguments) -> CallEstimate:
+    return CallEstimate(_traversal_cost(arguments[1].length).scaled(_MAX_FORMAT_REGEX_SIZE * _REGEX_LENGTH_FACTOR))
+
+
+#: Estimators by function name. They take precedence over those by overload id.
+_FUNCTIONS: Final[dict[str, _Estimator]] = {
+    **dict.fromkeys(
+        ("url", "jsonpatch.escapeKey", "lowerAscii", "upperAscii", "substring", "trim"), _traversal(same_size=True)
+    ),
+    **dict.fromkeys(("cidr", "isIP", "isCIDR", "quantity", "isQuantity", "semver", "isSemver", "format"), _traversal()),
+    "ip": _ip,
+    "ip.isCanonical": _traversal(2),
+    "containsIP": _contains_ip,
+    "containsCIDR": _contains_cidr,
+    "validate": _validate_format,
     "split": _split,
     "lists.range": _range,
-    "slice": _sliced,
-    "flatten": _flattened,
+    "slice": _slice,
+    "flatten": _flatten,
     "reverse": lambda arguments: _new_list(arguments[0].length),
-    "distinct": _each_with_each(2),
-    "replace": _replaced,
-    "strings.quote": _quoted,
+    "distinct": _self_comparison(2),
+    "replace": _replace,
+    "strings.quote": _quote,
     "_==_": _equal,
-    "_!=_": _compared,
+    "_!=_": _compare,
 }
-_SORTED: Final = {
-    f"list_{kind}_{function}": _each_with_each(2 + _TEXT * (kind in _TEXTS), of)
-    for kind in ("int", "uint", "double", "bool", "google.protobuf.Duration", "google.protobuf.Timestamp", *_TEXTS)
-    for of, function in enumerate(("sort", "sortByAssociatedKeys"))
+_SORT_OVERLOADS: Final = {
+    f"list_{kind}_{function}": _self_comparison(2 + _STRING_TRAVERSAL_FACTOR if kind in _STRING_TYPES else 2, index)
+    for kind in (
+        "int",
+        "uint",
+        "double",
+        "bool",
+        "google.protobuf.Duration",
+        "google.protobuf.Timestamp",
+        *_STRING_TYPES,
+    )
+    for index, function in enumerate(("sort", "sortByAssociatedKeys"))
 }
-_SETS: Final = {"contains": 1, "intersects": 1, "equivalent": 2}
-_OVERLOADS: Final[dict[str, Callable[[Arguments], Price]]] = {
-    **_SORTED,
-    "string_to_bytes": _as_bytes,
-    "string_bytes": _as_text,
-    "starts_with_string": _walk(of=1),
-    "ends_with_string": _walk(of=1),
-    "in_list": lambda arguments: (arguments[1].length, None),
-    "matches_string": _matching,
-    "contains_string": _contained,
-    "add_string": _concatenated,
-    "add_bytes": _concatenated,
-    "add_list": lambda arguments: (ONE, arguments[0].length + arguments[1].length),
+_SET_FACTORS: Final = {"contains": 1, "intersects": 1, "equivalent": 2}
+_OVERLOADS: Final[dict[str, _Estimator]] = {
+    **_SORT_OVERLOADS,
+    "string_to_bytes": _string_to_bytes,
+    "string_bytes": _bytes_to_string,
+    "starts_with_string": _traversal(index=1),
+    "ends_with_string": _traversal(index=1),
+    "in_list": lambda arguments: CallEstimate(arguments[1].length),
+    "matches_string": _regex_match,
+    "contains_string": _contains,
+    "add_string": _concatenate,
+    "add_bytes": _concatenate,
+    "add_list": lambda arguments: CallEstimate(ONE, arguments[0].length + arguments[1].length),
     **{
-        f"{order}_{kind}": _compared
+        f"{order}_{kind}": _compare
         for order in ("less", "less_equals", "greater", "greater_equals")
-        for kind in _TEXTS
+        for kind in _STRING_TYPES
     },
-    **{f"list_sets_{name}_list": _paired(factor) for name, factor in _SETS.items()},
+    **{f"list_sets_{name}_list": _set_comparison(factor) for name, factor in _SET_FACTORS.items()},
 }

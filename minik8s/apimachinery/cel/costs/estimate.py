@@ -4,17 +4,17 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import Any, Final
 
-from minik8s.apimachinery.cel.costs.bounds import MOST, NONE_YET, NOTHING, ONE, UNKNOWN, Bounds, exactly
-from minik8s.apimachinery.cel.costs.calls import price
-from minik8s.apimachinery.cel.costs.estimates import VOID, Entries, Estimate, Path, either
+from minik8s.apimachinery.cel.costs.bounds import EMPTY, MOST, ONE, UNKNOWN, ZERO, Bounds, exactly
+from minik8s.apimachinery.cel.costs.calls import estimate_call_cost
+from minik8s.apimachinery.cel.costs.estimates import NO_ESTIMATE, Entries, Estimate, Path, union_entries
 from minik8s.apimachinery.cel.costs.sizes import Shape
 from minik8s.apimachinery.cel.costs.typed import Typed
 from minik8s.apimachinery.cel.environment import Pool, check
 from minik8s.apimachinery.cel.tree import Call, Comprehension, Constant, ListOf, MapOf, Node, Select, StructOf, Variable
 
-_LIST: Final = exactly(10)
-_MAP: Final = exactly(30)
-_STRUCT: Final = exactly(40)
+_LIST_CREATE_COST: Final = exactly(10)
+_MAP_CREATE_COST: Final = exactly(30)
+_STRUCT_CREATE_COST: Final = exactly(40)
 
 
 def estimate_cost(expression: str, variables: Mapping[str, str], pool: Pool, schema: Shape) -> int:
@@ -26,138 +26,147 @@ def estimate_cost(expression: str, variables: Mapping[str, str], pool: Pool, sch
     """
     tree = Typed(check(expression, variables, pool))
     try:
-        return _CostEstimator(tree, schema).known(tree.tree).cost.most
+        return _CostEstimator(tree, schema).estimate(tree.tree).cost.most
     except RecursionError:
         return MOST
 
 
 class _CostEstimator:
+    """Estimates each kind of AST node, like cel-go's ``coster``."""
+
     def __init__(self, tree: Typed, schema: Shape) -> None:
         self._tree = tree
         self._schema = schema
         self._locals: dict[str, Estimate] = {}
 
-    def known(self, node: Node) -> Estimate:
-        return _KINDS[type(node)](self, node)
+    def estimate(self, node: Node) -> Estimate:
+        return _ESTIMATORS[type(node)](self, node)
 
-    def _size(self, path: Path) -> Bounds | None:
+    def _schema_size(self, path: Path) -> Bounds | None:
         """Return the size bounds that the schema gives the value at ``path``, whose first element is the variable."""
-        found = self._schema.at(path[1:]) if path else None
-        return None if found is None else Bounds(0, found.most)
+        limits = self._schema.at(path[1:]) if path else None
+        return None if limits is None else Bounds(0, limits.most)
 
-    def _found(self, node: Node, cost: Bounds = NOTHING, *, path: Path = (), size: Bounds | None = None) -> Estimate:
+    def _estimate_at(self, node: Node, cost: Bounds = ZERO, *, path: Path = (), size: Bounds | None = None) -> Estimate:
         """Build the estimate for a node. ``size`` is the fallback if neither the schema nor the type gives one."""
         kind = self._tree.type_of(node)
-        return Estimate(cost, kind, path, self._size(path) or (ONE if kind.is_fixed else size))
+        return Estimate(cost, kind, path, self._schema_size(path) or (ONE if kind.is_fixed else size))
 
     def constant(self, node: Constant) -> Estimate:
         size = len(node.value) if isinstance(node.value, str | bytes) else 1
-        return Estimate(NOTHING, self._tree.type_of(node), size=exactly(size), literal=node.value)
+        return Estimate(ZERO, self._tree.type_of(node), size=exactly(size), literal=node.value)
 
     def variable(self, node: Variable) -> Estimate:
         local = self._locals.get(node.name)
         if local is None:
-            return self._found(node, ONE, path=(node.name,))
-        return replace(self._found(node, ONE, path=local.path, size=local.size), entries=local.entries)
+            return self._estimate_at(node, ONE, path=(node.name,))
+        return replace(self._estimate_at(node, ONE, path=local.path, size=local.size), entries=local.entries)
 
     def select(self, node: Select) -> Estimate:
-        operand = self.known(node.operand)
+        operand = self.estimate(node.operand)
         if node.test:
-            return self._found(node, operand.cost)
-        cost = operand.cost + (ONE if operand.type.has_fields else NOTHING)
-        return self._found(node, cost, path=(*operand.path, node.field))
+            return self._estimate_at(node, operand.cost)
+        cost = operand.cost + (ONE if operand.type.has_fields else ZERO)
+        return self._estimate_at(node, cost, path=(*operand.path, node.field))
 
     def list_of(self, node: ListOf) -> Estimate:
-        elements = [self.known(element) for element in node.elements]
-        entries = Entries(True, ONE, _span(element.length for element in elements))
-        cost = sum((element.cost for element in elements), _LIST)
+        elements = [self.estimate(element) for element in node.elements]
+        entries = Entries(True, ONE, _union(element.length for element in elements))
+        cost = sum((element.cost for element in elements), _LIST_CREATE_COST)
         return Estimate(cost, self._tree.type_of(node), size=exactly(len(elements)), entries=entries)
 
     def map_of(self, node: MapOf) -> Estimate:
-        keys = [self.known(key) for key, _, _ in node.entries]
-        values = [self.known(value) for _, value, _ in node.entries]
-        entries = Entries(False, _span(key.length for key in keys), _span(value.length for value in values))
-        cost = sum((each.cost for each in (*keys, *values)), _MAP)
+        keys = [self.estimate(key) for key, _, _ in node.entries]
+        values = [self.estimate(value) for _, value, _ in node.entries]
+        entries = Entries(False, _union(key.length for key in keys), _union(value.length for value in values))
+        cost = sum((part.cost for part in (*keys, *values)), _MAP_CREATE_COST)
         return Estimate(cost, self._tree.type_of(node), size=exactly(len(keys)), entries=entries)
 
     def struct(self, node: StructOf) -> Estimate:
-        return self._found(node, sum((self.known(value).cost for _, value, _ in node.fields), _STRUCT))
+        return self._estimate_at(
+            node, sum((self.estimate(value).cost for _, value, _ in node.fields), _STRUCT_CREATE_COST)
+        )
 
     # --- calls --------------------------------------------------------------------------------------------------------
 
     def call(self, node: Call) -> Estimate:
-        arguments = [self.known(argument) for argument in node.arguments]
+        arguments = [self.estimate(argument) for argument in node.arguments]
         if node.function == "dyn":
             inner = arguments[0]
             return Estimate(inner.cost + ONE, self._tree.type_of(node), size=inner.size, entries=inner.entries)
         overloads = self._tree.overloads(node)
         if not overloads:
-            return VOID
-        if special := _SPECIAL.get(node.function):
-            return replace(special(*arguments), type=self._tree.type_of(node))
-        return self._called(node, arguments, overloads)
+            return NO_ESTIMATE
+        if estimate_operator := _SHORT_CIRCUITING.get(node.function):
+            return replace(estimate_operator(*arguments), type=self._tree.type_of(node))
+        return self._call_overloads(node, arguments, overloads)
 
-    def _called(self, node: Call, arguments: list[Estimate], overloads: list[str]) -> Estimate:
+    def _call_overloads(self, node: Call, arguments: list[Estimate], overloads: list[str]) -> Estimate:
         """Estimate a call as the most expensive of its candidate overloads."""
-        first = arguments[0] if arguments else VOID
-        items = (self._size((*first.path, "@items")) if first.path else None) or UNKNOWN
-        cost = NONE_YET
+        first = arguments[0] if arguments else NO_ESTIMATE
+        item_size = (self._schema_size((*first.path, "@items")) if first.path else None) or UNKNOWN
+        cost = EMPTY
         size = None
         entries = None
         path: Path = ()
         for overload in overloads:
-            paid, result = price(node.function, overload, arguments, items)
-            cost |= paid
-            size = size | result if size and result else result or size
-            if overload in _INDEX:
-                path = (*first.path, _INDEX[overload])
+            call_cost, result_size = estimate_call_cost(node.function, overload, arguments, item_size)
+            cost |= call_cost
+            if result_size:
+                size = size | result_size if size else result_size
+            if overload in _INDEX_PATHS:
+                path = (*first.path, _INDEX_PATHS[overload])
                 size = first.entries.values if first.entries else None
             if overload.startswith("add_"):
-                entries = either(first.entries, arguments[1].entries) or entries
-            size = size or self._found(node, path=path).size
-        return Estimate(sum((each.cost for each in arguments), cost), self._tree.type_of(node), path, size, entries)
+                entries = union_entries(first.entries, arguments[1].entries) or entries
+            size = size or self._estimate_at(node, path=path).size
+        total_cost = sum((argument.cost for argument in arguments), cost)
+        return Estimate(total_cost, self._tree.type_of(node), path, size, entries)
 
     # --- macros -------------------------------------------------------------------------------------------------------
 
-    def fold(self, node: Comprehension) -> Estimate:
-        values = self.known(node.range)
-        start = self.known(node.start)
+    def comprehension(self, node: Comprehension) -> Estimate:
+        values = self.estimate(node.range)
+        start = self.estimate(node.start)
         outer = self._locals
         self._locals = {**outer, node.accumulator: start}
         if node.range == ListOf([], set()) and node.condition == Constant(False):  # a variable binding
-            result = self.known(node.result)
+            result = self.estimate(node.result)
             self._locals = outer
             return replace(result, cost=values.cost + start.cost + result.cost, path=())
-        accumulating = self._locals
-        self._locals = {**accumulating, **_rounds(node, values)}
-        condition = self.known(node.condition)
-        step = self.known(node.step)
-        self._locals = accumulating
-        result = self.known(node.result)
+
+        with_accumulator = self._locals
+        self._locals = {**with_accumulator, **_loop_variables(node, values)}
+        condition = self.estimate(node.condition)
+        step = self.estimate(node.step)
+        self._locals = with_accumulator
+        result = self.estimate(node.result)
         self._locals = outer
+
         cost = values.cost + start.cost + result.cost + values.length * (step.cost + condition.cost)
         if isinstance(node.start, ListOf | MapOf):
-            return replace(self._found(node, cost), size=values.length, entries=step.entries)
-        return self._found(node, cost, size=start.size)
+            return replace(self._estimate_at(node, cost), size=values.length, entries=step.entries)
+        return self._estimate_at(node, cost, size=start.size)
 
 
-def _span(sizes: Iterable[Bounds]) -> Bounds:
-    found = NONE_YET
+def _union(sizes: Iterable[Bounds]) -> Bounds:
+    union = EMPTY
     for size in sizes:
-        found |= size
-    return NOTHING if found == NONE_YET else found
+        union |= size
+    return ZERO if union == EMPTY else union
 
 
-def _rounds(node: Comprehension, values: Estimate) -> dict[str, Estimate]:
+def _loop_variables(node: Comprehension, values: Estimate) -> dict[str, Estimate]:
     """Return size estimates for the loop variables of a comprehension over ``values``, by variable name.
 
     A single variable is a list's item or a map's key. Two variables are the index or key, and the value.
     """
     entries = values.entries
     is_list = entries.is_list if entries else values.type.name == "list"
-    keys, inner = (entries.keys, entries.values) if entries else (None, None)
-    key = Estimate(path=(*values.path, "@indices" if is_list else "@keys"), size=keys)
-    value = Estimate(path=(*values.path, "@items" if is_list else "@values"), size=inner)
+    key_size = entries.keys if entries else None
+    value_size = entries.values if entries else None
+    key = Estimate(path=(*values.path, "@indices" if is_list else "@keys"), size=key_size)
+    value = Estimate(path=(*values.path, "@items" if is_list else "@values"), size=value_size)
     if node.second:
         return {node.variable: key, node.second: value}
     return {node.variable: value if is_list else key}
@@ -168,14 +177,20 @@ def _logical(left: Estimate, right: Estimate) -> Estimate:
     return Estimate(Bounds(left.cost.least, (left.cost + right.cost).most), size=ONE)
 
 
-def _choice(condition: Estimate, yes: Estimate, no: Estimate) -> Estimate:
-    entries = either(yes.entries, no.entries)
-    return Estimate(condition.cost + (yes.cost | no.cost), size=yes.length | no.length, entries=entries)
+def _conditional(condition: Estimate, if_true: Estimate, if_false: Estimate) -> Estimate:
+    entries = union_entries(if_true.entries, if_false.entries)
+    return Estimate(
+        condition.cost + (if_true.cost | if_false.cost), size=if_true.length | if_false.length, entries=entries
+    )
 
 
-_INDEX: Final = {"index_list": "@items", "index_map": "@values"}
-_SPECIAL: Final[dict[str, Callable[..., Estimate]]] = {"_&&_": _logical, "_||_": _logical, "_?_:_": _choice}
-_KINDS: Final[dict[type, Callable[[_CostEstimator, Any], Estimate]]] = {
+_INDEX_PATHS: Final = {"index_list": "@items", "index_map": "@values"}
+_SHORT_CIRCUITING: Final[dict[str, Callable[..., Estimate]]] = {
+    "_&&_": _logical,
+    "_||_": _logical,
+    "_?_:_": _conditional,
+}
+_ESTIMATORS: Final[dict[type, Callable[[_CostEstimator, Any], Estimate]]] = {
     Constant: _CostEstimator.constant,
     Variable: _CostEstimator.variable,
     Select: _CostEstimator.select,
@@ -183,5 +198,5 @@ _KINDS: Final[dict[type, Callable[[_CostEstimator, Any], Estimate]]] = {
     ListOf: _CostEstimator.list_of,
     MapOf: _CostEstimator.map_of,
     StructOf: _CostEstimator.struct,
-    Comprehension: _CostEstimator.fold,
+    Comprehension: _CostEstimator.comprehension,
 }

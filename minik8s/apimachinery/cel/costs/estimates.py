@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Any, Final
 
-from minik8s.apimachinery.cel.costs.bounds import NOTHING, UNKNOWN, Bounds
+from minik8s.apimachinery.cel.costs.bounds import UNKNOWN, ZERO, Bounds
 from minik8s.apimachinery.cel.costs.typed import ANY, Type
 
 #: The path of a value: a variable, then fields, ``@items``, ``@keys`` and ``@values``. Empty for a computed value.
@@ -22,7 +22,8 @@ class Entries:
         return Entries(self.is_list, self.keys | other.keys, self.values | other.values)
 
 
-def either(one: Entries | None, other: Entries | None) -> Entries | None:
+def union_entries(one: Entries | None, other: Entries | None) -> Entries | None:
+    """Return bounds that cover both collections, or None if either is unknown."""
     return one | other if one is not None and other is not None else None
 
 
@@ -37,7 +38,7 @@ class Estimate:
     - ``literal`` is its value, if the node is a constant.
     """
 
-    cost: Bounds = NOTHING
+    cost: Bounds = ZERO
     type: Type = ANY
     path: Path = ()
     size: Bounds | None = None
@@ -46,7 +47,8 @@ class Estimate:
 
     @property
     def length(self) -> Bounds:
+        """The size bounds, unbounded if they are unknown."""
         return UNKNOWN if self.size is None else self.size
 
 
-VOID: Final = Estimate()
+NO_ESTIMATE: Final = Estimate()

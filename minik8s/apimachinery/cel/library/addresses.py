@@ -2,6 +2,7 @@
 rejected.
 """
 
+from collections.abc import Callable
 from ipaddress import (
     IPv4Address,
     IPv4Interface,
@@ -10,7 +11,6 @@ from ipaddress import (
     ip_address,
     ip_interface,
 )
-from typing import Any
 
 from minik8s.apimachinery.cel.errors import Budget, Failure
 from minik8s.apimachinery.cel.formatting import quote
@@ -23,23 +23,22 @@ Address = IPv4Address | IPv6Address
 Network = IPv4Interface | IPv6Interface
 
 #: Upstream repeats this prefix.
-_NETWORK = "network address parse error during conversion from string: "
+_CIDR_ERROR = "network address parse error during conversion from string: "
 
 
-def _unparsable(text: str) -> str:
+def _parse_error(text: str) -> str:
     """Return Go's error message for an invalid IP address, for the most common mistakes."""
-    if ":" not in text and text.count(".") != 3:
-        return f"ParseAddr({quote(text)}): " + (
-            "IPv4 address too long"
-            if text.count(".") > 3
-            else "IPv4 address too short"
-            if "." in text
-            else "unable to parse IP"
-        )
+    reason = "unable to parse IP"
     if ":::" in text:
         rest = text[text.index(":::") + 2 :]
-        return f"ParseAddr({quote(text)}): each colon-separated field must have at least one digit (at {quote(rest)})"
-    return f"ParseAddr({quote(text)}): unable to parse IP"
+        reason = f"each colon-separated field must have at least one digit (at {quote(rest)})"
+    elif ":" not in text:
+        dots = text.count(".")
+        if dots > 3:
+            reason = "IPv4 address too long"
+        elif 0 < dots < 3:
+            reason = "IPv4 address too short"
+    return f"ParseAddr({quote(text)}): {reason}"
 
 
 def _parse(text: str) -> Address:
@@ -48,7 +47,7 @@ def _parse(text: str) -> Address:
     try:
         address = ip_address(text)
     except ValueError:
-        reason = _unparsable(text)
+        reason = _parse_error(text)
         raise Failure(f"IP Address {quote(text)} parse error during conversion from string: {reason}") from None
     if isinstance(address, IPv6Address) and address.ipv4_mapped:
         raise Failure(f"IPv4-mapped IPv6 address {quote(text)} is not allowed")
@@ -56,7 +55,7 @@ def _parse(text: str) -> Address:
 
 
 def _parse_network(text: str) -> Network:
-    prefix = f"{_NETWORK * 2}netip.ParsePrefix({quote(text)}): "
+    prefix = f"{_CIDR_ERROR * 2}netip.ParsePrefix({quote(text)}): "
     address, slash, length = text.partition("/")
     if not slash:
         raise Failure(prefix + "no '/'")
@@ -65,16 +64,18 @@ def _parse_network(text: str) -> Network:
     try:
         network = ip_interface(text) if "%" not in address else None
     except ValueError:
-        reason = "prefix length out of range" if _succeeds(_parse)(Budget(), address) else _unparsable(address)
+        reason = "prefix length out of range" if _succeeds(_parse)(Budget(), address) else _parse_error(address)
         raise Failure(prefix + reason) from None
     if network is None:
         raise Failure(prefix + "IPv6 zones cannot be present in a prefix")
     if isinstance(network, IPv6Interface) and network.ip.ipv4_mapped:
-        raise Failure(f"{_NETWORK}IPv4-mapped IPv6 address {quote(text)} is not allowed")
+        raise Failure(f"{_CIDR_ERROR}IPv4-mapped IPv6 address {quote(text)} is not allowed")
     return network
 
 
-def _succeeds(parse: Any) -> Any:
+def _succeeds(parse: Callable[[str], object]) -> Callable[[Budget, str], bool]:
+    """Turn a parser into a CEL function that reports whether a string is valid."""
+
     def run(budget: Budget, text: str) -> bool:
         budget.walk(len(text))
         try:
@@ -86,8 +87,10 @@ def _succeeds(parse: Any) -> Any:
     return run
 
 
-def _with_cost(parse: Any) -> Any:
-    def run(budget: Budget, text: str) -> Any:
+def _with_cost(parse: Callable[[str], object]) -> Callable[[Budget, str], object]:
+    """Turn a parser into a CEL function that charges for the string's length."""
+
+    def run(budget: Budget, text: str) -> object:
         budget.walk(len(text))
         return parse(text)
 
@@ -116,8 +119,8 @@ def _is_global_unicast(address: Address) -> bool:
 
 def _is_link_local_multicast(address: Address) -> bool:
     if isinstance(address, IPv4Address):
-        return address.packed[:3] == b"\xe0\0\0"
-    return address.packed[0] == 0xFF and address.packed[1] & 0x0F == 2
+        return address.packed[:3] == b"\xe0\0\0"  # 224.0.0.0/24
+    return address.packed[0] == 0xFF and address.packed[1] & 0x0F == 2  # multicast with link-local scope
 
 
 addresses.add("(net.IP).family() -> int", lambda address: address.version)

@@ -13,11 +13,13 @@ from minik8s.apimachinery.names import dns1123_label, dns1123_subdomain
 
 authorization = Library()
 _TYPE = "kubernetes.authorization."
-_AUTHORIZER, _PATH, _GROUP, _RESOURCE, _DECISION = (
-    _TYPE + name for name in ("Authorizer", "PathCheck", "GroupCheck", "ResourceCheck", "Decision")
-)
+_AUTHORIZER = _TYPE + "Authorizer"
+_PATH = _TYPE + "PathCheck"
+_GROUP = _TYPE + "GroupCheck"
+_RESOURCE = _TYPE + "ResourceCheck"
+_DECISION = _TYPE + "Decision"
 #: Upstream's budget allows 28 checks.
-_CHECK = REQUEST_LIMIT // 28
+_CHECK_COST = REQUEST_LIMIT // 28
 
 
 #: Authorization attributes: ``verb``, ``group``, ``resource``, ``subresource``, ``namespace``, ``name``,
@@ -47,7 +49,7 @@ class Authorizer:
 
 @dataclass(frozen=True)
 class _Check:
-    asked: Authorizer
+    authorizer: Authorizer
     action: Action
 
 
@@ -74,50 +76,52 @@ class Decision:
 
 
 @authorization(f"({_AUTHORIZER}).path(string) -> {_PATH}")
-def path(asked: Authorizer, text: str) -> PathCheck:
+def path(authorizer: Authorizer, text: str) -> PathCheck:
     if not text.strip():
         raise Failure("path must not be empty")
-    return PathCheck(asked, {"path": text})
+    return PathCheck(authorizer, {"path": text})
 
 
 @authorization(f"({_AUTHORIZER}).group(string) -> {_GROUP}")
-def group(asked: Authorizer, name: str) -> GroupCheck:
-    return GroupCheck(asked, {"group": name})
+def group(authorizer: Authorizer, name: str) -> GroupCheck:
+    return GroupCheck(authorizer, {"group": name})
 
 
 @authorization(f"({_AUTHORIZER}).serviceAccount(string, string) -> {_AUTHORIZER}")
-def service_account(asked: Authorizer, namespace: str, name: str) -> Authorizer:
+def service_account(authorizer: Authorizer, namespace: str, name: str) -> Authorizer:
     if dns1123_subdomain(name):
         raise Failure("Invalid service account name")
     if dns1123_label(namespace):
         raise Failure("Invalid service account namespace")
-    return replace(asked, account=(namespace, name))
+    return replace(authorizer, account=(namespace, name))
 
 
 @authorization(f"({_GROUP}).resource(string) -> {_RESOURCE}")
 def resource(check: GroupCheck, name: str) -> ResourceCheck:
     if not name.strip():
         raise Failure("resource must not be empty")
-    return ResourceCheck(check.asked, {**check.action, "resource": name})
+    return ResourceCheck(check.authorizer, {**check.action, "resource": name})
 
 
 for _field in ("subresource", "namespace", "name"):
     authorization.add(
         f"({_RESOURCE}).{_field}(string) -> {_RESOURCE}",
-        lambda check, text, field=_field: ResourceCheck(check.asked, {**check.action, field: text}),
+        lambda check, text, field=_field: ResourceCheck(check.authorizer, {**check.action, field: text}),
     )
 authorization.add(
     f"({_RESOURCE}).fieldSelector(string) -> {_RESOURCE}",
-    lambda check, text: ResourceCheck(check.asked, {**check.action, "field_selector": text}),
+    lambda check, text: ResourceCheck(check.authorizer, {**check.action, "field_selector": text}),
 )
 # RBAC ignores labels, so a label selector has no effect.
 authorization.add(f"({_RESOURCE}).labelSelector(string) -> {_RESOURCE}", lambda check, text: check)
 
 
 @authorization(f"({_PATH}).check(string) -> {_DECISION}", f"({_RESOURCE}).check(string) -> {_DECISION}", paid=True)
-def check(budget: Budget, asked: _Check, verb: str) -> Decision:
-    budget.spend(_CHECK)
-    return Decision(*asked.asked.decide(asked.asked.account, {**asked.action, "verb": verb}))
+def check(budget: Budget, request: _Check, verb: str) -> Decision:
+    budget.spend(_CHECK_COST)
+    authorizer = request.authorizer
+    allowed, reason = authorizer.decide(authorizer.account, {**request.action, "verb": verb})
+    return Decision(allowed, reason)
 
 
 authorization.add(f"({_DECISION}).allowed() -> bool", lambda decision: decision.allowed)

@@ -15,6 +15,8 @@ _FORMAT = "kubernetes.NamedFormat"
 
 @named(_FORMAT)
 class Format:
+    """A named format. ``problems`` returns the validation errors of a string."""
+
     def __init__(self, problems: Callable[[str], list[str]]) -> None:
         self.problems = problems
 
@@ -25,6 +27,7 @@ def _prefix(problems: Callable[[str], list[str]]) -> Callable[[str], list[str]]:
 
 
 def _schema(name: str, problem: str) -> Callable[[str], list[str]]:
+    """Return a validator that reports ``problem`` for strings that are not in the OpenAPI format ``name``."""
     matches = format_named(name)
     assert matches
     return lambda text: [] if matches(text) else [problem]
@@ -55,17 +58,17 @@ _FORMATS = {
 }
 
 for _name, _format in _FORMATS.items():
-    formats.add(f"format.{_name}() -> {_FORMAT}", lambda found=_format: found)
+    formats.add(f"format.{_name}() -> {_FORMAT}", lambda named_format=_format: named_format)
 
 
 @formats(f"format.named(string) -> optional_type<{_FORMAT}>")
 def format_by_name(name: str) -> Optional:
-    found = _FORMATS.get(name)
-    return Optional(found) if found else NONE
+    named_format = _FORMATS.get(name)
+    return Optional(named_format) if named_format else NONE
 
 
 @formats(f"({_FORMAT}).validate(string) -> optional_type<list<string>>", paid=True, price=15)
-def validate(budget: Budget, found: Format, text: str) -> Optional:
+def validate(budget: Budget, named_format: Format, text: str) -> Optional:
     budget.walk(len(text), 20)
-    problems = found.problems(text)
+    problems = named_format.problems(text)
     return Optional(problems) if problems else NONE

@@ -13,7 +13,7 @@ sets = Library()
 _COMPARABLE = ("int", "uint", "double", "bool", "duration", "timestamp", "string", "bytes")
 
 
-def _order(one: Any, other: Any) -> bool:
+def _is_less(one: Any, other: Any) -> bool:
     """Report whether ``one`` is less than ``other``. Raises Failure if they are not comparable."""
     kinds = {type(one), type(other)}
     if isinstance(one, list) or (len(kinds) > 1 and not kinds <= {int, UInt, float}):
@@ -24,46 +24,48 @@ def _order(one: Any, other: Any) -> bool:
         raise Failure(NO_SUCH_OVERLOAD) from None
 
 
-def _walk(budget: Budget, values: list[Any]) -> None:
+def _charge_scan(budget: Budget, values: list[Any]) -> None:
     budget.spend(1 + len(values))
     budget.walk(sum(len(value) for value in values if isinstance(value, str | bytes)))
 
 
 @lists(*(f"(list<{kind}>).isSorted() -> bool" for kind in _COMPARABLE), paid=True)
 def is_sorted(budget: Budget, values: list[Any]) -> bool:
-    _walk(budget, values)
-    return not any(_order(after, before) for before, after in pairwise(values))
+    _charge_scan(budget, values)
+    return not any(_is_less(after, before) for before, after in pairwise(values))
 
 
 @lists(*(f"(list<{kind}>).min() -> {kind}" for kind in _COMPARABLE), paid=True)
 def smallest(budget: Budget, values: list[Any]) -> Any:
-    return _most(budget, values, "min", -1)
+    return _extreme(budget, values, "min")
 
 
 @lists(*(f"(list<{kind}>).max() -> {kind}" for kind in _COMPARABLE), paid=True)
 def largest(budget: Budget, values: list[Any]) -> Any:
-    return _most(budget, values, "max", 1)
+    return _extreme(budget, values, "max")
 
 
-def _most(budget: Budget, values: list[Any], name: str, sign: int) -> Any:
-    _walk(budget, values)
+def _extreme(budget: Budget, values: list[Any], name: str) -> Any:
+    """Return the first smallest or largest value; ``name`` is ``min`` or ``max``."""
+    _charge_scan(budget, values)
     if not values:
         raise Failure(f"{name} called on empty list")
-    found = values[0]
+    extreme = values[0]
     for value in values:
-        if _order(found, value) if sign > 0 else _order(value, found):
-            found = value
-    return found
+        is_better = _is_less(extreme, value) if name == "max" else _is_less(value, extreme)
+        if is_better:
+            extreme = value
+    return extreme
 
 
 @lists("(list<int>).sum() -> int", "(list<double>).sum() -> double", "(list<uint>).sum() -> uint", paid=True)
 def total(budget: Budget, values: list[Any]) -> Any:
-    _walk(budget, values)
+    _charge_scan(budget, values)
     if {type(value) for value in values} - {int, float, UInt, Duration}:
         raise Failure(NO_SUCH_OVERLOAD)
     kind = type(values[0]) if values else int
-    amount = sum(values)
-    return {int: integer, UInt: unsigned}.get(kind, kind)(amount)
+    convert = {int: integer, UInt: unsigned}.get(kind, kind)  # integers are checked for overflow
+    return convert(sum(values))
 
 
 @lists("(list<duration>).sum() -> duration", paid=True)
@@ -73,27 +75,27 @@ def total_duration(budget: Budget, values: list[Any]) -> Any:
 
 @lists("(list<dyn>).indexOf(dyn) -> int", paid=True)
 def index_of(budget: Budget, values: list[Any], wanted: Any) -> int:
-    _walk(budget, values)
-    return next((place for place, value in enumerate(values) if equal(budget, value, wanted)), -1)
+    _charge_scan(budget, values)
+    return next((index for index, value in enumerate(values) if equal(budget, value, wanted)), -1)
 
 
 @lists("(list<dyn>).lastIndexOf(dyn) -> int", paid=True)
 def last_index_of(budget: Budget, values: list[Any], wanted: Any) -> int:
-    _walk(budget, values)
-    return next((place for place in range(len(values) - 1, -1, -1) if equal(budget, values[place], wanted)), -1)
+    _charge_scan(budget, values)
+    return next((index for index in reversed(range(len(values))) if equal(budget, values[index], wanted)), -1)
 
 
-def _covers(budget: Budget, values: list[Any], others: list[Any]) -> bool:
+def _contains_all(budget: Budget, values: list[Any], others: list[Any]) -> bool:
     budget.spend(1 + len(values) * len(others))
     return all(any(equal(budget, value, other) for value in values) for other in others)
 
 
-sets.add("sets.contains(list<dyn>, list<dyn>) -> bool", _covers, paid=True, price=8)
+sets.add("sets.contains(list<dyn>, list<dyn>) -> bool", _contains_all, paid=True, price=8)
 
 
 @sets("sets.equivalent(list<dyn>, list<dyn>) -> bool", paid=True, price=8)
 def equivalent(budget: Budget, values: list[Any], others: list[Any]) -> bool:
-    return _covers(budget, values, others) and _covers(budget, others, values)
+    return _contains_all(budget, values, others) and _contains_all(budget, others, values)
 
 
 @sets("sets.intersects(list<dyn>, list<dyn>) -> bool", paid=True, price=8)

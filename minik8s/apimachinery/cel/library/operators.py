@@ -1,12 +1,16 @@
 """CEL's built-in operators. ``&&``, ``||`` and ``?:`` short-circuit, so they are in ``evaluation.py``."""
 
+import math
 import operator
+from collections.abc import Callable
+from itertools import product
 from typing import Any
 
-from minik8s.apimachinery.cel.errors import Budget, Failure
+from minik8s.apimachinery.cel.errors import Budget, Failure, NoSuchKey
 from minik8s.apimachinery.cel.functions import Library
 from minik8s.apimachinery.cel.values import (
     NO_SUCH_OVERLOAD,
+    UNORDERED_ITEM_COST,
     Type,
     UnorderedList,
     duration,
@@ -21,20 +25,24 @@ from minik8s.apimachinery.cel.values import (
 
 operators = Library()
 
-_WRAPPED = (("int", integer), ("uint", unsigned))
+_INTEGER_TYPES = (("int", integer), ("uint", unsigned))
 
 
-def _arithmetic() -> None:
+def _register_arithmetic() -> None:
     for symbol, calculate in (("+", operator.add), ("-", operator.sub), ("*", operator.mul)):
-        for kind, wrap in _WRAPPED:
+        for kind, check_range in _INTEGER_TYPES:
             operators.add(
                 f"_{symbol}_({kind}, {kind}) -> {kind}",
-                lambda a, b, wrap=wrap, calculate=calculate: wrap(calculate(a, b)),
+                lambda a, b, check_range=check_range, calculate=calculate: check_range(calculate(a, b)),
             )
         operators.add(f"_{symbol}_(double, double) -> double", calculate)
-    for kind, wrap in _WRAPPED:
-        operators.add(f"_/_({kind}, {kind}) -> {kind}", lambda a, b, wrap=wrap: wrap(_divide(a, b)))
-        operators.add(f"_%_({kind}, {kind}) -> {kind}", lambda a, b, wrap=wrap: wrap(_rest(a, b)))
+    for kind, check_range in _INTEGER_TYPES:
+        operators.add(
+            f"_/_({kind}, {kind}) -> {kind}", lambda a, b, check_range=check_range: check_range(_divide(a, b))
+        )
+        operators.add(
+            f"_%_({kind}, {kind}) -> {kind}", lambda a, b, check_range=check_range: check_range(_remainder(a, b))
+        )
 
 
 def _divide(a: int, b: int) -> int:
@@ -44,20 +52,24 @@ def _divide(a: int, b: int) -> int:
     return abs(int(a)) // abs(int(b)) * (1 if (a < 0) == (b < 0) else -1)
 
 
-def _rest(a: int, b: int) -> int:
+def _remainder(a: int, b: int) -> int:
+    """Return the remainder with the dividend's sign, as Go does."""
     if b == 0:
         raise Failure("modulus by zero")
     return abs(int(a)) % abs(int(b)) * (-1 if a < 0 else 1)
 
 
-_arithmetic()
+_register_arithmetic()
 
 
 @operators("_/_(double, double) -> double")
 def divide(a: float, b: float) -> float:
+    """Divide as IEEE 754 does, where a zero divisor gives infinity or NaN."""
     if b:
         return a / b
-    return float("nan") if a == 0 or a != a else float("inf") if (a > 0) == (str(b)[0] != "-") else float("-inf")
+    if a == 0 or math.isnan(a):
+        return math.nan
+    return math.copysign(math.inf, a) * math.copysign(1, b)
 
 
 @operators(
@@ -66,28 +78,28 @@ def divide(a: float, b: float) -> float:
 def join(budget: Budget, a: Any, b: Any) -> Any:
     budget.walk(len(a) + len(b))
     if type(a) is UnorderedList:
-        budget.spend(5 * (len(a) + len(b)))
+        budget.spend(UNORDERED_ITEM_COST * (len(a) + len(b)))
         return a.joined(b)
     return a + b
 
 
 @operators("_+_(timestamp, duration) -> timestamp", "_+_(duration, timestamp) -> timestamp")
-def later(a: int, b: int) -> int:
+def add_to_timestamp(a: int, b: int) -> int:
     return timestamp(int(a) + int(b))
 
 
 @operators("_-_(timestamp, duration) -> timestamp")
-def earlier(a: int, b: int) -> int:
+def subtract_from_timestamp(a: int, b: int) -> int:
     return timestamp(int(a) - int(b))
 
 
 @operators("_-_(timestamp, timestamp) -> duration", "_-_(duration, duration) -> duration")
-def between(a: int, b: int) -> int:
+def subtract_times(a: int, b: int) -> int:
     return duration(int(a) - int(b))
 
 
 @operators("_+_(duration, duration) -> duration")
-def together(a: int, b: int) -> int:
+def add_durations(a: int, b: int) -> int:
     return duration(int(a) + int(b))
 
 
@@ -100,17 +112,19 @@ operators.add("-_(double) -> double", operator.neg)
 operators.add("!_(bool) -> bool", operator.not_)
 
 
-def _comparisons() -> None:
+def _register_comparisons() -> None:
     numbers = ("int", "uint", "double")
-    same = ("bool", "timestamp", "duration")
+    operand_types = [*product(numbers, numbers), *((kind, kind) for kind in ("bool", "timestamp", "duration"))]
     for symbol, compare in (("<", operator.lt), ("<=", operator.le), (">", operator.gt), (">=", operator.ge)):
-        for a, b in [*((a, b) for a in numbers for b in numbers), *((kind, kind) for kind in same)]:
+        for a, b in operand_types:
             operators.add(f"_{symbol}_({a}, {b}) -> bool", compare)
         for kind in ("string", "bytes"):
             operators.add(f"_{symbol}_({kind}, {kind}) -> bool", _with_cost(compare), paid=True)
 
 
-def _with_cost(compare: Any) -> Any:
+def _with_cost(compare: Callable[[Any, Any], bool]) -> Callable[[Budget, Any, Any], bool]:
+    """Wrap a comparison of strings or bytes so that it charges for the shorter operand."""
+
     def run(budget: Budget, a: Any, b: Any) -> Any:
         budget.walk(min(len(a), len(b)))
         return compare(a, b)
@@ -118,13 +132,13 @@ def _with_cost(compare: Any) -> Any:
     return run
 
 
-_comparisons()
+_register_comparisons()
 
 operators.add("_==_(dyn, dyn) -> bool", equal, paid=True)
 
 
 @operators("_!=_(dyn, dyn) -> bool", paid=True)
-def different(budget: Budget, a: Any, b: Any) -> bool:
+def not_equal(budget: Budget, a: Any, b: Any) -> bool:
     return not equal(budget, a, b)
 
 
@@ -141,10 +155,10 @@ def in_map(key: Any, values: dict[Any, Any]) -> bool:
 
 @operators("_[_](list<dyn>, dyn) -> dyn")
 def element(values: list[Any], key: Any) -> Any:
-    place = list_index(key)
-    if 0 <= place < len(values):
-        return values[place]
-    raise Failure(f"index out of bounds: {place}")
+    index = list_index(key)
+    if 0 <= index < len(values):
+        return values[index]
+    raise Failure(f"index out of bounds: {index}")
 
 
 @operators("_[_](dyn, dyn) -> dyn")
@@ -154,7 +168,7 @@ def entry(values: Any, key: Any) -> Any:
     try:
         return values[key]
     except KeyError:
-        raise Failure(f"no such key: {key}") from None
+        raise NoSuchKey(f"no such key: {key}") from None
     except TypeError:
         raise Failure(NO_SUCH_OVERLOAD) from None
 

@@ -9,17 +9,17 @@ from minik8s.apimachinery.cel.values import MAX_INT, MIN_INT
 from minik8s.apimachinery.quantity import Quantity
 
 quantities = Library()
-_Q = "kubernetes.Quantity"
+_QUANTITY = "kubernetes.Quantity"
 
 
-def _parsed(text: str) -> Quantity | None:
+def _try_parse(text: str) -> Quantity | None:
     try:
         return quantity.parse(text)
     except ValueError:
         return None
 
 
-@quantities(f"quantity(string) -> {_Q}", paid=True, price=4)
+@quantities(f"quantity(string) -> {_QUANTITY}", paid=True, price=4)
 def parse(budget: Budget, text: str) -> Quantity:
     budget.walk(len(text))
     try:
@@ -31,7 +31,7 @@ def parse(budget: Budget, text: str) -> Quantity:
 @quantities("isQuantity(string) -> bool", paid=True, price=4)
 def is_quantity(budget: Budget, text: str) -> bool:
     budget.walk(len(text))
-    return _parsed(text) is not None
+    return _try_parse(text) is not None
 
 
 def _is_int64(amount: Quantity) -> bool:
@@ -39,24 +39,24 @@ def _is_int64(amount: Quantity) -> bool:
     return amount == Quantity(amount.value) and MIN_INT <= amount.value <= MAX_INT
 
 
-@quantities(f"({_Q}).asInteger() -> int")
+@quantities(f"({_QUANTITY}).asInteger() -> int")
 def as_integer(amount: Quantity) -> int:
     if not _is_int64(amount):
         raise Failure("cannot convert value to integer")
     return amount.value
 
 
-@quantities(f"({_Q}).asApproximateFloat() -> double")
+@quantities(f"({_QUANTITY}).asApproximateFloat() -> double")
 def as_float(amount: Quantity) -> float:
     return float(amount.unscaled) * 10.0**amount.scale if amount.scale >= 0 else amount.unscaled / 10**-amount.scale
 
 
-quantities.add(f"({_Q}).isInteger() -> bool", _is_int64)
-quantities.add(f"sign({_Q}) -> int", lambda amount: amount.sign)
-quantities.add(f"({_Q}).isGreaterThan({_Q}) -> bool", operator.gt)
-quantities.add(f"({_Q}).isLessThan({_Q}) -> bool", operator.lt)
-quantities.add(f"({_Q}).compareTo({_Q}) -> int", lambda one, other: (one > other) - (one < other))
-quantities.add(f"({_Q}).add({_Q}) -> {_Q}", operator.add)
-quantities.add(f"({_Q}).sub({_Q}) -> {_Q}", operator.sub)
-quantities.add(f"({_Q}).add(int) -> {_Q}", lambda amount, number: amount + Quantity(number))
-quantities.add(f"({_Q}).sub(int) -> {_Q}", lambda amount, number: amount - Quantity(number))
+quantities.add(f"({_QUANTITY}).isInteger() -> bool", _is_int64)
+quantities.add(f"sign({_QUANTITY}) -> int", lambda amount: amount.sign)
+quantities.add(f"({_QUANTITY}).isGreaterThan({_QUANTITY}) -> bool", operator.gt)
+quantities.add(f"({_QUANTITY}).isLessThan({_QUANTITY}) -> bool", operator.lt)
+quantities.add(f"({_QUANTITY}).compareTo({_QUANTITY}) -> int", lambda one, other: (one > other) - (one < other))
+quantities.add(f"({_QUANTITY}).add({_QUANTITY}) -> {_QUANTITY}", operator.add)
+quantities.add(f"({_QUANTITY}).sub({_QUANTITY}) -> {_QUANTITY}", operator.sub)
+quantities.add(f"({_QUANTITY}).add(int) -> {_QUANTITY}", lambda amount, number: amount + Quantity(number))
+quantities.add(f"({_QUANTITY}).sub(int) -> {_QUANTITY}", lambda amount, number: amount - Quantity(number))

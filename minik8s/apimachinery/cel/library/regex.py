@@ -1,5 +1,6 @@
 """The CEL regex library: ``find`` and ``findAll``. It uses RE2, so matching takes linear time."""
 
+import math
 from functools import lru_cache
 from typing import Any
 
@@ -10,13 +11,15 @@ from minik8s.componentbase import optional
 regex = Library()
 
 #: The fixed overhead of a call into RE2, which is higher than upstream's.
-_CALL = 20
-_MATCH = 15
+_CALL_COST = 20
+_MATCH_COST = 15
 
 
 def compiled(budget: Budget, text: str, pattern: str) -> Any:
     """Compile a pattern and charge for a match as upstream does, by the product of the text and pattern lengths."""
-    budget.spend(_CALL + -(-(len(text) + 1) // 10) * max(1, -(-len(pattern) // 4)))
+    text_cost = math.ceil((len(text) + 1) / 10)
+    pattern_cost = max(1, math.ceil(len(pattern) / 4))
+    budget.spend(_CALL_COST + text_cost * pattern_cost)
     return _compile(pattern)
 
 
@@ -39,8 +42,8 @@ def _compile(pattern: str) -> Any:
 
 @regex("(string).find(string) -> string", paid=True)
 def find(budget: Budget, text: str, pattern: str) -> str:
-    found = compiled(budget, text, pattern).search(text)
-    return found[0] if found else ""
+    match = compiled(budget, text, pattern).search(text)
+    return match[0] if match else ""
 
 
 @regex("(string).findAll(string) -> list<string>", paid=True)
@@ -50,10 +53,11 @@ def find_all(budget: Budget, text: str, pattern: str) -> list[str]:
 
 @regex("(string).findAll(string, int) -> list<string>", paid=True)
 def find_some(budget: Budget, text: str, pattern: str, limit: int) -> list[str]:
-    found: list[str] = []
+    """Return up to ``limit`` matches, or all if it is negative."""
+    matches: list[str] = []
     for match in compiled(budget, text, pattern).finditer(text):
-        if len(found) == limit:
+        if len(matches) == limit:
             break
-        budget.spend(_MATCH)
-        found.append(match[0])
-    return found
+        budget.spend(_MATCH_COST)
+        matches.append(match[0])
+    return matches

@@ -1,4 +1,5 @@
-"""CEL's lists extension: ``slice flatten reverse distinct sort sortBy`` and ``lists.range``. Upstream added it in 1.34."""
+"""CEL's lists extension: ``slice flatten reverse distinct sort sortBy`` and ``lists.range``. Upstream added it in 1.34.
+"""
 
 from typing import Any, Final
 
@@ -12,64 +13,64 @@ _COMPARABLE: Final = (bool, int, UInt, float, str, bytes, Timestamp, Duration)
 
 
 @sequences("lists.range(int) -> list<int>", paid=True)
-def numbers(budget: Budget, count: int) -> list[int]:
+def range_list(budget: Budget, count: int) -> list[int]:
     budget.spend(max(count, 0))
     return list(range(count))
 
 
 @sequences("(list<dyn>).slice(int, int) -> list<dyn>", paid=True)
-def part(budget: Budget, values: list[Any], start: int, end: int) -> list[Any]:
-    why = ""
+def slice_list(budget: Budget, values: list[Any], start: int, end: int) -> list[Any]:
+    reason = ""
     if start < 0 or end < 0:
-        why = "negative indexes not supported"
+        reason = "negative indexes not supported"
     elif start > end:
-        why = "start index must be less than or equal to end index"
+        reason = "start index must be less than or equal to end index"
     elif end > len(values):
-        why = f"list is length {len(values)}"
-    if why:
-        raise Failure(f"cannot slice({start}, {end}), {why}")
+        reason = f"list is length {len(values)}"
+    if reason:
+        raise Failure(f"cannot slice({start}, {end}), {reason}")
     budget.spend(end - start)
     return values[start:end]
 
 
 @sequences("(list<dyn>).reverse() -> list<dyn>", paid=True)
-def turned(budget: Budget, values: list[Any]) -> list[Any]:
+def reverse(budget: Budget, values: list[Any]) -> list[Any]:
     budget.spend(len(values))
     return values[::-1]
 
 
 @sequences("(list<dyn>).flatten() -> list<dyn>", paid=True)
-def flat(budget: Budget, values: list[Any], depth: int = 1) -> list[Any]:
+def flatten(budget: Budget, values: list[Any], depth: int = 1) -> list[Any]:
     if depth < 0:
         raise Failure("level must be non-negative")
     budget.spend(1 + len(values))
-    found: list[Any] = []
+    flattened: list[Any] = []
     for value in values:
-        found += flat(budget, value, depth - 1) if depth and isinstance(value, list) else [value]
-    return found
+        flattened += flatten(budget, value, depth - 1) if depth and isinstance(value, list) else [value]
+    return flattened
 
 
-sequences.add("(list<dyn>).flatten(int) -> list<dyn>", flat, paid=True)
+sequences.add("(list<dyn>).flatten(int) -> list<dyn>", flatten, paid=True)
 
 
 @sequences("(list<dyn>).distinct() -> list<dyn>", paid=True)
 def distinct(budget: Budget, values: list[Any]) -> list[Any]:
     """Remove duplicates from a list, keeping the first occurrence."""
-    found: list[Any] = []
+    unique: list[Any] = []
     for value in values:
-        budget.spend(1 + len(found))
-        if not any(equal(budget, value, known) for known in found):
-            found.append(value)
-    return found
+        budget.spend(1 + len(unique))
+        if not any(equal(budget, value, earlier) for earlier in unique):
+            unique.append(value)
+    return unique
 
 
 @sequences("(list<dyn>).sort() -> list<dyn>", paid=True)
-def ordered(budget: Budget, values: list[Any]) -> list[Any]:
-    return ordered_by(budget, values, values)
+def sort(budget: Budget, values: list[Any]) -> list[Any]:
+    return sort_by_keys(budget, values, values)
 
 
 @sequences("(list<dyn>).@sortByAssociatedKeys(list<dyn>) -> list<dyn>", paid=True)
-def ordered_by(budget: Budget, values: list[Any], keys: list[Any]) -> list[Any]:
+def sort_by_keys(budget: Budget, values: list[Any], keys: list[Any]) -> list[Any]:
     """Sort ``values`` by the parallel list ``keys``. The ``sortBy`` macro expands to this."""
     if len(values) != len(keys):
         raise Failure(NO_SUCH_OVERLOAD)
@@ -78,7 +79,7 @@ def ordered_by(budget: Budget, values: list[Any], keys: list[Any]) -> list[Any]:
         raise Failure("list elements must be comparable")
     if len(kinds) > 1:
         raise Failure("list elements must have the same type")
-    rounds = len(keys).bit_length()
-    budget.spend(len(keys) * rounds)
-    budget.walk(sum(len(key) for key in keys if isinstance(key, str | bytes)), rounds)
-    return [values[place] for place in sorted(range(len(keys)), key=keys.__getitem__)]
+    passes = len(keys).bit_length()
+    budget.spend(len(keys) * passes)
+    budget.walk(sum(len(key) for key in keys if isinstance(key, str | bytes)), passes)
+    return [values[index] for index in sorted(range(len(keys)), key=keys.__getitem__)]

@@ -11,6 +11,9 @@ from minik8s.apimachinery.cel.errors import Budget, Failure
 from minik8s.apimachinery.cel.functions import Library
 from minik8s.apimachinery.cel.library.regex import compiled
 from minik8s.apimachinery.cel.values import (
+    MAX_INT,
+    MAX_UINT,
+    MIN_INT,
     NO_SUCH_OVERLOAD,
     NONE,
     Duration,
@@ -36,9 +39,14 @@ for _kind in ("string", "bytes", "list<dyn>", "map<dyn,dyn>"):
 # --- strings --------------------------------------------------------------------------------------------------------
 
 
+def search_cost(text: str, part: str) -> int:
+    """Return the cost of a substring search: the product of the costs of scanning both strings."""
+    return math.ceil(len(text) / 10) * math.ceil(len(part) / 10)
+
+
 @standard("(string).contains(string) -> bool", paid=True)
 def contains(budget: Budget, text: str, part: str) -> bool:
-    budget.spend(-(-len(text) // 10) * -(-len(part) // 10))
+    budget.spend(search_cost(text, part))
     return part in text
 
 
@@ -62,31 +70,32 @@ def matches(budget: Budget, text: str, pattern: str) -> bool:
 # --- conversions ---------------------------------------------------------------------------------------------------
 
 
-def _wrong(value: Any, wanted: str) -> Failure:
-    return Failure(f"type conversion error from '{type_name(value)}' to '{wanted}'")
+def _conversion_error(value: Any, target_type: str) -> Failure:
+    return Failure(f"type conversion error from '{type_name(value)}' to '{target_type}'")
 
 
-_TRUTHS = dict.fromkeys(("1", "t", "T", "TRUE", "true", "True"), True)
-_TRUTHS |= dict.fromkeys(("0", "f", "F", "FALSE", "false", "False"), False)
+_BOOLEANS = dict.fromkeys(("1", "t", "T", "TRUE", "true", "True"), True)
+_BOOLEANS |= dict.fromkeys(("0", "f", "F", "FALSE", "false", "False"), False)
 
 
 @standard("bool(bool) -> bool", "bool(string) -> bool")
 def to_bool(value: Any) -> bool:
-    truth = value if isinstance(value, bool) else _TRUTHS.get(value)
-    if truth is None:
-        raise _wrong(value, "bool")
-    return truth
+    boolean = value if isinstance(value, bool) else _BOOLEANS.get(value)
+    if boolean is None:
+        raise _conversion_error(value, "bool")
+    return boolean
 
 
-def _digits(text: str) -> bool:
+def _is_decimal(text: str) -> bool:
+    """Report whether ``text`` is an optionally signed decimal, short enough to fit in 64 bits."""
     return len(text) <= 20 and text.isascii() and text.removeprefix("-").removeprefix("+").isdigit()
 
 
 @standard(*(f"int({kind}) -> int" for kind in ("int", "uint", "double", "string", "timestamp", "duration")))
 def to_int(value: Any) -> int:
     if isinstance(value, str):
-        if not _digits(value) or not -(1 << 63) <= int(value) < 1 << 63:
-            raise _wrong(value, "int")
+        if not _is_decimal(value) or not MIN_INT <= int(value) <= MAX_INT:
+            raise _conversion_error(value, "int")
         return int(value)
     if isinstance(value, float):
         return integer(_truncate(value, "integer overflow"))
@@ -102,8 +111,8 @@ def _truncate(value: float, overflow: str) -> int:
 @standard(*(f"uint({kind}) -> uint" for kind in ("int", "uint", "double", "string")))
 def to_uint(value: Any) -> UInt:
     if isinstance(value, str):
-        if not value.isdecimal() or not _digits(value) or int(value) >= 1 << 64:
-            raise _wrong(value, "uint")
+        if not value.isdecimal() or not _is_decimal(value) or int(value) > MAX_UINT:
+            raise _conversion_error(value, "uint")
         return UInt(value)
     return unsigned(_truncate(value, "unsigned integer overflow") if isinstance(value, float) else int(value))
 
@@ -113,10 +122,10 @@ def to_double(value: Any) -> float:
     try:
         return float(value)
     except ValueError:
-        raise _wrong(value, "double") from None
+        raise _conversion_error(value, "double") from None
 
 
-_TEXTS: dict[type, Callable[[Any], str]] = {
+_FORMATTERS: dict[type, Callable[[Any], str]] = {
     bool: lambda value: "true" if value else "false",
     float: formatting.format_double,
     Timestamp: formatting.format_timestamp,
@@ -138,7 +147,7 @@ def to_string(budget: Budget, value: Any) -> str:
             return value.decode()
         except UnicodeDecodeError:
             raise Failure("invalid UTF-8 in bytes, cannot convert to string") from None
-    return _TEXTS.get(type(value), str)(value)
+    return _FORMATTERS.get(type(value), str)(value)
 
 
 @standard("bytes(string) -> bytes", "bytes(bytes) -> bytes", paid=True)
@@ -153,25 +162,25 @@ def to_bytes(budget: Budget, value: Any) -> bytes:
 def to_timestamp(value: Any) -> Timestamp:
     if isinstance(value, Timestamp):
         return value
-    found = formatting.parse_timestamp(value) if isinstance(value, str) else timestamp(value * 10**9)
-    if found is None:
-        raise _wrong(value, "google.protobuf.Timestamp")
-    return found
+    parsed = formatting.parse_timestamp(value) if isinstance(value, str) else timestamp(value * 10**9)
+    if parsed is None:
+        raise _conversion_error(value, "google.protobuf.Timestamp")
+    return parsed
 
 
 @standard("duration(string) -> duration", "duration(int) -> duration", "duration(duration) -> duration", price=25)
 def to_duration(value: Any) -> Duration:
     if not isinstance(value, str):
         return duration(value)
-    found = formatting.parse_duration(value)
-    if found is None:
-        raise _wrong(value, "google.protobuf.Duration")
-    return found
+    parsed = formatting.parse_duration(value)
+    if parsed is None:
+        raise _conversion_error(value, "google.protobuf.Duration")
+    return parsed
 
 
 # --- timestamp accessors --------------------------------------------------------------------------------------------
 
-_PARTS: dict[str, Callable[[datetime], int]] = {
+_TIMESTAMP_ACCESSORS: dict[str, Callable[[datetime], int]] = {
     "getFullYear": lambda t: t.year,
     "getMonth": lambda t: t.month - 1,
     "getDayOfYear": lambda t: t.timetuple().tm_yday - 1,
@@ -203,18 +212,22 @@ def _in_zone(moment: Timestamp, zone: str) -> datetime:
         raise Failure("timestamp overflow") from None
 
 
-for _name, _part in _PARTS.items():
-    standard.add(f"(timestamp).{_name}() -> int", lambda t, part=_part: part(t.datetime()), price=6)
-    standard.add(f"(timestamp).{_name}(string) -> int", lambda t, zone, part=_part: part(_in_zone(t, zone)), price=25)
-for _name, _unit in {
-    "getHours": 3600 * 10**9,
-    "getMinutes": 60 * 10**9,
-    "getSeconds": 10**9,
-    "getMilliseconds": 10**6,
-}.items():
+for _name, _accessor in _TIMESTAMP_ACCESSORS.items():
+    standard.add(f"(timestamp).{_name}() -> int", lambda t, accessor=_accessor: accessor(t.datetime()), price=6)
     standard.add(
-        f"(duration).{_name}() -> int", lambda d, unit=_unit: int(d / unit) if abs(d) < 2**52 else int(d) // unit
+        f"(timestamp).{_name}(string) -> int", lambda t, zone, accessor=_accessor: accessor(_in_zone(t, zone)), price=25
     )
+#: Nanoseconds in the unit of each duration accessor.
+_DURATION_UNITS = {"getHours": 3600 * 10**9, "getMinutes": 60 * 10**9, "getSeconds": 10**9, "getMilliseconds": 10**6}
+_MAX_EXACT_FLOAT = 2**52
+
+
+def _in_units(span: Duration, unit: int) -> int:
+    return int(span / unit) if abs(span) < _MAX_EXACT_FLOAT else int(span) // unit
+
+
+for _name, _unit in _DURATION_UNITS.items():
+    standard.add(f"(duration).{_name}() -> int", lambda span, unit=_unit: _in_units(span, unit))
 
 
 # --- optional values -----------------------------------------------------------------------------------------------
@@ -268,6 +281,6 @@ def last(values: list[Any]) -> Optional:
 @standard("optional.unwrap(list<dyn>) -> list<dyn>", "(list<dyn>).unwrapOpt() -> list<dyn>", paid=True)
 def unwrap(budget: Budget, values: list[Optional]) -> list[Any]:
     budget.spend(len(values))
-    if any(type(one) is not Optional for one in values):
+    if any(type(item) is not Optional for item in values):
         raise Failure(NO_SUCH_OVERLOAD)
-    return [one.value for one in values if one.present]
+    return [item.value for item in values if item.present]

@@ -2,17 +2,22 @@
 
 import math
 from collections.abc import Callable
+from itertools import takewhile
 from typing import Any
 
 from minik8s.apimachinery.cel.errors import Budget, Failure
 from minik8s.apimachinery.cel.formatting import quote
 from minik8s.apimachinery.cel.functions import Library
-from minik8s.apimachinery.cel.library.standard import to_string
+from minik8s.apimachinery.cel.library.standard import search_cost, to_string
 from minik8s.apimachinery.cel.values import Duration, Timestamp, Type, UInt, type_name
 
 strings = Library()
 
-_SPACE = " \t\n\v\f\r\x85\xa0\u1680\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2007\u2008\u2009\u200a\u2028\u2029\u202f\u205f\u3000"
+#: The characters of Go's ``unicode.IsSpace``.
+_SPACE = (
+    " \t\n\v\f\r\x85\xa0\u1680\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2007\u2008\u2009\u200a"
+    "\u2028\u2029\u202f\u205f\u3000"
+)
 _LOWER = {ord(c): c.lower() for c in "ABCDEFGHIJKLMNOPQRSTUVWXYZ"}
 _UPPER = {ord(c): c.upper() for c in "abcdefghijklmnopqrstuvwxyz"}
 
@@ -31,7 +36,7 @@ def index_of(budget: Budget, text: str, part: str) -> int:
 
 @strings("(string).indexOf(string, int) -> int", paid=True)
 def index_from(budget: Budget, text: str, part: str, start: int) -> int:
-    budget.spend(-(-len(text) // 10) * -(-len(part) // 10))
+    budget.spend(search_cost(text, part))
     if not part:
         return start
     if start < 0:
@@ -41,12 +46,14 @@ def index_from(budget: Budget, text: str, part: str, start: int) -> int:
 
 @strings("(string).lastIndexOf(string) -> int", paid=True)
 def last_index_of(budget: Budget, text: str, part: str) -> int:
-    return last_index_from(budget, text, part, len(text) - 1) if part and text else -1 if part else len(text)
+    if not part:
+        return len(text)
+    return last_index_from(budget, text, part, len(text) - 1) if text else -1
 
 
 @strings("(string).lastIndexOf(string, int) -> int", paid=True)
 def last_index_from(budget: Budget, text: str, part: str, start: int) -> int:
-    budget.spend(-(-len(text) // 10) * -(-len(part) // 10))
+    budget.spend(search_cost(text, part))
     if not part:
         return start
     if start < 0:
@@ -112,9 +119,9 @@ def tail(budget: Budget, text: str, start: int) -> str:
 @strings("(string).substring(int, int) -> string", paid=True)
 def substring(budget: Budget, text: str, start: int, end: int) -> str:
     budget.walk(len(text))
-    for place in (start, end):
-        if not 0 <= place <= len(text):
-            raise Failure(f"index out of range: {place}")
+    for index in (start, end):
+        if not 0 <= index <= len(text):
+            raise Failure(f"index out of range: {index}")
     if start > end:
         raise Failure(f"invalid substring range. start: {start}, end: {end}")
     return text[start:end]
@@ -147,31 +154,32 @@ def quoted(budget: Budget, text: str) -> str:
 def format_text(budget: Budget, pattern: str, arguments: list[Any]) -> str:
     """Implement ``format`` with the verbs ``%s %d %f %e %b %x %X %o``, and a precision for ``%f`` and ``%e``."""
     budget.walk(len(pattern))
-    found: list[str] = []
+    output: list[str] = []
     rest = pattern
     used = 0
     while rest:
-        plain, percent, rest = rest.partition("%")
-        found.append(plain)
+        literal, percent, rest = rest.partition("%")
+        output.append(literal)
         if rest.startswith("%"):
-            found.append("%")
+            output.append("%")
             rest = rest[1:]
         elif percent:
             if not rest:
                 raise Failure("unexpected end of string")
             if used >= len(arguments):
                 raise Failure(f"index {used} out of range")
-            precision, clause, rest = _clause(rest)
-            found.append(_formatted(budget, clause, precision, arguments[used]))
-            budget.walk(len(found[-1]))
+            precision, clause, rest = _parse_clause(rest)
+            output.append(_format_clause(budget, clause, precision, arguments[used]))
+            budget.walk(len(output[-1]))
             used += 1
-    return "".join(found)
+    return "".join(output)
 
 
-def _clause(rest: str) -> tuple[int, str, str]:
+def _parse_clause(rest: str) -> tuple[int, str, str]:
+    """Parse the text after a ``%``, and return the precision, the verb and the remaining text."""
     precision = 6
     if rest.startswith("."):
-        digits = rest[1:4][: len(rest[1:4]) - len(rest[1:4].lstrip("0123456789"))]
+        digits = "".join(takewhile("0123456789".__contains__, rest[1:4]))
         if not digits:
             raise Failure("could not parse formatting clause: error while parsing precision")
         precision = int(digits)
@@ -181,10 +189,10 @@ def _clause(rest: str) -> tuple[int, str, str]:
     return precision, rest[0], rest[1:]
 
 
-def _formatted(budget: Budget, clause: str, precision: int, value: Any) -> str:
-    names, write = _CLAUSES[clause]
-    if names and type(value) not in names:
-        raise Failure(f"error during formatting: {_DEMANDS[clause]}, was given {type_name(value)}")
+def _format_clause(budget: Budget, clause: str, precision: int, value: Any) -> str:
+    accepted_types, write = _CLAUSES[clause]
+    if accepted_types and type(value) not in accepted_types:
+        raise Failure(f"error during formatting: {_TYPE_ERRORS[clause]}, was given {type_name(value)}")
     return write(budget, value, precision)
 
 
@@ -194,21 +202,21 @@ def text_of(budget: Budget, value: Any) -> str:
     if value is None:
         return "null"
     if isinstance(value, list):
-        return "[" + ", ".join(_inner(budget, item) for item in value) + "]"
+        return "[" + ", ".join(_format_nested(budget, item) for item in value) + "]"
     if isinstance(value, dict):
-        pairs = [(_inner(budget, key), _inner(budget, item)) for key, item in value.items()]
+        pairs = [(_format_nested(budget, key), _format_nested(budget, item)) for key, item in value.items()]
         return "{" + ", ".join(f"{key}:{item}" for key, item in sorted(pairs)) + "}"
     if isinstance(value, Type):
         return value.name
     if type(value) not in (bool, int, UInt, float, str, bytes, Timestamp, Duration):
         raise Failure(
-            "error during formatting: string clause can only be used on strings, bools, bytes, ints, doubles, maps, lists, types, "
-            f"durations, and timestamps, was given {type_name(value)}"
+            "error during formatting: string clause can only be used on strings, bools, bytes, ints, doubles, "
+            f"maps, lists, types, durations, and timestamps, was given {type_name(value)}"
         )
     return to_string(budget, value)
 
 
-def _inner(budget: Budget, value: Any) -> str:
+def _format_nested(budget: Budget, value: Any) -> str:
     text = text_of(budget, value)
     budget.walk(len(text))
     if isinstance(value, str) or (isinstance(value, float) and not math.isfinite(value)):
@@ -216,13 +224,14 @@ def _inner(budget: Budget, value: Any) -> str:
     return "b" + quote(text) if isinstance(value, bytes) else text
 
 
-def _hex(value: Any, letters: str) -> str:
+def _hex(value: Any, verb: str) -> str:
     if isinstance(value, str | bytes):
         data = value.encode() if isinstance(value, str) else value
-        return data.hex() if letters == "x" else data.hex().upper()
-    return format(value, letters)
+        return data.hex() if verb == "x" else data.hex().upper()
+    return format(value, verb)
 
 
+#: Verb -> (the types that it accepts, or none for all; a formatter that takes budget, value and precision)
 _CLAUSES: dict[str, tuple[tuple[type, ...], Callable[[Budget, Any, int], str]]] = {
     "s": ((), lambda budget, value, _: text_of(budget, value)),
     "d": ((int, UInt), lambda _, value, __: str(value)),
@@ -233,7 +242,7 @@ _CLAUSES: dict[str, tuple[tuple[type, ...], Callable[[Budget, Any, int], str]]] 
     "x": ((int, UInt, str, bytes), lambda _, value, __: _hex(value, "x")),
     "X": ((int, UInt, str, bytes), lambda _, value, __: _hex(value, "X")),
 }
-_DEMANDS = {
+_TYPE_ERRORS = {
     "d": "decimal clause can only be used on integers",
     "f": "fixed-point clause can only be used on doubles",
     "e": "scientific clause can only be used on doubles",

@@ -12,7 +12,7 @@ urls = Library()
 _URL = "kubernetes.URL"
 _is_uri = format_named("uri")
 assert _is_uri
-_PATH = "/$&+,:;=@%!*'()~-._"
+_UNESCAPED_IN_PATH = "/$&+,:;=@%!*'()~-._"
 
 
 def url_error(text: str) -> str:
@@ -22,19 +22,29 @@ def url_error(text: str) -> str:
     return f"parse {formatting.quote(text)}: " + ("invalid URI for request" if text else "empty url")
 
 
+def _split_host_port(host: str) -> tuple[str, str]:
+    """Split off the port, if there is one, and remove the brackets of an IPv6 address."""
+    closing_bracket = host.rfind("]")
+    port = ""
+    if host.rfind(":") > closing_bracket:
+        host, _, port = host.rpartition(":")
+    elif closing_bracket <= 0:
+        return host, port
+    return host.removeprefix("[").removesuffix("]"), port
+
+
 @named(_URL)
 class Url:
+    """A parsed URL, with the fields of Go's ``url.URL``."""
+
     __slots__ = ("host", "hostname", "path", "port", "query", "scheme")
 
     def __init__(self, text: str) -> None:
         parts = urlsplit(text)
         self.scheme = parts.scheme
         self.host = parts.netloc.rpartition("@")[2]
-        closing = self.host.rfind("]")
-        name, colon, port = self.host.rpartition(":") if self.host.rfind(":") > closing else (self.host, "", "")
-        self.hostname = name.removeprefix("[").removesuffix("]") if colon or closing > 0 else name
-        self.port = port
-        self.path = quote(parts.path, safe=_PATH)
+        self.hostname, self.port = _split_host_port(self.host)
+        self.path = quote(parts.path, safe=_UNESCAPED_IN_PATH)
         self.query = parts.query
 
     def __eq__(self, other: object) -> bool:
@@ -61,14 +71,14 @@ def is_url(budget: Budget, text: str) -> bool:
     return not url_error(text)
 
 
-urls.add(f"({_URL}).getScheme() -> string", lambda it: it.scheme)
-urls.add(f"({_URL}).getHost() -> string", lambda it: it.host)
-urls.add(f"({_URL}).getHostname() -> string", lambda it: it.hostname)
-urls.add(f"({_URL}).getPort() -> string", lambda it: it.port)
-urls.add(f"({_URL}).getEscapedPath() -> string", lambda it: it.path)
+urls.add(f"({_URL}).getScheme() -> string", lambda url: url.scheme)
+urls.add(f"({_URL}).getHost() -> string", lambda url: url.host)
+urls.add(f"({_URL}).getHostname() -> string", lambda url: url.hostname)
+urls.add(f"({_URL}).getPort() -> string", lambda url: url.port)
+urls.add(f"({_URL}).getEscapedPath() -> string", lambda url: url.path)
 
 
 @urls(f"({_URL}).getQuery() -> map<string,list<string>>", paid=True, price=20)
-def get_query(budget: Budget, it: Url) -> dict[str, list[str]]:
-    budget.walk(len(it.query), 2)
-    return parse_qs(it.query, keep_blank_values=True)
+def get_query(budget: Budget, url: Url) -> dict[str, list[str]]:
+    budget.walk(len(url.query), 2)
+    return parse_qs(url.query, keep_blank_values=True)

@@ -10,6 +10,7 @@ from minik8s.apimachinery.cel.values import named
 versions = Library()
 _SEMVER = "kubernetes.Semver"
 _MAX_LENGTH = 1000
+_MAX_DIGITS = 20  # of a uint64
 
 
 @named(_SEMVER)
@@ -19,10 +20,12 @@ class Semver:
 
     __slots__ = ("numbers", "order")
 
-    def __init__(self, numbers: tuple[int, int, int], before: str) -> None:
+    def __init__(self, numbers: tuple[int, int, int], prerelease: str) -> None:
         self.numbers = numbers
-        parts = [(0, int(part), "") if part.isdecimal() else (1, 0, part) for part in before.split(".") if before]
-        self.order = (*numbers, not parts, parts)
+        identifiers = prerelease.split(".") if prerelease else []
+        keys = [(0, int(part), "") if part.isdecimal() else (1, 0, part) for part in identifiers]
+        is_release = not identifiers
+        self.order = (*numbers, is_release, keys)
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Semver) and self.order == other.order
@@ -42,23 +45,26 @@ def parse(text: str) -> Semver:
     if len(parts) != 3 or len(text) > _MAX_LENGTH:
         raise Failure("No Major.Minor.Patch elements found")
     patch, plus, build = parts[2].partition("+")
-    patch, dash, before = patch.partition("-")
-    numbers = [_number(name, part) for name, part in zip(("major", "minor", "patch"), (*parts[:2], patch), strict=True)]
-    for kind, given, words in (("prerelease", dash, before), ("build meta data", plus, build)):
-        for word in words.split(".") if given else ():
-            _identifier(kind, word)
-    return Semver((numbers[0], numbers[1], numbers[2]), before)
+    patch, dash, prerelease = patch.partition("-")
+    numbers = (_parse_number("major", parts[0]), _parse_number("minor", parts[1]), _parse_number("patch", patch))
+    if dash:
+        for identifier in prerelease.split("."):
+            _validate_identifier("prerelease", identifier)
+    if plus:
+        for identifier in build.split("."):
+            _validate_identifier("build meta data", identifier)
+    return Semver(numbers, prerelease)
 
 
-def _number(name: str, text: str) -> int:
-    if not text.isdecimal() or not text.isascii() or len(text) > 20:
+def _parse_number(name: str, text: str) -> int:
+    if not text.isdecimal() or not text.isascii() or len(text) > _MAX_DIGITS:
         raise Failure(f'Invalid character(s) found in {name} number "{text}"')
     if len(text) > 1 and text[0] == "0":
         raise Failure(f'{name.capitalize()} number must not contain leading zeroes "{text}"')
     return int(text)
 
 
-def _identifier(kind: str, word: str) -> None:
+def _validate_identifier(kind: str, word: str) -> None:
     if not word:
         raise Failure("Prerelease is empty" if kind == "prerelease" else "Build meta data is empty")
     if not re.fullmatch("[0-9A-Za-z-]+", word):
@@ -72,7 +78,7 @@ def normal(text: str) -> str:
     parts = [re.sub("^0+(?=[0-9])", "", part) for part in text.removeprefix("v").split(".", 2)]
     if len(parts) < 3 and re.search("[+-]", parts[-1]):
         raise Failure("short version cannot contain PreRelease/Build meta data")
-    return ".".join([*parts, "0", "0"][: max(3, len(parts))])
+    return ".".join([*parts, "0", "0"][:3])
 
 
 @versions(f"semver(string) -> {_SEMVER}", paid=True, price=30)
@@ -101,8 +107,8 @@ def is_semver_normal(budget: Budget, text: str, normalize: bool) -> bool:
     return True
 
 
-for _place, _name in enumerate(("major", "minor", "patch")):
-    versions.add(f"({_SEMVER}).{_name}() -> int", lambda it, place=_place: it.numbers[place])
+for _index, _name in enumerate(("major", "minor", "patch")):
+    versions.add(f"({_SEMVER}).{_name}() -> int", lambda version, index=_index: version.numbers[index])
 versions.add(f"({_SEMVER}).isGreaterThan({_SEMVER}) -> bool", lambda one, other: one > other)
 versions.add(f"({_SEMVER}).isLessThan({_SEMVER}) -> bool", lambda one, other: one < other)
 versions.add(f"({_SEMVER}).compareTo({_SEMVER}) -> int", lambda one, other: (one > other) - (one < other))
