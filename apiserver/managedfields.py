@@ -35,31 +35,30 @@ _WRITTEN: dict[tuple[str, str], FieldSet] = {
 
 def field_manager(resource: Resource, strategy: Strategy, subresource: str = "") -> FieldManager:
     """Build the field manager of a resource or subresource. ``Endpoint.fields`` caches it."""
-    custom = resource.definition is not None
-    what = ("" if custom else resource.kind, subresource)
-    not_written = _NOT_WRITTEN.get(what)
+    is_custom = resource.definition is not None
+    key = ("" if is_custom else resource.kind, subresource)
+    not_written = _NOT_WRITTEN.get(key)
     if not_written is None:
-        status = fields("spec", "metadata") if custom else fields("spec")
-        usual = {"status": status, "": fields("status") if strategy.has_status else {}}
-        not_written = usual.get(subresource, {})
+        status = fields("spec", "metadata") if is_custom else fields("spec")
+        defaults = {"status": status, "": fields("status") if strategy.has_status else {}}
+        not_written = defaults.get(subresource, {})
     versions = _managed_versions(strategy)
-    manager = FieldManager(
+    return FieldManager(
         schema_for(resource),
         resource.group,
         resource.version,
         resource.kind,
         subresource=subresource,
         reset=dict.fromkeys(versions, not_written),
-        only=_WRITTEN.get(what),
+        only=_WRITTEN.get(key),
         convert=_converter(versions) if len(versions) > 1 else None,
+        is_redefined=strategy._is_redefined,
     )
-    manager._is_redefined = strategy._is_redefined
-    return manager
 
 
 def served_versions(resource: Resource) -> dict[str, Resource]:
     """Return every served version of a resource, by API version."""
-    return {r.api_version: r for r in served() if r.storage_prefix == resource.storage_prefix}
+    return {other.api_version: other for other in served() if other.storage_prefix == resource.storage_prefix}
 
 
 def _managed_versions(strategy: Strategy) -> dict[str, Resource]:
@@ -69,18 +68,18 @@ def _managed_versions(strategy: Strategy) -> dict[str, Resource]:
     """
     resource = strategy.resource
     versions = strategy._defined_versions or served_versions(resource).values()
-    return {each.api_version: each for each in versions if each.group == resource.group}
+    return {version.api_version: version for version in versions if version.group == resource.group}
 
 
 def _converter(versions: dict[str, Resource]) -> Converter:
-    def convert(obj: Object, wanted: str) -> tuple[Object, Schema | None] | None:
+    def convert(obj: Object, api_version: str) -> tuple[Object, Schema | None] | None:
         source = versions.get(obj["apiVersion"])
-        target = versions.get(wanted)
+        target = versions.get(api_version)
         if source is None or target is None:
             return None
         if source is not target:
             obj = CONVERSIONS[source].to_stored(obj) if source in CONVERSIONS else obj
             obj = CONVERSIONS[target].to_served(obj) if target in CONVERSIONS else obj
-        return {**obj, "apiVersion": wanted}, schema_for(target)
+        return {**obj, "apiVersion": api_version}, schema_for(target)
 
     return convert

@@ -16,43 +16,44 @@ def compare(old: dict[str, Any], new: dict[str, Any], shape: Shape) -> tuple[Fie
     """Return the fields that ``new`` adds or modifies, and the fields that it removes. Raises ElementError."""
     changed: FieldSet = {}
     removed: FieldSet = {}
-    _map(old, new, shape, changed, removed)
+    _compare_maps(old, new, shape, changed, removed)
     return changed, removed
 
 
-def _map(old: dict[str, Any], new: dict[str, Any], shape: Shape, changed: FieldSet, removed: FieldSet) -> None:
-    known = 0
-    typed = shape.kind != DEDUCE
+def _compare_maps(old: dict[str, Any], new: dict[str, Any], shape: Shape, changed: FieldSet, removed: FieldSet) -> None:
+    """Record in ``changed`` and ``removed`` how two maps or structs differ."""
+    shared_count = 0
+    has_schema = shape.kind != DEDUCE
     for name, after in new.items():
         before = old.get(name, MISSING)
         if before is not MISSING:
-            known += 1
-            if before is after or (before == after and (typed or same(before, after))):
-                continue
-        step, below = shape.fields.get(name) or shape.child(name)
+            shared_count += 1
+            if before is after or (before == after and (has_schema or same(before, after))):
+                continue  # a schema rules out true in place of 1, so == is enough
+        step, child = shape.fields.get(name) or shape.child(name)
         if before is MISSING:
-            changed[step] = _all_fields(after, below) if after and below.kind != LEAF else {}
-        elif below.kind == LEAF:
+            changed[step] = _all_fields(after, child) if after and child.kind != LEAF else {}
+        elif child.kind == LEAF:
             changed[step] = {}
         else:
-            _node(step, before, after, below, changed, removed)
-    if known != len(old):
+            _compare_field(step, before, after, child, changed, removed)
+    if shared_count != len(old):
         for name, before in old.items():
             if name not in new:
-                step, below = shape.child(name)
-                _node(step, before, MISSING, below, changed, removed)
+                step, child = shape.child(name)
+                _compare_field(step, before, MISSING, child, changed, removed)
     _put_in_order(changed)
     _put_in_order(removed)
 
 
-def _put_in_order(found: FieldSet) -> None:
+def _put_in_order(fields: FieldSet) -> None:
     """Sort a field set that is still under construction into canonical order, in place."""
-    if len(found) > 1:
-        ordered = in_order(found)
-        if ordered != list(found):
-            items = [(step, found[step]) for step in ordered]
-            found.clear()
-            found.update(items)
+    if len(fields) > 1:
+        ordered = in_order(fields)
+        if ordered != list(fields):
+            items = [(step, fields[step]) for step in ordered]
+            fields.clear()
+            fields.update(items)
 
 
 def _all_fields(value: Any, shape: Shape) -> FieldSet:
@@ -60,20 +61,20 @@ def _all_fields(value: Any, shape: Shape) -> FieldSet:
     kind = shape.kind
     if kind == LEAF or (kind == DEDUCE and type(value) is not dict):
         return {}
-    found: FieldSet = {SELF: {}}
+    field_set: FieldSet = {SELF: {}}
     if kind in (STRUCT, MAP, DEDUCE):
-        fields = shape.fields
+        declared = shape.fields
         for name in sorted(value):
-            step, below = fields.get(name) or shape.child(name)
-            found[step] = {} if below.kind == LEAF or not value[name] else _all_fields(value[name], below)
-        return found
+            step, child = declared.get(name) or shape.child(name)
+            field_set[step] = {} if child.kind == LEAF or not value[name] else _all_fields(value[name], child)
+        return field_set
     element = shape.element
     assert element is not None
     for step, items in _by_identity(value, shape).items():
-        found[step] = _all_fields(items[0], element) if len(items) == 1 and items[0] else {}
-    if len(found) > 2:
-        _put_in_order(found)
-    return found
+        field_set[step] = _all_fields(items[0], element) if len(items) == 1 and items[0] else {}
+    if len(field_set) > 2:
+        _put_in_order(field_set)
+    return field_set
 
 
 def same(before: Any, after: Any) -> bool:
@@ -81,13 +82,17 @@ def same(before: Any, after: Any) -> bool:
     if before != after:
         return False
     kind = type(before)
-    if kind is str or kind is not type(after):
-        return kind is str or (kind is not bool and type(after) is not bool)
-    return not _differs_in_booleans(before, after) if kind is dict or kind is list else True
+    if kind is str:
+        return True
+    if kind is not type(after):
+        return kind is not bool and type(after) is not bool
+    if kind is dict or kind is list:
+        return not _differs_in_booleans(before, after)
+    return True
 
 
 def _differs_in_booleans(before: Any, after: Any) -> bool:
-    """Report whether two values that Python considers equal differ by a boolean in place of a number (``True == 1``)."""
+    """Report whether two values that Python considers equal differ by a boolean in place of a number."""
     if type(before) is dict:
         return any(_differs_in_booleans(v, after[k]) for k, v in before.items() if type(v) is not str)
     if type(before) is list:
@@ -95,17 +100,18 @@ def _differs_in_booleans(before: Any, after: Any) -> bool:
     return (type(before) is bool) is not (type(after) is bool)
 
 
-def _node(step: str, before: Any, after: Any, shape: Shape, changed: FieldSet, removed: FieldSet) -> None:
+def _compare_field(step: str, before: Any, after: Any, shape: Shape, changed: FieldSet, removed: FieldSet) -> None:
     """Record in ``changed`` and ``removed`` how one field or list element differs between the two objects.
 
     ``step`` is its path element, such as ``f:replicas``. ``before`` and ``after`` are its values, either of which
     may be ``MISSING``.
     """
     if shape.kind == DEDUCE:
-        _deduced(step, before, after, shape, changed, removed)
+        _compare_deduced(step, before, after, shape, changed, removed)
         return
     # If both sides are empty, treat the field as a leaf: null and {} are different.
-    if shape.kind == LEAF or not ((before is not MISSING and before) or (after is not MISSING and after)):
+    has_content = (before is not MISSING and before) or (after is not MISSING and after)
+    if shape.kind == LEAF or not has_content:
         if after is MISSING:
             removed[step] = {}
         else:
@@ -116,57 +122,54 @@ def _node(step: str, before: Any, after: Any, shape: Shape, changed: FieldSet, r
     elif after is MISSING:
         removed[step] = _all_fields(before, shape)
     else:
-        inner_changed: FieldSet = {}
-        inner_removed: FieldSet = {}
-        _below(before, after, shape, inner_changed, inner_removed)
-        if inner_changed:
-            changed[step] = inner_changed
-        if inner_removed:
-            removed[step] = inner_removed
+        _compare_children(step, before, after, shape, changed, removed)
 
 
-def _below(before: Any, after: Any, shape: Shape, changed: FieldSet, removed: FieldSet) -> None:
+def _compare_children(step: str, before: Any, after: Any, shape: Shape, changed: FieldSet, removed: FieldSet) -> None:
+    """Record under ``step`` how the contents of a map or list that both objects have differ."""
+    inner_changed: FieldSet = {}
+    inner_removed: FieldSet = {}
     if shape.kind in (STRUCT, MAP, DEDUCE):
-        _map(before or {}, after or {}, shape, changed, removed)
+        _compare_maps(before or {}, after or {}, shape, inner_changed, inner_removed)
     else:
-        _list(before or [], after or [], shape, changed, removed)
+        _compare_lists(before or [], after or [], shape, inner_changed, inner_removed)
+    if inner_changed:
+        changed[step] = inner_changed
+    if inner_removed:
+        removed[step] = inner_removed
 
 
-def _deduced(step: str, before: Any, after: Any, shape: Shape, changed: FieldSet, removed: FieldSet) -> None:
+def _compare_deduced(step: str, before: Any, after: Any, shape: Shape, changed: FieldSet, removed: FieldSet) -> None:
     """Record in ``changed`` and ``removed`` how a field without a schema differs between the two objects.
 
     Maps are compared entry by entry and all other values as a whole. The old and the new value may be of different
     types.
     """
-    maps = isinstance(before, dict), isinstance(after, dict)
-    granular = (maps[0] or before is None or before is MISSING) and (maps[1] or after is None or after is MISSING)
     if before is MISSING:
         changed[step] = _all_fields(after, shape) if after else {}
-    elif granular and any(maps) and (before or after) and after is not MISSING:
-        inner_changed: FieldSet = {}
-        inner_removed: FieldSet = {}
-        _below(before, after, shape, inner_changed, inner_removed)
-        if inner_changed:
-            changed[step] = inner_changed
-        if inner_removed:
-            removed[step] = inner_removed
-    elif after is MISSING and maps[0] and before:
-        removed[step] = _all_fields(before, shape)
-    elif after is MISSING:
-        removed[step] = {}
-    else:
-        changed[step] = {}
-        if maps[0] and before:  # a map that became something else
-            below: FieldSet = {}
-            _map(before, {}, shape, {}, below)
-            removed[step] = below
-        elif maps[1] and after and before is not MISSING:  # something else that became a map
-            below = {}
-            _map({}, after, shape, below, {})
-            changed[step] = {SELF: {}, **below}
+        return
+    was_map = isinstance(before, dict)
+    is_map = isinstance(after, dict)
+    if after is MISSING:
+        removed[step] = _all_fields(before, shape) if was_map and before else {}
+        return
+
+    is_granular = (was_map or before is None) and (is_map or after is None)
+    if is_granular and (before or after):
+        _compare_children(step, before, after, shape, changed, removed)
+        return
+
+    changed[step] = {}
+    children: FieldSet = {}
+    if was_map and before:  # a map that became something else
+        _compare_maps(before, {}, shape, {}, children)
+        removed[step] = children
+    elif is_map and after:  # something else that became a map
+        _compare_maps({}, after, shape, children, {})
+        changed[step] = {SELF: {}, **children}
 
 
-def _list(before: list[Any], after: list[Any], shape: Shape, changed: FieldSet, removed: FieldSet) -> None:
+def _compare_lists(before: list[Any], after: list[Any], shape: Shape, changed: FieldSet, removed: FieldSet) -> None:
     """Record in ``changed`` and ``removed`` how two lists differ, matching their elements by key. Elements that share a
     key are compared together, as one value.
     """
@@ -175,44 +178,45 @@ def _list(before: list[Any], after: list[Any], shape: Shape, changed: FieldSet, 
     element = shape.element
     assert element is not None
     for step, items in new.items():
-        were = old.get(step, ())
-        if len(items) == 1 and len(were) <= 1:
+        old_items = old.get(step, ())
+        if len(items) == 1 and len(old_items) <= 1:
             item = items[0]
-            was = were[0] if were else MISSING
-            if was is MISSING or not (was is item or was == item):
-                _element(step, was, item, shape, changed, removed)
-        elif len(items) > 1 and len(were) > 1:
-            if were != items:
+            old_item = old_items[0] if old_items else MISSING
+            if old_item is not item and old_item != item:
+                _compare_element(step, old_item, item, shape, changed, removed)
+        elif len(items) > 1 and len(old_items) > 1:
+            if old_items != items:
                 changed[step] = {}
         elif len(items) > 1:
-            if were:
-                _element(step, were[0], MISSING, shape, changed, removed)
+            if old_items:
+                _compare_element(step, old_items[0], MISSING, shape, changed, removed)
             changed[step] = {}
         else:
-            _element(step, MISSING, items[0], shape, changed, removed)
+            _compare_element(step, MISSING, items[0], shape, changed, removed)
             removed[step] = {}
-    for step, were in old.items():
+    for step, old_items in old.items():
         if step not in new:
-            if len(were) == 1:
-                _element(step, were[0], MISSING, shape, changed, removed)
+            if len(old_items) == 1:
+                _compare_element(step, old_items[0], MISSING, shape, changed, removed)
             else:
                 removed[step] = {}
     _put_in_order(changed)
     _put_in_order(removed)
 
 
-def _element(step: str, was: Any, item: Any, shape: Shape, changed: FieldSet, removed: FieldSet) -> None:
+def _compare_element(step: str, old_item: Any, item: Any, shape: Shape, changed: FieldSet, removed: FieldSet) -> None:
     assert shape.element is not None
-    _node(step, was, item, shape.element, changed, removed)
+    _compare_field(step, old_item, item, shape.element, changed, removed)
 
 
 def _by_identity(items: list[Any], shape: Shape) -> dict[str, list[Any]]:
-    found: dict[str, list[Any]] = {}
+    """Group a list's items by their path element."""
+    groups: dict[str, list[Any]] = {}
     identify = shape.identify
     for item in items:
         step = identify(item)
-        if step in found:
-            found[step].append(item)
+        if step in groups:
+            groups[step].append(item)
         else:
-            found[step] = [item]
-    return found
+            groups[step] = [item]
+    return groups

@@ -17,11 +17,12 @@ class Conflicts(Exception):
 
     def without(self, allowed: FieldSet) -> "Conflicts | None":
         """Return the conflicts that remain after ignoring the ``allowed`` fields, or None if there are none."""
-        left = {manager: fieldset.difference(fields, allowed) for manager, fields in self.owners.items()}
-        left = {manager: fields for manager, fields in left.items() if fields}
-        return Conflicts(left) if left else None
+        remaining = {manager: fieldset.difference(fields, allowed) for manager, fields in self.owners.items()}
+        remaining = {manager: fields for manager, fields in remaining.items() if fields}
+        return Conflicts(remaining) if remaining else None
 
     def status(self) -> errors.StatusError:
+        """Return the 409 error, with one cause for each conflicting field."""
         causes: list[dict[str, Any]] = [
             {"reason": "FieldManagerConflict", "message": f"conflict with {manager}", "field": fieldset.render(path)}
             for manager, fields in self.owners.items()
@@ -31,12 +32,14 @@ class Conflicts(Exception):
 
 
 def _message(owners: dict[Manager, FieldSet]) -> str:
-    found = [
-        (manager, [fieldset.render(path) for path in fieldset.paths(fields)]) for manager, fields in owners.items()
-    ]
-    count = sum(len(paths) for _, paths in found)
+    paths_by_manager = {manager: list(fieldset.paths(fields)) for manager, fields in owners.items()}
+    count = sum(map(len, paths_by_manager.values()))
     if count == 1:
-        manager, paths = found[0]
-        return f"Apply failed with 1 conflict: conflict with {manager}: {paths[0]}"
-    lines = [line for manager, paths in found for line in (f"conflicts with {manager}:", *(f"- {p}" for p in paths))]
+        manager, paths = next(iter(paths_by_manager.items()))
+        return f"Apply failed with 1 conflict: conflict with {manager}: {fieldset.render(paths[0])}"
+
+    lines = []
+    for manager, paths in paths_by_manager.items():
+        lines.append(f"conflicts with {manager}:")
+        lines.extend(f"- {fieldset.render(path)}" for path in paths)
     return f"Apply failed with {count} conflicts: " + "\n".join(lines)

@@ -13,6 +13,9 @@ from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.schema.depth import TOO_DEEP, too_deep
 from minik8s.apimachinery.stringcache import string_cache
 
+_MAX_INT64_DIGITS = 19
+#: From this magnitude on, Go writes a float with an exponent.
+_EXPONENT_THRESHOLD = 1e21
 _GO_ESCAPES = (("<", "\\u003c"), (">", "\\u003e"), ("&", "\\u0026"), ("\u2028", "\\u2028"), ("\u2029", "\\u2029"))
 
 
@@ -22,7 +25,7 @@ class ElementError(ValueError):
 
 def json_text(value: Any) -> str:
     """Encode a value as compact JSON, exactly as Go's encoder does."""
-    if isinstance(value, float) and value.is_integer() and abs(value) < 1e21:
+    if isinstance(value, float) and value.is_integer() and abs(value) < _EXPONENT_THRESHOLD:
         value = int(value)
     text = orjson.dumps(value, option=orjson.OPT_SORT_KEYS).decode()
     if not text.isalnum():
@@ -39,6 +42,7 @@ def string_text(value: str) -> str:
 
 
 def field(name: str) -> str:
+    """Return the path element for a struct field or map entry."""
     return "f:" + name
 
 
@@ -79,23 +83,25 @@ def canonical(step: str) -> str:
             raise ElementError(f"expect an object of keys: {rest}")
         return keyed(sorted(keys.items()))
     if step[0] == "i":
-        return f"i:{_position(rest)}"
+        return f"i:{_parse_index(rest)}"
     return ""
 
 
 def _parse(text: str) -> Any:
     try:
         value = orjson.loads(text)
-    except orjson.JSONDecodeError as e:
-        raise ElementError(f"{text}: {e}") from None
+    except orjson.JSONDecodeError as error:
+        raise ElementError(f"{text}: {error}") from None
     if too_deep(value, text.encode()):
         raise ElementError(TOO_DEEP)
     return value
 
 
-def _position(text: str) -> int:
+def _parse_index(text: str) -> int:
     digits = text.lstrip("+-")
-    if not (digits.isascii() and digits.isdigit() and len(digits) <= 19 and len(text) - len(digits) <= 1):
+    is_number = digits.isascii() and digits.isdigit() and len(digits) <= _MAX_INT64_DIGITS
+    sign_count = len(text) - len(digits)
+    if not is_number or sign_count > 1:
         raise ElementError(f"strconv.Atoi: parsing {quote(text)}: invalid syntax")
     return int(text)
 
@@ -134,17 +140,17 @@ def render(step: str) -> str:
     if step[0] == "f":
         return "." + rest
     if step[0] == "k":
-        return "[" + ",".join(f"{name}={_shown(value)}" for name, value in orjson.loads(rest).items()) + "]"
+        return "[" + ",".join(f"{name}={_render_value(value)}" for name, value in orjson.loads(rest).items()) + "]"
     if step[0] == "v":
-        return f"[={_shown(orjson.loads(rest))}]"
+        return f"[={_render_value(orjson.loads(rest))}]"
     return f"[{rest}]"
 
 
-def _shown(value: Any) -> str:
+def _render_value(value: Any) -> str:
     if isinstance(value, str):
         return quote(value)
     if isinstance(value, list):
-        return "[" + ",".join(map(_shown, value)) + "]"
+        return "[" + ",".join(map(_render_value, value)) + "]"
     if isinstance(value, dict):
-        return "".join(f"{k}={_shown(v)}" for k, v in value.items())
+        return "".join(f"{k}={_render_value(v)}" for k, v in value.items())
     return json_text(value)

@@ -43,13 +43,11 @@ class FieldManager:
       everything else. It may also be a dict of such sets by API version.
     - ``only``, if given, restricts a narrow subresource to the fields that match this pattern.
     - ``convert`` converts objects to the API versions that other managers used.
+    - ``is_redefined`` says that stored managedFields may follow an earlier schema, so updates must adapt them too.
 
     The attribute ``zero`` is the kind's empty object, against which a create is compared. Arguments are never
     mutated, and results share structure with them.
     """
-
-    _is_redefined = False
-    """Whether stored managedFields may follow an earlier schema, so that updates too must adapt them."""
 
     def __init__(
         self,
@@ -62,6 +60,7 @@ class FieldManager:
         reset: FieldSet | dict[str, FieldSet] | None = None,
         only: FieldSet | None = None,
         convert: Converter | None = None,
+        is_redefined: bool = False,
     ) -> None:
         self.api_version = f"{group}/{version}" if group else version
         self.gvk = f"{group}/{version}, Kind={kind}"
@@ -73,6 +72,7 @@ class FieldManager:
         self.reset: dict[str, FieldSet] = (reset or {}) if per_version else {self.api_version: reset or {}}
         self.only = only or {}
         self.convert = convert
+        self._is_redefined = is_redefined
         self.zero: Object = decode(schema, {})[0] if schema is not None else {}
 
     def written(self, fields: FieldSet, version: str) -> FieldSet:
@@ -116,20 +116,21 @@ class FieldManager:
         return managed.decode(stored, trusted=True)
 
     def _updated(self, live: Object, new: Object, owners: Managed, manager: str, now: str | None) -> Managed:
+        """Return the owners after ``manager`` has updated the object from ``live`` to ``new``."""
         changes = _Changes(self, live, new)
         changed, removed = changes.at(self.api_version)
         if not changed and not removed:
-            return {identity: owned for identity, owned in owners.items() if changes.known(owned.api_version)}
+            return {identity: owned for identity, owned in owners.items() if changes.is_served(owned.api_version)}
         identity = managed.manager_of(manager, UPDATE, self.api_version, self.subresource)
         owners = self._take_ownership(
             owners, changes, fieldset.union(changed, removed) if removed else changed, identity
         )
-        mine = fieldset.difference(changed, _STRIPPED)
+        claimed = fieldset.difference(changed, _STRIPPED)
         fields = fieldset.difference(owners[identity].fields, removed) if identity in owners else {}
         if not fields:
-            fields = mine
-        elif not fieldset.covers(fields, mine):
-            fields = fieldset.union(fields, mine)
+            fields = claimed
+        elif not fieldset.covers(fields, claimed):
+            fields = fieldset.union(fields, claimed)
         if fields:
             # Repeated writes to the same fields reuse the existing set.
             owners[identity] = Owned(fields, self.api_version, now or now_rfc3339())
@@ -138,27 +139,27 @@ class FieldManager:
         return managed.capped(owners)
 
     def _take_ownership(
-        self, owners: Managed, changes: "_Changes", touched: FieldSet, spared: Manager | None
+        self, owners: Managed, changes: "_Changes", touched: FieldSet, writer: Manager | None
     ) -> Managed:
-        """Return ``owners`` with the fields that a write changed or removed taken from every manager except ``spared``,
-        the writer. Managers left without fields are dropped.
+        """Return ``owners`` with the fields that a write changed or removed taken from every manager except
+        ``writer``. Managers left without fields are dropped.
 
         ``touched`` is those fields at this endpoint's API version; ``changes`` computes them for managers that used
         another version.
         """
-        left: Managed = {}
+        remaining: Managed = {}
         for manager, owned in owners.items():
-            if manager != spared:
+            if manager != writer:
                 if owned.api_version == self.api_version:
                     taken = touched
-                elif changes.known(owned.api_version):
+                elif changes.is_served(owned.api_version):
                     taken = fieldset.union(*changes.at(owned.api_version))
                 else:
                     continue  # its API version is no longer served
                 owned = managed.with_fields(owned, fieldset.difference(owned.fields, taken))
             if owned.fields:
-                left[manager] = owned
-        return left
+                remaining[manager] = owned
+        return remaining
 
     # --- apply ----------------------------------------------------------------------------------------------------
 
@@ -171,26 +172,26 @@ class FieldManager:
         ``StatusError``: 409 for conflicts, 400 for the wrong kind or a configuration with managedFields, 500 (like
         upstream) for a schema mismatch.
         """
-        self._check(config)
+        self._validate_config(config)
         start = live or self.zero
         try:
             owners = managed.decode(start.get("metadata", {}).get("managedFields") or [], trusted=True)
-        except ManagedFieldsError as e:
-            raise errors.StatusError(500, "", f"failed to decode managed fields: {e}") from None
+        except ManagedFieldsError as error:
+            raise errors.StatusError(500, "", f"failed to decode managed fields: {error}") from None
         try:
             if not owners and live is not None:
                 owners = self._updated(self.zero, live, {}, managed.BEFORE_FIRST_APPLY, now)
-            merged, owners = self._applied(start, config, owners, manager, force, now)
+            merged, owners = self._apply_with_migration(start, config, owners, manager, force, now)
         except Conflicts as conflicts:
             raise conflicts.status() from None
-        except ElementError as e:
-            self._fit(start, "live", duplicates=True)
-            raise errors.StatusError(500, "", f"failed to merge config: {e}") from None
+        except ElementError as error:
+            self._validate(start, "live", duplicates=True)
+            raise errors.StatusError(500, "", f"failed to merge config: {error}") from None
         if manager == lastapplied.KUBECTL:
             merged = lastapplied.refreshed(merged, config)
         return _with_entries(merged, managed.encode(owners))
 
-    def _check(self, config: Object) -> None:
+    def _validate_config(self, config: Object) -> None:
         given_version = str(config.get("apiVersion") or "")
         given_kind = str(config.get("kind") or "")
         if (given_version, given_kind) != (self.api_version, self.kind):
@@ -199,20 +200,24 @@ class FieldManager:
         metadata = config.get("metadata")
         if isinstance(metadata, dict) and metadata.get("managedFields") is not None:
             raise errors.bad_request("metadata.managedFields must be nil")
-        self._fit(config, "patch")
+        self._validate(config, "patch")
 
-    def _fit(self, obj: Object, which: str, *, duplicates: bool = False) -> None:
+    def _validate(self, obj: Object, role: str, *, duplicates: bool = False) -> None:
+        """Raise upstream's 500 error if ``obj`` does not match the schema. ``role`` names it in the message."""
         try:
             validate.check(obj, self.schema, duplicates=duplicates)
-        except validate.TypedError as e:
+        except validate.TypedError as error:
             metadata = obj.get("metadata")
             names = metadata if isinstance(metadata, dict) else {}
-            where = f"{names.get('namespace') or ''}/{names.get('name') or ''}; {self.gvk}"
-            raise errors.StatusError(500, "", f"failed to create typed {which} object ({where}): {e}") from None
+            description = f"{names.get('namespace') or ''}/{names.get('name') or ''}; {self.gvk}"
+            raise errors.StatusError(
+                500, "", f"failed to create typed {role} object ({description}): {error}"
+            ) from None
 
-    def _applied(
+    def _apply_with_migration(
         self, live: Object, config: Object, owners: Managed, manager: str, force: bool, now: str | None
     ) -> tuple[Object, Managed]:
+        """Apply a configuration, and force kubectl's if it conflicts only with its own client-side apply."""
         try:
             return self._apply_once(live, config, owners, manager, force, now)
         except Conflicts as conflicts:
@@ -222,42 +227,53 @@ class FieldManager:
             allowed = lastapplied.owned_by_client(live, self.api_version, self.shape)
             if allowed is None:
                 raise
-            left = conflicts.without(allowed)
-            if left is not None:
-                raise left from None
+            remaining = conflicts.without(allowed)
+            if remaining is not None:
+                raise remaining from None
         return self._apply_once(live, config, owners, manager, True, now)
 
     def _apply_once(
         self, live: Object, config: Object, owners: Managed, manager: str, force: bool, now: str | None
     ) -> tuple[Object, Managed]:
+        """Merge, prune and check for conflicts. Return the resulting object and its owners."""
         owners = self._reconciled(owners, live)
         identity = managed.manager_of(manager, APPLY, self.api_version, self.subresource)
-        last = owners.get(identity)
-        mine = self.written(fields_of(_ownable(config), self.shape), self.api_version)
-        owners[identity] = Owned(mine, self.api_version, last.time if last else None)
+        previous = owners.get(identity)
+        claimed = self.written(fields_of(_ownable(config), self.shape), self.api_version)
+        owners[identity] = Owned(claimed, self.api_version, previous.time if previous else None)
+
         merged = merge(live, config, self.shape)
-        if last is not None and not self._retains_all_fields(last, mine):
-            merged = self._pruned(merged, owners, identity, last)
+        if previous is not None and not self._retains_all_fields(previous, claimed):
+            merged = self._pruned(merged, owners, identity, previous)
+
         changes = _Changes(self, live, merged)
         changed, removed = changes.at(self.api_version)
         if not force:
-            self._conflicts(owners, changes, identity)
+            self._check_conflicts(owners, changes, identity)
         owners = self._take_ownership(owners, changes, fieldset.union(changed, removed), identity)
-        left = owners.pop(identity, None)
-        fields = fieldset.difference(left.fields, _STRIPPED) if left else {}
-        noop = _same_content(live, merged)
-        if fields:
-            unchanged = last is not None and fields == last.fields and last.api_version == self.api_version
-            if noop and unchanged and last is not None:
-                owners[identity] = last
-            else:
-                time = last.time if noop and last else None if noop else now or now_rfc3339()
-                owners[identity] = Owned(fields, self.api_version, time)
-        return (live if noop else merged), owners
 
-    def _retains_all_fields(self, last: Owned, mine: FieldSet) -> bool:
+        applied = owners.pop(identity, None)
+        fields = fieldset.difference(applied.fields, _STRIPPED) if applied else {}
+        is_noop = _same_content(live, merged)
+        if fields and is_noop:
+            owners[identity] = self._entry_after_noop(previous, fields)
+        elif fields:
+            owners[identity] = Owned(fields, self.api_version, now or now_rfc3339())
+        return (live if is_noop else merged), owners
+
+    def _entry_after_noop(self, previous: Owned | None, fields: FieldSet) -> Owned:
+        """Return the applier's entry after an apply that changed no value, which keeps its timestamp."""
+        if previous is None:
+            return Owned(fields, self.api_version)
+        if fields == previous.fields and previous.api_version == self.api_version:
+            return previous
+        return Owned(fields, self.api_version, previous.time)
+
+    def _retains_all_fields(self, previous: Owned, claimed: FieldSet) -> bool:
         """Report whether the new configuration has every field of the previous one, so that nothing needs pruning."""
-        return not last.fields or (last.api_version == self.api_version and not fieldset.difference(last.fields, mine))
+        return not previous.fields or (
+            previous.api_version == self.api_version and not fieldset.difference(previous.fields, claimed)
+        )
 
     def _reconciled(self, owners: Managed, live: Object) -> Managed:
         """Adapt each manager's fields to the current schema of its API version."""
@@ -265,121 +281,127 @@ class FieldManager:
         for manager, owned in owners.items():
             if owned.api_version != self.api_version and not self._is_redefined:
                 continue
-            if found := self._at(live, owned.api_version):
-                adapted[manager] = managed.with_fields(owned, reconciled(owned.fields, found[1]))
+            if converted := self._at(live, owned.api_version):
+                _, shape = converted
+                adapted[manager] = managed.with_fields(owned, reconciled(owned.fields, shape))
         return adapted
 
-    def _conflicts(self, owners: Managed, changes: "_Changes", spared: Manager) -> None:
+    def _check_conflicts(self, owners: Managed, changes: "_Changes", writer: Manager) -> None:
         """Raise Conflicts if the change touches fields that other managers own."""
-        found: dict[Manager, FieldSet] = {}
+        conflicts: dict[Manager, FieldSet] = {}
         for manager, owned in owners.items():
-            if manager != spared and changes.known(owned.api_version):
-                fields = fieldset.intersection(owned.fields, changes.at(owned.api_version)[0])
+            if manager != writer and changes.is_served(owned.api_version):
+                changed, _ = changes.at(owned.api_version)
+                fields = fieldset.intersection(owned.fields, changed)
                 if fields:
-                    found[manager] = fields
-        if found:
-            raise Conflicts(found)
+                    conflicts[manager] = fields
+        if conflicts:
+            raise Conflicts(conflicts)
 
     # --- pruning ----------------------------------------------------------------------------------------------------
 
-    def _pruned(self, merged: Object, owners: Managed, identity: Manager, last: Owned) -> Object:
+    def _pruned(self, merged: Object, owners: Managed, identity: Manager, previous: Owned) -> Object:
         """Remove from the merged object the previously applied fields that no manager owns any more."""
-        found = self._at(merged, last.api_version)
-        if found is None:
+        version = previous.api_version
+        converted = self._at(merged, version)
+        if converted is None:
             return merged
-        there, shape = found
-        named = with_named(last.fields, shape)
-        pruned = self._add_back_owned(there, remove(there, named, shape) or {}, last.api_version, owners)
-        kept = _named_fields(pruned, shape)
-        gone = fieldset.intersection(fieldset.difference(_named_fields(there, shape), kept), named)
-        if not gone:
+        obj, shape = converted
+
+        applied_before = with_named(previous.fields, shape)
+        pruned = self._add_back_owned(obj, remove(obj, applied_before, shape) or {}, version, owners)
+        unowned = fieldset.difference(_named_fields(obj, shape), _named_fields(pruned, shape))
+        dropped = fieldset.intersection(unowned, applied_before)
+        if not dropped:
             return merged
-        back = self._back(remove(there, gone, shape) or {}, last.api_version)
-        return back if back is not None else merged
+
+        converted = self._convert_between(remove(obj, dropped, shape) or {}, version, self.api_version)
+        return converted[0] if converted is not None else merged
 
     def _add_back_owned(self, merged: Object, pruned: Object, version: str, owners: Managed) -> Object:
         """Restore fields that were pruned along with their parent but still have an owner."""
         by_version: dict[str, list[FieldSet]] = {version: []}
         for owned in owners.values():
             by_version.setdefault(owned.api_version, []).append(owned.fields)
-        for at, sets in by_version.items():
-            there = self._between(merged, version, at)
-            rest = self._between(pruned, version, at)
-            if there is None or rest is None:
+
+        for owner_version, owned_sets in by_version.items():
+            converted_merged = self._convert_between(merged, version, owner_version)
+            converted_pruned = self._convert_between(pruned, version, owner_version)
+            if converted_merged is None or converted_pruned is None:
                 continue
-            shape = there[1]
-            wanted = fieldset.union(_named_fields(rest[0], shape), with_named(fieldset.union_of(sets), shape))
-            wanted = fieldset.union(
-                wanted, {_METADATA: {}}
-            )  # keep metadata for the name, which the applier sets but does not own
-            surplus = fieldset.difference(_named_fields(there[0], shape), wanted)
-            restored = remove(there[0], surplus, shape) or {}
-            converted = self._between(restored, at, version)
-            pruned = converted[0] if converted is not None else pruned
+            whole, shape = converted_merged
+            remainder, _ = converted_pruned
+
+            keep = fieldset.union(_named_fields(remainder, shape), with_named(fieldset.union_of(owned_sets), shape))
+            # Keep metadata for the name, which the applier sets but does not own.
+            keep = fieldset.union(keep, {_METADATA: {}})
+            surplus = fieldset.difference(_named_fields(whole, shape), keep)
+            restored = self._convert_between(remove(whole, surplus, shape) or {}, owner_version, version)
+            if restored is not None:
+                pruned, _ = restored
         return pruned
 
     def _at(self, obj: Object, version: str) -> tuple[Object, Shape] | None:
         """Convert an object from this endpoint's API version to ``version``. Return the converted object and the merge
         semantics (``Shape``) of that version, or None if it cannot be converted.
         """
-        return self._between(obj, self.api_version, version)
+        return self._convert_between(obj, self.api_version, version)
 
-    def _back(self, obj: Object, version: str) -> Object | None:
-        found = self._between(obj, version, self.api_version)
-        return found[0] if found is not None else None
-
-    def _between(self, obj: Object, version: str, wanted: str) -> tuple[Object, Shape] | None:
-        if version == wanted == self.api_version:
+    def _convert_between(self, obj: Object, source: str, target: str) -> tuple[Object, Shape] | None:
+        if source == target == self.api_version:
             return obj, self.shape
         if self.convert is None:
             return None
-        converted = self.convert({**obj, "apiVersion": version}, wanted)
+        converted = self.convert({**obj, "apiVersion": source}, target)
         return None if converted is None else (converted[0], shape_of(converted[1]))
 
 
 class _Changes:
     """The diff between two objects, computed lazily for each API version."""
 
-    def __init__(self, fields: FieldManager, old: Object, new: Object) -> None:
-        self._manager = fields
+    def __init__(self, manager: FieldManager, old: Object, new: Object) -> None:
+        self._manager = manager
         self._old = old
         self._new = new
-        self._found: dict[str, tuple[FieldSet, FieldSet] | None] = {}
+        self._by_version: dict[str, tuple[FieldSet, FieldSet] | None] = {}
 
-    def known(self, version: str) -> bool:
-        if version not in self._found:
-            self._found[version] = self._compare(version)
-        return self._found[version] is not None
+    def is_served(self, version: str) -> bool:
+        if version not in self._by_version:
+            self._by_version[version] = self._compare(version)
+        return self._by_version[version] is not None
 
     def at(self, version: str) -> tuple[FieldSet, FieldSet]:
         """Return the changed and the removed fields at an API version."""
-        assert self.known(version), f"asked for {version}, which is not served"
-        found = self._found[version]
-        assert found is not None
-        return found
+        assert self.is_served(version), f"asked for {version}, which is not served"
+        diff = self._by_version[version]
+        assert diff is not None
+        return diff
 
     def _compare(self, version: str) -> tuple[FieldSet, FieldSet] | None:
         manager = self._manager
-        old = manager._between(self._old, manager.api_version, version)
-        new = manager._between(self._new, manager.api_version, version)
+        old = manager._convert_between(self._old, manager.api_version, version)
+        new = manager._convert_between(self._new, manager.api_version, version)
         if old is None or new is None:
             return None
-        changed, removed = compare(_ownable(old[0]), _ownable(new[0]), old[1])
+        old_object, shape = old
+        new_object, _ = new
+        changed, removed = compare(_ownable(old_object), _ownable(new_object), shape)
         return manager.written(changed, version), manager.written(removed, version)
 
 
+#: The fields that are removed from every manager's set.
 _STRIPPED: FieldSet = {_METADATA: {fieldset.SELF: {}, **{"f:" + name: {} for name in sorted(_NEVER_OWNED_METADATA)}}}
 
 
 def _ownable(obj: Object) -> Object:
     """Return the object without the fields that never have an owner: type, identity and server-set metadata."""
-    out = dict(obj)
-    out.pop("apiVersion", None)
-    out.pop("kind", None)
-    metadata = out.get("metadata")
+    ownable = dict(obj)
+    ownable.pop("apiVersion", None)
+    ownable.pop("kind", None)
+    metadata = ownable.get("metadata")
     if metadata:
-        out["metadata"] = {k: v for k, v in metadata.items() if k not in _NEVER_OWNED_METADATA}
-    return out
+        ownable["metadata"] = {k: v for k, v in metadata.items() if k not in _NEVER_OWNED_METADATA}
+    return ownable
 
 
 def _named_fields(obj: Object, shape: Shape) -> FieldSet:
@@ -401,6 +423,7 @@ def _same_content(old: Object, new: Object) -> bool:
 
 
 def _with_entries(obj: Object, entries: list[Object]) -> Object:
+    """Return a copy of the object with these managedFields entries."""
     metadata = dict(obj.get("metadata", {}))
     metadata.pop("managedFields", None)
     if entries:
@@ -412,11 +435,15 @@ def equal_ignoring_timestamps(old: Object, new: Object) -> bool:
     """Report whether two objects are equal apart from the timestamps in their managedFields. An update from one to the
     other is a no-op and must not be stored.
     """
-    ours, theirs = ((o.get("metadata") or {}).get("managedFields") or [] for o in (old, new))
-    if len(ours) != len(theirs):
+    old_entries = (old.get("metadata") or {}).get("managedFields") or []
+    new_entries = (new.get("metadata") or {}).get("managedFields") or []
+    if len(old_entries) != len(new_entries):
         return False
-    pairs = zip(ours, theirs, strict=True)
-    # Entries are sorted by time, so a new timestamp may also have moved one.
-    if any(a != b and all({**a, "time": 0} != {**c, "time": 0} for c in theirs) for a, b in pairs):
-        return False
+    for old_entry, new_entry in zip(old_entries, new_entries, strict=True):
+        if old_entry == new_entry:
+            continue
+        # Entries are sorted by time, so a new timestamp may also have moved one.
+        timeless = {**old_entry, "time": 0}
+        if all(timeless != {**entry, "time": 0} for entry in new_entries):
+            return False
     return _same_content(old, new)

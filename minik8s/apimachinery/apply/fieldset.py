@@ -22,13 +22,13 @@ SELF = "."
 
 def from_paths(paths: Iterable[Path]) -> FieldSet:
     """Build the set of exactly these paths, without their parents."""
-    out: FieldSet = {}
+    fieldset: FieldSet = {}
     for path in paths:
-        single: FieldSet = {}
+        branch: FieldSet = {}
         for step in reversed(path):
-            single = {step: single}
-        out = union(out, single)
-    return out
+            branch = {step: branch}
+        fieldset = union(fieldset, branch)
+    return fieldset
 
 
 def fields(*dotted: str) -> FieldSet:
@@ -38,29 +38,29 @@ def fields(*dotted: str) -> FieldSet:
 
 def paths(fieldset: FieldSet, prefix: Path = ()) -> Iterator[Path]:
     """Yield every path in the set in upstream's order: at each level the members first, then their descendants."""
-    for step, below in fieldset.items():
-        if step != SELF and (not below or SELF in below):
+    for step, children in fieldset.items():
+        if step != SELF and (not children or SELF in children):
             yield (*prefix, step)
-    for step, below in fieldset.items():
-        if below:
-            yield from paths(below, (*prefix, step))
+    for step, children in fieldset.items():
+        if children:
+            yield from paths(children, (*prefix, step))
 
 
 def has(fieldset: FieldSet, path: Path) -> bool:
+    """Report whether the path is a member of the set."""
     for step in path[:-1]:
         fieldset = fieldset.get(step) or {}
-    below = fieldset.get(path[-1])
-    return below is not None and (not below or SELF in below)
+    node = fieldset.get(path[-1])
+    return node is not None and (not node or SELF in node)
 
 
 def below(fieldset: FieldSet, step: str) -> FieldSet:
     """Return the subset under the path element ``step``."""
-    found = fieldset.get(step) or {}
-    return without_self(found)
+    return without_self(fieldset.get(step) or {})
 
 
 def without_self(node: FieldSet) -> FieldSet:
-    return {step: sub for step, sub in node.items() if step != SELF} if SELF in node else node
+    return {step: children for step, children in node.items() if step != SELF} if SELF in node else node
 
 
 def holds(node: FieldSet) -> bool:
@@ -94,8 +94,7 @@ def decode(value: Any) -> FieldSet:
     """Parse a client's ``fieldsV1`` into a set, dropping path elements of unknown types. Raises ElementError."""
     if not isinstance(value, dict):
         raise ElementError(f"expect {{ or n, but found {element.json_text(value)[:1]}")
-    out = without_self(_decoded(value))
-    return ordered(out)
+    return ordered(without_self(_decoded(value)))
 
 
 def _decoded(value: Any) -> FieldSet:
@@ -103,12 +102,12 @@ def _decoded(value: Any) -> FieldSet:
         return {}
     if not isinstance(value, dict):
         raise ElementError(f"expect {{ or n, but found {element.json_text(value)[:1]}")
-    out: FieldSet = {}
-    for step, below in value.items():
-        known = SELF if step == SELF else element.canonical(step)
-        if known:
-            out[known] = {} if known == SELF else _decoded(below)
-    return {} if out.keys() == {SELF} else out
+    node: FieldSet = {}
+    for step, children in value.items():
+        canonical_step = SELF if step == SELF else element.canonical(step)
+        if canonical_step:
+            node[canonical_step] = {} if canonical_step == SELF else _decoded(children)
+    return {} if node.keys() == {SELF} else node
 
 
 # --- operations ---------------------------------------------------------------------------------------------------
@@ -116,73 +115,76 @@ def _decoded(value: Any) -> FieldSet:
 
 def union_of(sets: Iterable[FieldSet]) -> FieldSet:
     """Return the union of many field sets. Merges pairwise, because merging in sequence copies quadratically."""
-    left = list(sets)
-    while len(left) > 1:
-        left = [union(*left[i : i + 2]) if i + 1 < len(left) else left[i] for i in range(0, len(left), 2)]
-    return left[0] if left else {}
+    pending = list(sets)
+    while len(pending) > 1:
+        pending = [
+            union(*pending[i : i + 2]) if i + 1 < len(pending) else pending[i] for i in range(0, len(pending), 2)
+        ]
+    return pending[0] if pending else {}
 
 
 def union(a: FieldSet, b: FieldSet) -> FieldSet:
     if not a or not b or a is b:
         return a or b
-    return _merged(a, b)
+    return _union_children(a, b)
 
 
-def _merged(a: FieldSet, b: FieldSet) -> FieldSet:
-    out = a
-    grown = False
-    for step, theirs in b.items():
-        ours = a.get(step)
-        if ours is None:
-            joined = theirs
-            grown = True
+def _union_children(a: FieldSet, b: FieldSet) -> FieldSet:
+    """Return the union of two non-empty sets. Copies ``a`` only if ``b`` adds to it."""
+    merged = a
+    has_new_steps = False
+    for step, b_node in b.items():
+        a_node = a.get(step)
+        if a_node is None:
+            joined = b_node
+            has_new_steps = True
         else:
-            joined = _joined(ours, theirs)
-        if joined is not ours:
-            if out is a:
-                out = dict(a)
-            out[step] = joined
-    return {step: out[step] for step in in_order(out)} if grown else out
+            joined = _union_nodes(a_node, b_node)
+        if joined is not a_node:
+            if merged is a:
+                merged = dict(a)
+            merged[step] = joined
+    return {step: merged[step] for step in in_order(merged)} if has_new_steps else merged
 
 
-def _joined(ours: FieldSet, theirs: FieldSet) -> FieldSet:
-    if not theirs:
-        return ours if not ours or SELF in ours else {SELF: {}, **ours}
-    if not ours:
-        return theirs if SELF in theirs else {SELF: {}, **theirs}
-    return _merged(ours, theirs)
+def _union_nodes(a_node: FieldSet, b_node: FieldSet) -> FieldSet:
+    if not b_node:
+        return a_node if not a_node or SELF in a_node else {SELF: {}, **a_node}
+    if not a_node:
+        return b_node if SELF in b_node else {SELF: {}, **b_node}
+    return _union_children(a_node, b_node)
 
 
 def difference(a: FieldSet, b: FieldSet) -> FieldSet:
     """Return the fields in ``a`` but not in ``b``. This is not recursive: if ``b`` has ``.spec`` but not
     ``.spec.replicas``, the latter stays in the result.
     """
-    out = a
+    reduced = a
     # Iterate over the smaller set: a write may touch thousands of fields while many managers own a few each.
     for step in a if len(a) < len(b) else b:
-        ours = a.get(step)
-        theirs = b.get(step)
-        if ours is None or theirs is None:
+        a_node = a.get(step)
+        b_node = b.get(step)
+        if a_node is None or b_node is None:
             continue
-        left = None if step == SELF else _reduced(ours, theirs)
-        if left is not ours:
-            if out is a:
-                out = dict(a)
-            if left is None:
-                del out[step]
+        remaining = None if step == SELF else _subtract_nodes(a_node, b_node)
+        if remaining is not a_node:
+            if reduced is a:
+                reduced = dict(a)
+            if remaining is None:
+                del reduced[step]
             else:
-                out[step] = left
-    return out
+                reduced[step] = remaining
+    return reduced
 
 
-def _reduced(ours: FieldSet, theirs: FieldSet) -> FieldSet | None:
+def _subtract_nodes(a_node: FieldSet, b_node: FieldSet) -> FieldSet | None:
     """Subtract one trie node from another. Return None if nothing remains."""
-    if not ours:
-        return None if holds(theirs) else ours
-    if not theirs:
-        return without_self(ours)
-    left = difference(ours, theirs)
-    return left if left is ours else _compact(left)
+    if not a_node:
+        return None if holds(b_node) else a_node
+    if not b_node:
+        return without_self(a_node)
+    remaining = difference(a_node, b_node)
+    return remaining if remaining is a_node else _compact(remaining)
 
 
 def _compact(node: FieldSet) -> FieldSet | None:
@@ -194,57 +196,58 @@ def _compact(node: FieldSet) -> FieldSet | None:
 
 def covers(a: FieldSet, b: FieldSet) -> bool:
     """Report whether ``b`` is a subset of ``a``."""
-    for step, theirs in b.items():
-        ours = a.get(step)
-        if ours is None:
+    for step, b_node in b.items():
+        a_node = a.get(step)
+        if a_node is None:
             return False
-        if not theirs:
-            if ours and SELF not in ours and step != SELF:
+        if not b_node:
+            if a_node and SELF not in a_node and step != SELF:
                 return False
-        elif not ours or not covers(ours, theirs):
+        elif not a_node or not covers(a_node, b_node):
             return False
     return True
 
 
 def intersection(a: FieldSet, b: FieldSet) -> FieldSet:
-    out: FieldSet = {}
-    for step, ours in a.items():
-        theirs = b.get(step)
-        if theirs is None:
+    shared: FieldSet = {}
+    for step, a_node in a.items():
+        b_node = b.get(step)
+        if b_node is None:
             continue
-        both = {} if step == SELF else _shared(ours, theirs)
-        if both is not None:
-            out[step] = both
-    return out
+        node = {} if step == SELF else _intersect_nodes(a_node, b_node)
+        if node is not None:
+            shared[step] = node
+    return shared
 
 
-def _shared(ours: FieldSet, theirs: FieldSet) -> FieldSet | None:
-    if not ours or not theirs:
-        return {} if holds(ours) and holds(theirs) else None
-    return _compact(intersection(ours, theirs))
+def _intersect_nodes(a_node: FieldSet, b_node: FieldSet) -> FieldSet | None:
+    """Intersect two trie nodes. Return None if they have nothing in common."""
+    if not a_node or not b_node:
+        return {} if holds(a_node) and holds(b_node) else None
+    return _compact(intersection(a_node, b_node))
 
 
 def recursive_difference(a: FieldSet, b: FieldSet) -> FieldSet:
     """Return ``a`` without the fields of ``b`` and their descendants."""
-    out = a
-    for step, theirs in b.items():
-        ours = a.get(step)
-        if ours is None or step == SELF:
+    reduced = a
+    for step, b_node in b.items():
+        a_node = a.get(step)
+        if a_node is None or step == SELF:
             continue
-        if holds(theirs):
-            left = None
-        elif not ours:
+        if holds(b_node):
+            remaining = None
+        elif not a_node:
             continue
         else:
-            left = _compact(recursive_difference(ours, theirs))
-        if left is not ours:
-            if out is a:
-                out = dict(a)
-            if left is None:
-                del out[step]
+            remaining = _compact(recursive_difference(a_node, b_node))
+        if remaining is not a_node:
+            if reduced is a:
+                reduced = dict(a)
+            if remaining is None:
+                del reduced[step]
             else:
-                out[step] = left
-    return out
+                reduced[step] = remaining
+    return reduced
 
 
 def matching(a: FieldSet, pattern: FieldSet) -> FieldSet:
@@ -253,18 +256,18 @@ def matching(a: FieldSet, pattern: FieldSet) -> FieldSet:
     """
     if not pattern:
         return a
-    out: FieldSet = {}
-    for step, sub in a.items():
-        wanted = pattern.get(step, pattern.get("*"))
+    matched: FieldSet = {}
+    for step, children in a.items():
+        subpattern = pattern.get(step, pattern.get("*"))
         if step == SELF:
-            out[step] = {}
-        elif wanted is not None:
-            left = _compact(matching(sub, wanted)) if sub else sub
-            if left is not None:
-                out[step] = left
-    return out
+            matched[step] = {}
+        elif subpattern is not None:
+            remaining = _compact(matching(children, subpattern)) if children else children
+            if remaining is not None:
+                matched[step] = remaining
+    return matched
 
 
 def leaves(fieldset: FieldSet) -> FieldSet:
     """Return the fields of the set that have no descendants in it."""
-    return {step: leaves(sub) for step, sub in fieldset.items() if step != SELF}
+    return {step: leaves(children) for step, children in fieldset.items() if step != SELF}

@@ -31,11 +31,8 @@ def owned_by_client(live: Object, api_version: str, shape: Shape) -> FieldSet | 
         return None
     try:
         applied = orjson.loads(text)
-        if (
-            not isinstance(applied, dict)
-            or applied.get("apiVersion") != api_version
-            or too_deep(applied, text.encode())
-        ):
+        is_same_version = isinstance(applied, dict) and applied.get("apiVersion") == api_version
+        if not is_same_version or too_deep(applied, text.encode()):
             return None
         validate.check(live, shape.schema)
         validate.check(applied, shape.schema)
@@ -52,12 +49,14 @@ def refreshed(obj: Object, config: Object) -> Object:
     if not annotations.get(ANNOTATION):
         return obj
     annotations = {**annotations, ANNOTATION: _encoded(config)}
-    if sum(len(k.encode()) + len(v.encode()) for k, v in annotations.items()) > _ANNOTATIONS_LIMIT:
+    size = sum(len(key.encode()) + len(value.encode()) for key, value in annotations.items())
+    if size > _ANNOTATIONS_LIMIT:
         del annotations[ANNOTATION]
     return {**obj, "metadata": {**obj["metadata"], "annotations": annotations}}
 
 
 def _encoded(config: Object) -> str:
+    """Encode a configuration as the annotation's value, which leaves out the annotation itself."""
     metadata = dict(config.get("metadata") or {})
     if isinstance(metadata.get("annotations"), dict):
         metadata["annotations"] = {k: v for k, v in metadata["annotations"].items() if k != ANNOTATION}

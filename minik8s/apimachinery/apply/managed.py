@@ -35,8 +35,8 @@ class Manager(NamedTuple):
 
     def identifier(self) -> str:
         """Return the manager's JSON identifier, by which upstream sorts managers."""
-        text = "".join(f",{quote(k)}:{json_text(v)}" for k, v in zip(_IDENTIFYING, self, strict=True) if v)
-        return "{" + text[1:] + "}"
+        pairs = zip(_IDENTIFYING, self, strict=True)
+        return "{" + ",".join(f"{quote(key)}:{json_text(value)}" for key, value in pairs if value) + "}"
 
     def __str__(self) -> str:
         """Format the manager for conflict messages: ``"kubectl" with subresource "status" using v1``."""
@@ -77,7 +77,7 @@ def decode(entries: list[dict[str, Any]], *, trusted: bool = False) -> Managed:
     ``trusted`` says that the entries come from storage, so their field sets need not be checked and normalized.
     """
     managed: Managed = {}
-    for i, entry in enumerate(entries):
+    for index, entry in enumerate(entries):
         operation = entry.get("operation")
         api_version = entry.get("apiVersion")
         if operation != UPDATE and operation != APPLY:
@@ -85,13 +85,13 @@ def decode(entries: list[dict[str, Any]], *, trusted: bool = False) -> Managed:
         if not api_version:
             raise ManagedFieldsError("apiVersion must not be empty")
         if entry.get("fieldsType") != "FieldsV1":
-            raise ManagedFieldsError(_wrong_type(entry.get("fieldsType"), i))
+            raise ManagedFieldsError(_fields_type_error(entry.get("fieldsType"), index))
         fields = entry.get("fieldsV1") or {}
         if not trusted:
             try:
                 fields = fieldset.decode(fields)
-            except ElementError as e:
-                raise ManagedFieldsError(f"error decoding set: {e}") from None
+            except ElementError as error:
+                raise ManagedFieldsError(f"error decoding set: {error}") from None
         manager = Manager(
             entry.get("manager", ""),
             operation,
@@ -102,17 +102,20 @@ def decode(entries: list[dict[str, Any]], *, trusted: bool = False) -> Managed:
     return managed
 
 
-def _wrong_type(given: Any, i: int) -> str:
-    if not given:
-        return f"missing fieldsType in managed fields entry {i}"
-    return f"invalid fieldsType {quote(str(given))} in managed fields entry {i}"
+def _fields_type_error(fields_type: Any, index: int) -> str:
+    if not fields_type:
+        return f"missing fieldsType in managed fields entry {index}"
+    return f"invalid fieldsType {quote(str(fields_type))} in managed fields entry {index}"
 
 
 def encode(managed: Managed) -> list[dict[str, Any]]:
-    ordered = sorted(
-        managed.items(), key=lambda m: (m[0].operation, m[1].time or "", m[0].name, m[1].api_version, m[0].subresource)
-    )
-    return [owned.written or _entry(manager, owned) for manager, owned in ordered]
+    """Encode managedFields entries, in upstream's order."""
+    return [owned.written or _entry(manager, owned) for manager, owned in sorted(managed.items(), key=_entry_order)]
+
+
+def _entry_order(item: tuple[Manager, Owned]) -> tuple[str, ...]:
+    manager, owned = item
+    return manager.operation, owned.time or "", manager.name, owned.api_version, manager.subresource
 
 
 def _entry(manager: Manager, owned: Owned) -> dict[str, Any]:
@@ -143,10 +146,11 @@ def capped(managed: Managed, limit: int = MAX_UPDATERS) -> Managed:
     surplus = len(updaters) - limit
     if surplus <= 0:
         return managed
+
     updaters.sort(key=lambda m: (managed[m].time or "", m.identifier()))
     managed = dict(managed)
     oldest: dict[str, Manager] = {}
-    folded: dict[Manager, list[FieldSet]] = {}
+    merged_sets: dict[Manager, list[FieldSet]] = {}
     for updater in updaters:
         if surplus <= 0:
             break
@@ -154,12 +158,17 @@ def capped(managed: Managed, limit: int = MAX_UPDATERS) -> Managed:
         time = managed[updater].time
         bucket = manager_of(ANCIENT, UPDATE, version, "")
         if updater == oldest.setdefault(version, updater):
-            continue
-        joined = {updater} if bucket in folded else {updater, oldest[version], bucket} & managed.keys()
-        surplus -= len(joined) if bucket in folded else len(joined) - 1
-        folded.setdefault(bucket, []).extend([managed.pop(manager).fields for manager in joined])
+            continue  # merging takes two entries
+        if bucket in merged_sets:
+            absorbed = {updater}
+            surplus -= 1
+        else:
+            absorbed = {updater, oldest[version], bucket} & managed.keys()
+            surplus -= len(absorbed) - 1  # the bucket itself is an entry
+        merged_sets.setdefault(bucket, []).extend([managed.pop(manager).fields for manager in absorbed])
         managed[bucket] = Owned({}, version, time)
         oldest[version] = bucket
-    for bucket, sets in folded.items():
+
+    for bucket, sets in merged_sets.items():
         managed[bucket].fields = fieldset.union_of(sets)
     return managed

@@ -4,6 +4,7 @@ Both follow the schema: granular maps and keyed lists are merged, everything els
 are not mutated, and results share unchanged subtrees with them.
 """
 
+from collections.abc import Iterator
 from typing import Any
 
 from minik8s.apimachinery.apply import fieldset
@@ -35,10 +36,10 @@ def _map_or_null(value: Any) -> bool:
 
 
 def _merge_maps(live: dict[str, Any], config: dict[str, Any], shape: Shape) -> dict[str, Any]:
-    out = dict(live)
+    merged = dict(live)
     for name, value in config.items():
-        out[name] = merge(live.get(name, MISSING), value, shape.child(name)[1])
-    return out
+        merged[name] = merge(live.get(name, MISSING), value, shape.child(name)[1])
+    return merged
 
 
 def _merge_lists(live: list[Any], config: list[Any], shape: Shape) -> list[Any]:
@@ -47,47 +48,52 @@ def _merge_lists(live: list[Any], config: list[Any], shape: Shape) -> list[Any]:
 
     Live elements with a duplicate key are left alone, unless the configuration has an element that replaces them.
     """
-    element = shape.element
-    assert element is not None
+    assert shape.element is not None
     live_steps = [shape.identify(item) for item in live]
-    wanted = {shape.identify(item): item for item in config}
-    present: dict[str, Any] = {}
+    config_items = {shape.identify(item): item for item in config}
+    live_items: dict[str, Any] = {}
     for step, item in zip(live_steps, live, strict=True):
-        present[step] = MISSING if step in present else item
-    shared = iter([step for step in wanted if step in present])
-    awaited = next(shared, None)
-    out: list[Any] = []
-    done: set[str] = set()
+        live_items[step] = MISSING if step in live_items else item
 
-    def take(step: str) -> None:
-        done.add(step)
-        out.append(merge(present.get(step, MISSING), wanted[step], element))
-
-    steps = list(wanted)
-    left = 0
-    right = 0
-    while left < len(live_steps) or right < len(steps):
-        here = live_steps[left] if left < len(live_steps) else None
-        there = steps[right] if right < len(steps) else None
-        if here is not None and here not in wanted:
-            out.append(live[left])
-            left += 1
-        elif here is not None and there is not None and here == there:
-            take(here)
-            left = left + 1
-            right = right + 1
-            awaited = next(shared, None)
-        elif here is not None and there is not None and awaited is not None and awaited != here:
-            left += 1  # in both lists, but the configuration puts another element first
+    merged: list[Any] = []
+    for source in _interleave(live_steps, list(config_items)):
+        if isinstance(source, int):
+            merged.append(live[source])
         else:
-            if here in done:
-                left += 1
-            if there is not None:
-                take(there)
-                right += 1
-                if there == awaited:
-                    awaited = next(shared, None)
-    return out
+            merged.append(merge(live_items.get(source, MISSING), config_items[source], shape.element))
+    return merged
+
+
+def _interleave(live_steps: list[str], config_steps: list[str]) -> Iterator[int | str]:
+    """Yield the order of a merged list: the index of each live-only element, and the step of each configured one."""
+    configured = set(config_steps)
+    in_live = set(live_steps)
+    shared = (step for step in config_steps if step in in_live)
+    next_shared = next(shared, None)
+    emitted: set[str] = set()
+    live_index = 0
+    config_index = 0
+    while live_index < len(live_steps) or config_index < len(config_steps):
+        live_step = live_steps[live_index] if live_index < len(live_steps) else None
+        config_step = config_steps[config_index] if config_index < len(config_steps) else None
+        if live_step is not None:
+            if live_step not in configured:
+                yield live_index
+                live_index += 1
+                continue
+            is_aligned = live_step == config_step
+            # In both lists, but the configuration puts another element first.
+            is_reordered = not is_aligned and next_shared not in (None, live_step)
+            if is_aligned or is_reordered or live_step in emitted:
+                live_index += 1
+            if is_reordered:
+                continue
+        if config_step is not None:
+            yield config_step
+            emitted.add(config_step)
+            config_index += 1
+            if config_step == next_shared:
+                next_shared = next(shared, None)
 
 
 # --- the fields of an object --------------------------------------------------------------------------------------
@@ -99,16 +105,16 @@ def fields_of(obj: dict[str, Any], shape: Shape) -> FieldSet:
 
 
 def _map_fields(value: dict[str, Any], shape: Shape) -> FieldSet:
-    out: FieldSet = {}
+    fields: FieldSet = {}
     for name, item in value.items():
-        step, below = shape.child(name)
-        node = _node(item, below)
+        step, child_shape = shape.child(name)
+        node = _node(item, child_shape)
         # Map entries are always members of the set; struct fields only if they are leaves.
         if name not in shape.fields:
             node = _with_self(node or {})
         if node is not None:
-            out[step] = node
-    return out
+            fields[step] = node
+    return fields
 
 
 def _node(value: Any, shape: Shape) -> FieldSet | None:
@@ -122,18 +128,20 @@ def _node(value: Any, shape: Shape) -> FieldSet | None:
         kind = MAP if isinstance(value, dict) else LEAF
     if kind in (STRUCT, MAP):
         return _map_fields(value, shape)
-    return _list_fields(value, shape) or None if kind in (KEYED, SET) else {}
+    if kind in (KEYED, SET):
+        return _list_fields(value, shape) or None
+    return {}
 
 
 def _list_fields(items: list[Any], shape: Shape) -> FieldSet:
     assert shape.element is not None
-    out: FieldSet = {}
+    fields: FieldSet = {}
     seen: set[str] = set()
     for item in items:
         step = shape.identify(item)
-        out[step] = {} if step in seen else _with_self(_node(item, shape.element) or {})
+        fields[step] = {} if step in seen else _with_self(_node(item, shape.element) or {})
         seen.add(step)
-    return out
+    return fields
 
 
 def _with_self(node: FieldSet) -> FieldSet:
@@ -144,15 +152,16 @@ def with_named(owned: FieldSet, shape: Shape) -> FieldSet:
     """Return a field set extended by the struct fields that are ancestors of its members: with ``.spec.replicas`` it
     also has ``.spec``. Field sets normally omit those ancestors.
     """
-    out: FieldSet = {}
-    for step, below in owned.items():
-        if below and step != fieldset.SELF:
-            named = shape.fields.get(step[2:]) if step[0] == "f" else None
-            inner = with_named(below, named[1] if named else shape.element or DEDUCED)
-            out[step] = inner if named is None or holds(inner) else {fieldset.SELF: {}, **inner}
+    extended: FieldSet = {}
+    for step, children in owned.items():
+        if children and step != fieldset.SELF:
+            declared = shape.fields.get(step[2:]) if step[0] == "f" else None
+            child_shape = declared[1] if declared else shape.element or DEDUCED
+            inner = with_named(children, child_shape)
+            extended[step] = inner if declared is None or holds(inner) else {fieldset.SELF: {}, **inner}
         else:
-            out[step] = below
-    return out
+            extended[step] = children
+    return extended
 
 
 # --- removing fields ------------------------------------------------------------------------------------------------
@@ -164,15 +173,15 @@ def remove(value: Any, gone: FieldSet, shape: Shape) -> Any:
     if kind == DEDUCE:
         kind = MAP if isinstance(value, dict) else LEAF
     if kind in (STRUCT, MAP):
-        left = {}
+        remaining = {}
         for name, item in (value or {}).items():
-            step, below = shape.child(name)
+            step, child_shape = shape.child(name)
             node = gone.get(step)
             if node is None:
-                left[name] = item
+                remaining[name] = item
             elif not holds(node):
-                left[name] = remove(item, node, below)
-        return left or None
+                remaining[name] = remove(item, node, child_shape)
+        return remaining or None
     if kind in (KEYED, SET):
         return _remove_elements(value or [], gone, shape) or None
     return None if isinstance(value, dict | list) else value
@@ -180,14 +189,14 @@ def remove(value: Any, gone: FieldSet, shape: Shape) -> Any:
 
 def _remove_elements(items: list[Any], gone: FieldSet, shape: Shape) -> list[Any]:
     assert shape.element is not None
-    left = []
+    remaining = []
     for item in items:
         node = gone.get(shape.identify(item))
         if node is None:
-            left.append(item)
+            remaining.append(item)
         elif not holds(node):
-            left.append(remove(item, node, shape.element))
-    return left
+            remaining.append(remove(item, node, shape.element))
+    return remaining
 
 
 # --- schema changes -------------------------------------------------------------------------------------------------
@@ -195,17 +204,17 @@ def _remove_elements(items: list[Any], gone: FieldSet, shape: Shape) -> list[Any
 
 def reconciled(owned: FieldSet, shape: Shape) -> FieldSet:
     """Adapt a field set to the current schema: a field that has since become atomic is owned as a whole."""
-    out = owned
-    for step, below in owned.items():
-        if not below or step == fieldset.SELF:
+    adapted = owned
+    for step, children in owned.items():
+        if not children or step == fieldset.SELF:
             continue
-        known = shape.fields.get(step[2:]) if step[0] == "f" else None
-        inner = known[1] if known else shape.element
-        if inner is None or inner.kind == DEDUCE:
+        declared = shape.fields.get(step[2:]) if step[0] == "f" else None
+        child_shape = declared[1] if declared else shape.element
+        if child_shape is None or child_shape.kind == DEDUCE:
             continue
-        node = {} if inner.kind == LEAF else reconciled(below, inner)
-        if node is not below:
-            if out is owned:
-                out = dict(owned)
-            out[step] = node
-    return out
+        node = {} if child_shape.kind == LEAF else reconciled(children, child_shape)
+        if node is not children:
+            if adapted is owned:
+                adapted = dict(owned)
+            adapted[step] = node
+    return adapted

@@ -20,6 +20,7 @@ _Versions = Collection[str] | Mapping[str, Path | None]
 
 
 def _paths(api_version: str, path: Path, versions: _Versions) -> dict[str, Path | None]:
+    """Return the path of the replicas field in each API version of the parent."""
     others = versions if isinstance(versions, Mapping) else dict.fromkeys(versions, path)
     return {**others, api_version: path}
 
@@ -31,12 +32,12 @@ def to_scale(entries: Entries, api_version: str, path: Path = REPLICAS, versions
     """
     in_scale = fieldset.from_paths([REPLICAS])
     paths = _paths(api_version, path, versions)
-    shown = {
+    scale_owners = {
         manager: Owned(in_scale, SCALE_VERSION, owned.time)
         for manager, owned in managed.decode(entries, trusted=True).items()
-        if (own_path := paths.get(owned.api_version)) and fieldset.has(owned.fields, own_path)
+        if (replicas_path := paths.get(owned.api_version)) and fieldset.has(owned.fields, replicas_path)
     }
-    return managed.encode(shown)
+    return managed.encode(scale_owners)
 
 
 def to_object(
@@ -49,19 +50,23 @@ def to_object(
     }
     replicas = fieldset.from_paths([path])
     paths = _paths(api_version, path, versions)
-    out: Managed = {}
-    ours = managed.decode(entries, trusted=True)
-    for manager, owned in ours.items():
+    updated: Managed = {}
+    parent_owners = managed.decode(entries, trusted=True)
+    for manager, owned in parent_owners.items():
         if owned.api_version not in paths:
             continue
-        own_path = paths[owned.api_version]
-        if own_path and fieldset.has(owned.fields, own_path) and scalers.pop(manager, None) is None:
-            owned = managed.with_fields(owned, fieldset.difference(owned.fields, fieldset.from_paths([own_path])))
+        replicas_path = paths[owned.api_version]
+        if replicas_path and fieldset.has(owned.fields, replicas_path):
+            still_owns_replicas = scalers.pop(manager, None) is not None
+            if not still_owns_replicas:
+                remaining = fieldset.difference(owned.fields, fieldset.from_paths([replicas_path]))
+                owned = managed.with_fields(owned, remaining)
         if owned.fields:
-            out[manager] = owned
+            updated[manager] = owned
+
     for manager, owned in scalers.items():
         if fieldset.has(owned.fields, REPLICAS):
             # Upstream sets no timestamp for a new manager.
-            time = ours[manager].time if manager in ours else None
-            out[manager] = Owned(replicas, api_version, time)
-    return managed.encode(out)
+            time = parent_owners[manager].time if manager in parent_owners else None
+            updated[manager] = Owned(replicas, api_version, time)
+    return managed.encode(updated)

@@ -59,16 +59,16 @@ class Shape:
 
     def child(self, name: str) -> tuple[str, "Shape"]:
         """Return the path element and shape of a struct field or map entry."""
-        known = self.fields.get(name)
-        return known if known is not None else ("f:" + name, self.element or DEDUCED)
+        declared = self.fields.get(name)
+        return declared if declared is not None else ("f:" + name, self.element or DEDUCED)
 
     def identify(self, item: Any) -> str:
         """Return the path element that identifies a list item. Raises ElementError if the item has no key."""
         if self.kind == SET:
             return element.member(item)
         if not isinstance(item, dict):
-            what = "a null element" if item is None else "non-map elements"
-            raise ElementError(f"associative list with keys may not have {what}")
+            problem = "a null element" if item is None else "non-map elements"
+            raise ElementError(f"associative list with keys may not have {problem}")
         if self.single:
             value = item.get(self.keys[0][0])
             if type(value) is str:
@@ -93,9 +93,9 @@ class Shape:
 
 DEDUCED = Shape(DEDUCE)
 DEDUCED.element = DEDUCED
-_WHOLE = Shape(LEAF)
+_ATOMIC_SHAPE = Shape(LEAF)
 
-_named: dict[str, Shape] = {}
+_shapes_by_name: dict[str, Shape] = {}
 
 
 def shape_of(schema: Schema | None) -> Shape:
@@ -106,11 +106,11 @@ def shape_of(schema: Schema | None) -> Shape:
     """
     if schema is None:
         return DEDUCED
-    shape = _named.get(schema.name) if schema.name else None
+    shape = _shapes_by_name.get(schema.name) if schema.name else None
     if shape is None:
         shape = Shape(_kind(schema), schema)
         if schema.name:
-            _named[schema.name] = shape
+            _shapes_by_name[schema.name] = shape
         _fill(shape, schema)
     return shape
 
@@ -127,8 +127,9 @@ def _kind(schema: Schema) -> int:
 
 
 def _fill(shape: Shape, schema: Schema) -> None:
+    """Compile the fields, element and keys of a shape whose kind is set."""
     if shape.kind == STRUCT:
-        shape.fields = {name: (element.field(name), _field(schema, name)) for name in schema.fields}
+        shape.fields = {name: (element.field(name), _field_shape(schema, name)) for name in schema.fields}
     elif shape.kind in (MAP, KEYED, SET):
         shape.element = shape_of(schema.element)
     elif shape.kind == DEDUCE:
@@ -139,22 +140,24 @@ def _fill(shape: Shape, schema: Schema) -> None:
             shape.single = f"k:{{{element.json_text(shape.keys[0][0])}:"
 
 
-def _field(schema: Schema, name: str) -> Shape:
-    below = schema.fields[name].schema
+def _field_shape(schema: Schema, name: str) -> Shape:
+    field_schema = schema.fields[name].schema
     if (schema.name, name) in _ATOMIC:
-        return _WHOLE
+        return _ATOMIC_SHAPE
     if (schema.name, name) in _GRANULAR:
-        granular = Shape(STRUCT, below)
-        _fill(granular, below)
+        granular = Shape(STRUCT, field_schema)
+        _fill(granular, field_schema)
         return granular
-    return shape_of(below)
+    return shape_of(field_schema)
 
 
 def _key_default(schema: Schema | None, key: str) -> Any:
+    """Return the value that a list key has in an item that omits it, or None if it has no default."""
     if schema is None or key not in schema.fields:
         return None
+    field = schema.fields[key]
     # Fields of custom resources carry their own defaults.
-    default: Any = _KEY_DEFAULTS.get((schema.name, key), getattr(schema.fields[key], "default", None))
-    if default is None and schema.fields[key].keep and not schema.fields[key].pointer:
-        default = {"string": "", "integer": 0}.get(schema.fields[key].schema.kind)
+    default: Any = _KEY_DEFAULTS.get((schema.name, key), getattr(field, "default", None))
+    if default is None and field.keep and not field.pointer:
+        default = {"string": "", "integer": 0}.get(field.schema.kind)
     return default

@@ -8,11 +8,9 @@ from typing import Any
 
 from minik8s.apimachinery.apply import element
 from minik8s.apimachinery.apply.element import ElementError, json_text
-from minik8s.apimachinery.apply.shape import DEDUCED, KEYED, SET, Shape, shape_of
+from minik8s.apimachinery.apply.shape import DEDUCED, KEYED, SET, shape_of
 from minik8s.apimachinery.errors import quote
 from minik8s.apimachinery.schema.definitions import Schema
-
-_SCALARS = {"string": str, "bytes": str, "boolean": bool}
 
 
 class TypedError(ValueError):
@@ -25,16 +23,18 @@ def check(obj: dict[str, Any], schema: Schema | None, *, duplicates: bool = Fals
     """
     if schema is None:
         return
-    found: list[str] = []
+    messages: list[str] = []
     size = 0
-    for path, why in _errors(obj, schema, None, duplicates):
-        where = _text(path)
-        found.append(f"{where}: {why}" if where else why)
-        size += len(found[-1])
+    for path, reason in _errors(obj, schema, None, duplicates):
+        location = _format_path(path)
+        messages.append(f"{location}: {reason}" if location else reason)
+        size += len(messages[-1])
         if size > _MAX_ERROR_LENGTH:
             break
-    if found:
-        raise TypedError(found[0] if len(found) == 1 else "errors:\n" + "\n".join(f"  {line}" for line in found))
+    if messages:
+        raise TypedError(
+            messages[0] if len(messages) == 1 else "errors:\n" + "\n".join(f"  {line}" for line in messages)
+        )
 
 
 #: The maximum length of the error text, in characters. The first error is never cut.
@@ -43,7 +43,7 @@ _MAX_ERROR_LENGTH = 1 << 20
 _Path = tuple[Any, str] | None
 
 
-def _text(path: _Path) -> str:
+def _format_path(path: _Path) -> str:
     steps = []
     while path is not None:
         path, step = path
@@ -52,6 +52,7 @@ def _text(path: _Path) -> str:
 
 
 def _errors(value: Any, schema: Schema, path: _Path, duplicates: bool) -> Iterator[tuple[_Path, str]]:
+    """Yield the path and the reason of each mismatch between a value and its schema."""
     kind = schema.kind
     if value is None or kind == "any":
         return
@@ -66,12 +67,13 @@ def _errors(value: Any, schema: Schema, path: _Path, duplicates: bool) -> Iterat
         else:
             yield path, f"expected list, got &{{{go_value(value)}}}"
     else:
-        wrong = _wrong_scalar(value, kind)
-        if wrong:
-            yield path, wrong
+        mismatch = _scalar_mismatch(value, kind)
+        if mismatch:
+            yield path, mismatch
 
 
-def _wrong_scalar(value: Any, kind: str) -> str:
+def _scalar_mismatch(value: Any, kind: str) -> str:
+    """Return the error message for a value that is not a scalar of this kind, or ""."""
     if kind in ("integer", "number"):
         fits = isinstance(value, int | float) and not isinstance(value, bool)
         return "" if fits else f"expected numeric (int or float), got {_go_type(value)}"
@@ -86,10 +88,10 @@ def _wrong_scalar(value: Any, kind: str) -> str:
 
 def _map_errors(value: dict[str, Any], schema: Schema, path: _Path, duplicates: bool) -> Iterator[tuple[_Path, str]]:
     for name in sorted(value):
-        known = schema.fields.get(name)
-        below = known.schema if known else schema.element
-        if below is not None:
-            yield from _errors(value[name], below, (path, f".{name}"), duplicates)
+        field = schema.fields.get(name)
+        child_schema = field.schema if field else schema.element
+        if child_schema is not None:
+            yield from _errors(value[name], child_schema, (path, f".{name}"), duplicates)
         elif schema.fields and name not in schema.off:
             yield (path, f".{name}"), "field not declared in schema"
             return
@@ -98,26 +100,20 @@ def _map_errors(value: dict[str, Any], schema: Schema, path: _Path, duplicates: 
 def _list_errors(value: list[Any], schema: Schema, path: _Path, duplicates: bool) -> Iterator[tuple[_Path, str]]:
     shape = shape_of(schema) if schema.list_type in ("map", "set") else DEDUCED
     seen: set[str] = set()
-    for i, item in enumerate(value):
-        where = f"[{i}]"
+    for index, item in enumerate(value):
+        location = f"[{index}]"
         if shape.kind in (KEYED, SET):
-            step = _identity(item, shape)
-            if isinstance(step, ElementError):
-                yield path, f"element {i}: {step}"
+            try:
+                step = shape.identify(item)
+            except ElementError as error:
+                yield path, f"element {index}: {error}"
                 return
-            where = element.render(step)
+            location = element.render(step)
             if step in seen and not duplicates:
-                yield path, f"duplicate entries for key {where}"
+                yield path, f"duplicate entries for key {location}"
             seen.add(step)
         if schema.element is not None:
-            yield from _errors(item, schema.element, (path, where), duplicates)
-
-
-def _identity(item: Any, shape: Shape) -> Any:
-    try:
-        return shape.identify(item)
-    except ElementError as e:
-        return e
+            yield from _errors(item, schema.element, (path, location), duplicates)
 
 
 def _go_type(value: Any) -> str:
