@@ -1,4 +1,5 @@
-"""The API server's entry point: ``python -m minik8s.apiserver --etcd-servers=... --client-ca-file=... --cert-dir=...``."""
+"""The API server's entry point: ``python -m minik8s.apiserver --etcd-servers=... --client-ca-file=... --cert-dir=...``.
+"""
 
 import sys
 

@@ -214,7 +214,8 @@ def _dns_service_object(address: str) -> Object:
 
 
 class _ClusterAuthenticationInfo:
-    """Publishes the client CAs in ``extension-apiserver-authentication``, from which extension API servers read them."""
+    """Publishes the client CAs in ``extension-apiserver-authentication``, from which extension API servers read them.
+    """
 
     def __init__(self, context: Context) -> None:
         self._endpoint = endpoint_of(context, "", "configmaps")

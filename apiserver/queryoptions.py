@@ -1,7 +1,7 @@
 """The options that requests carry in their query string, as pydantic models with upstream's names.
 
-Values are converted as Go's query decoder converts them, and a bad one raises upstream's 400, not a ``ValidationError``.
-The handlers validate combinations of options.
+Values are converted as Go's query decoder converts them, and a bad one raises upstream's 400, not a
+``ValidationError``. The handlers validate combinations of options.
 
 Upstream: ``metav1.ListOptions``, ``corev1.PodLogOptions`` and their siblings.
 """

@@ -51,7 +51,8 @@ class Selection:
 
 
 def select(request: Request, strategy: Strategy) -> Selection:
-    """Build the selection from a request's path and query. Raises 400 for an invalid selector or an unsupported field."""
+    """Build the selection from a request's path and query. Raises 400 for an invalid selector or an unsupported field.
+    """
     info = request.info
     options = SelectorOptions.of(request)
     scope = f"{info.namespace}/" if info.namespace and strategy.resource.namespaced else ""

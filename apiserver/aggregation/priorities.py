@@ -39,7 +39,8 @@ def own(group: str, version: str) -> Priority:
 
 
 def ordered(found: Iterable[tuple[str, str, Priority]]) -> dict[str, list[str]]:
-    """Sort (group, version, priority) triples into a dict from group to versions, both with the highest priority first."""
+    """Sort (group, version, priority) triples into a dict from group to versions, both with the highest priority first.
+    """
     by_group = sorted(found, key=lambda one: (-one[2].group, f"{one[1]}.{one[0]}"))
     versions: dict[str, list[tuple[int, str]]] = {}
     for group, version, priority in by_group:

@@ -86,5 +86,6 @@ async def _follow(context: Context, apiservices: Endpoint) -> None:
 
 
 def _is_managed(obj: Object) -> bool:
-    """Return whether we made an APIService. One that a user has applied over ours keeps the label, but has a Service."""
+    """Return whether we made an APIService. One that a user has applied over ours keeps the label, but has a Service.
+    """
     return meta.labels(obj).get(MANAGED) == "true" and obj["spec"].get("service") is None

@@ -1,4 +1,5 @@
-"""ClusterIP ranges. Each address in use has one ``IPAddress`` object (networking.k8s.io/v1), as upstream since v1.33."""
+"""ClusterIP ranges. Each address in use has one ``IPAddress`` object (networking.k8s.io/v1), as upstream since v1.33.
+"""
 
 import ipaddress
 from collections.abc import Callable
@@ -32,7 +33,8 @@ def ranges(cidrs: str) -> "dict[str, AddressRange]":
 
 
 class AddressRange:
-    """One Service CIDR. Random allocation uses the upper part, leaving the lower part for addresses that users choose."""
+    """One Service CIDR. Random allocation uses the upper part, leaving the lower part for addresses that users choose.
+    """
 
     def __init__(self, cidr: str) -> None:
         self.network = ipaddress.ip_network(cidr)

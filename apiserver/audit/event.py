@@ -73,7 +73,8 @@ class AuditContext:
 
     @property
     def wants_response(self) -> bool:
-        """Return whether the event needs the response body: at the RequestResponse level, or for an error's ``Status``."""
+        """Return whether the event needs the response body: at the RequestResponse level, or for an error's ``Status``.
+        """
         return self.decision.level >= REQUEST_RESPONSE or self.status >= 400
 
     def record_decision(self, allowed: bool, reason: str) -> None:

@@ -25,7 +25,8 @@ _DER = 2
 
 
 class FrontProxy:
-    """Authenticates both front proxies and ordinary client certificates. Raises ValueError if a CA file cannot be read."""
+    """Authenticates both front proxies and ordinary client certificates. Raises ValueError if a CA file cannot be read.
+    """
 
     def __init__(self, options: Options) -> None:
         self._options = options

@@ -21,7 +21,8 @@ DENIED: Decision = (False, "")
 
 @dataclass(frozen=True, slots=True)
 class Action:
-    """What is being authorized: a verb on a resource, with the request's field selector, or on a non-resource ``path``."""
+    """What is being authorized: a verb on a resource, with the request's field selector, or on a non-resource ``path``.
+    """
 
     verb: str
     group: str = ""

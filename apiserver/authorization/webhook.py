@@ -1,4 +1,5 @@
-"""``--authorization-mode=Webhook``: sends a SubjectAccessReview for what the other modes do not allow, and caches the decision.
+"""``--authorization-mode=Webhook``: sends a SubjectAccessReview for what the other modes do not allow, and caches the
+decision.
 
 Upstream: ``k8s.io/apiserver/plugin/pkg/authorizer/webhook``.
 """

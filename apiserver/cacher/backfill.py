@@ -1,7 +1,8 @@
 """Extends the watch cache's history with changes from before its first list, read from the store.
 
 A restarted API server starts with an empty history. Upstream answers each resuming watch with 410, so all clients
-relist at the moment when the server can least afford it. Here they resume, unless the store has compacted that revision.
+relist at the moment when the server can least afford it. Here they resume, unless the store has compacted that
+revision.
 """
 
 import asyncio

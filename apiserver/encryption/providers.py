@@ -61,7 +61,8 @@ IDENTITY = Key(b"", _identity, _identity)
 
 
 def aescbc(name: str, secret: bytes) -> Key:
-    """Return an AES-CBC key. It does not detect tampering; upstream keeps it for old clusters and advises against it."""
+    """Return an AES-CBC key. It does not detect tampering; upstream keeps it for old clusters and advises against it.
+    """
     cipher = algorithms.AES(secret)
 
     def seal(data: bytes, key: bytes) -> bytes:

@@ -142,7 +142,8 @@ async def _possible_faults(request: Request, endpoint: Endpoint) -> tuple[Fault,
 
 
 def _last_change(request: Request, endpoint: Endpoint) -> Change | None:
-    """Return the latest change to the object or namespace that a request reads, or None if it has not changed recently."""
+    """Return the latest change to the object or namespace that a request reads, or None if it has not changed recently.
+    """
     info = request.info
     key = endpoint.key(info.namespace, info.name) if info.name else None
     prefix = f"{info.namespace}/" if info.namespace and endpoint.resource.namespaced else ""

@@ -130,7 +130,9 @@ class Choice(NamedTuple):
 
 
 class Injector:
-    """The fault injection state of one API server. It also appends each injected fault to ``log_file``, as a line of JSON."""
+    """The fault injection state of one API server. It also appends each injected fault to ``log_file``, as a line of
+    JSON.
+    """
 
     def __init__(self, log_file: str = "") -> None:
         self._log_file = log_file
@@ -167,7 +169,8 @@ class Injector:
             script.released.set()
 
     def status(self) -> dict[str, Any]:
-        """Return the body of ``GET /debug/faults``. ``requests`` and ``writes`` are those of the programs under test."""
+        """Return the body of ``GET /debug/faults``. ``requests`` and ``writes`` are those of the programs under test.
+        """
         return {
             **self.settings.model_dump(),
             "rules": {str(number): {"fired": script.fired} for number, script in self.scripts.items()},
@@ -266,7 +269,8 @@ class Injector:
         return None
 
     def _admit_expiry(self, target: Target) -> bool:
-        """Count an expiry of this client's watch of this kind. Return False instead if it would make a series too long."""
+        """Count an expiry of this client's watch of this kind. Return False instead if it would make a series too long.
+        """
         key = (target.client, target.kind)
         now = current_world().monotonic()
         length, last = self._expiries.get(key, (0, now))

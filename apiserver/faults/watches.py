@@ -1,4 +1,6 @@
-"""Injects faults into a watch: late events, an early end, and ``410 Gone``. Events are never reordered or dropped silently."""
+"""Injects faults into a watch: late events, an early end, and ``410 Gone``. Events are never reordered or dropped
+silently.
+"""
 
 import asyncio
 from collections.abc import MutableMapping
@@ -61,7 +63,9 @@ class FaultyWatch:
             request.send = self._send
 
     def _choose_stale_list(self, endpoint: Endpoint) -> None:
-        """If the watch's initial list is to be stale, prepare that list, and leave only the changes after it to the handler."""
+        """If the watch's initial list is to be stale, prepare that list, and leave only the changes after it to the
+        handler.
+        """
         revision = _streaming.stale_revision(self._request, endpoint)
         if revision is None:
             return

@@ -138,7 +138,8 @@ class FlowControl:
         return found
 
     def _width(self, request: Request) -> int:
-        """Estimate a request's seats: one, or more for a list or a watch with initial events, by the number of objects."""
+        """Estimate a request's seats: one, or more for a list or a watch with initial events, by the number of objects.
+        """
         info = request.info
         if info.resource is None or not self._lists(request):
             return 1

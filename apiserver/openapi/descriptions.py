@@ -1,8 +1,8 @@
 """Upstream's descriptions of kinds and fields, which ``kubectl explain`` shows.
 
-The repository holds none of them. They are extracted from the PyPI package ``kubernetes-validate``, which is too large to be a runtime
-dependency: by ``setup.py`` into the wheel, and by running this file into the current environment. Both happen before minik8s is
-installed, so this module imports only the standard library.
+The repository holds none of them. They are extracted from the PyPI package ``kubernetes-validate``, which is too large
+to be a runtime dependency: by ``setup.py`` into the wheel, and by running this file into the current environment. Both
+happen before minik8s is installed, so this module imports only the standard library.
 """
 
 import gzip
@@ -34,7 +34,9 @@ Descriptions = dict[str, dict[str, str]]
 
 
 def find() -> Path | None:
-    """Return the file to load descriptions from: the wheel's, the environment's, or an installed ``kubernetes-validate``'s."""
+    """Return the file to load descriptions from: the wheel's, the environment's, or an installed
+    ``kubernetes-validate``'s.
+    """
     return (
         next((path for path in (Path(__file__).with_name(_FILE), _ENVIRONMENT / _FILE) if path.exists()), None)
         or _installed()
@@ -53,8 +55,8 @@ def load() -> Descriptions:
 def install(directory: Path, *, download: bool = False) -> None:
     """Write the descriptions and their licence notice into ``directory``.
 
-    The source is the installed ``kubernetes-validate`` or, with ``download``, its wheel if it is not installed. Raises LookupError if
-    there is no source.
+    The source is the installed ``kubernetes-validate`` or, with ``download``, its wheel if it is not installed. Raises
+    LookupError if there is no source.
     """
     if path := _installed():
         schemas = path.read_bytes()

@@ -63,7 +63,9 @@ def _describe_enum(values: list[str]) -> str:
 
 
 def _describe(definitions: dict[str, Object]) -> None:
-    """Add upstream's descriptions, if installed, to the definitions, and list the values of each enum in its description."""
+    """Add upstream's descriptions, if installed, to the definitions, and list the values of each enum in its
+    description.
+    """
     for name, definition in definitions.items():
         texts = _upstream_descriptions().get(name, {})
         for field, schema in {"": definition, **definition.get("properties", {})}.items():
@@ -215,7 +217,8 @@ def v2_document() -> Object:
 
 
 def _without_unions(schema: Object) -> Object:
-    """Replace ``oneOf``, which v2 lacks: a quantity becomes a string, and an int-or-string a string with that format."""
+    """Replace ``oneOf``, which v2 lacks: a quantity becomes a string, and an int-or-string a string with that format.
+    """
     if "oneOf" not in schema:
         return schema
     kinds = {s.get("type") for s in schema["oneOf"]}

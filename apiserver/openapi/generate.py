@@ -41,7 +41,9 @@ _MORE += [
 
 
 def _clean(node: Any) -> Any:
-    """Return a schema without descriptions and without the nulls and enums that the package adds; references become bare names."""
+    """Return a schema without descriptions and without the nulls and enums that the package adds; references become
+    bare names.
+    """
     if isinstance(node, list):
         return [_clean(item) for item in node]
     if not isinstance(node, dict):

@@ -174,7 +174,9 @@ _DESCRIPTIONS = {
 
 
 def load_descriptions() -> dict[str, dict[str, str]]:
-    """Return the parameter descriptions as action -> parameter -> text; ``path`` holds those of ``namespace`` and ``pretty``."""
+    """Return the parameter descriptions as action -> parameter -> text; ``path`` holds those of ``namespace`` and
+    ``pretty``.
+    """
     actions = {**PARAMETERS, "path": ("namespace", "pretty")}
     return {
         action: {name: _DESCRIPTIONS[name] for name in names if name in _DESCRIPTIONS}

@@ -1,7 +1,8 @@
 """Upgrades to another Kubernetes API version: regenerates all files derived from upstream's, and prints what remains to
 do.
 
-    python -m minik8s.apiserver.openapi.renew v1.38.0 gates.yaml api apimachinery apiextensions-apiserver kube-aggregator
+    python -m minik8s.apiserver.openapi.renew v1.38.0 gates.yaml api apimachinery apiextensions-apiserver
+    kube-aggregator
 
 ``gates.yaml`` is upstream's list of feature gates, and the folders are checkouts of ``github.com/kubernetes/...`` on
 the release branch. The installed ``kubernetes-validate`` must include the version.

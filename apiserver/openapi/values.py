@@ -1,8 +1,9 @@
 """Generates ``values.json``, the allowed values of enum fields, from Go's API types.
 
-The definitions in ``kubernetes-validate`` lack them, for upstream leaves them out of the file that clients are generated from; a running
-server publishes them, and ``kubectl explain`` shows them. Run ``python -m minik8s.apiserver.openapi.values api apimachinery`` with
-checkouts of these two repositories, then ``minik8s.apiserver.openapi.generate``.
+The definitions in ``kubernetes-validate`` lack them, for upstream leaves them out of the file that clients are
+generated from; a running server publishes them, and ``kubectl explain`` shows them. Run ``python -m
+minik8s.apiserver.openapi.values api apimachinery`` with checkouts of these two repositories, then
+``minik8s.apiserver.openapi.generate``.
 """
 
 import re

@@ -34,7 +34,8 @@ class LazyTracing:
         return routes
 
     def filters(self) -> tuple[list[Middleware], list[Middleware]]:
-        """Return the filters to put after authentication and after authorization. Both are empty while tracing is off."""
+        """Return the filters to put after authentication and after authorization. Both are empty while tracing is off.
+        """
         return ([], []) if self._api is None else self._api.filters()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:

@@ -43,7 +43,8 @@ class TracingApi:
         self._store = context.store
 
     def filters(self) -> tuple[list[Middleware], list[Middleware]]:
-        """Return the filters to put after authentication and after authorization. Both are empty while tracing is off."""
+        """Return the filters to put after authentication and after authorization. Both are empty while tracing is off.
+        """
         tracer = self.tracer
         if not tracer.is_on:
             return [], []

@@ -195,7 +195,8 @@ class Tracer:
                 self._dropped[trace_id] = self._dropped.get(trace_id, 0) + count
 
     async def _share(self) -> None:
-        """Write new spans to the store, where the other API servers read them. When idle, reload the tracing setting."""
+        """Write new spans to the store, where the other API servers read them. When idle, reload the tracing setting.
+        """
         tracehooks.current.set(None)
         while True:
             with contextlib.suppress(TimeoutError):

@@ -1,4 +1,5 @@
-"""Parse IP addresses and CIDRs from API objects. They are user input: parse them before use in a rule, route or file."""
+"""Parse IP addresses and CIDRs from API objects. They are user input: parse them before use in a rule, route or file.
+"""
 
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 

@@ -1,4 +1,5 @@
-"""Select the default StorageClass: the one with the ``is-default-class`` annotation, or the newest if several have it."""
+"""Select the default StorageClass: the one with the ``is-default-class`` annotation, or the newest if several have it.
+"""
 
 from collections.abc import Sequence
 

@@ -202,7 +202,8 @@ def explained(found: Sequence[FieldError]) -> tuple[str, list[dict[str, Any]]]:
 
 
 def aggregate(messages: Iterable[str]) -> str:
-    """Join error messages as upstream's ``Aggregate`` does: without duplicates, and in brackets if there are several."""
+    """Join error messages as upstream's ``Aggregate`` does: without duplicates, and in brackets if there are several.
+    """
     distinct = list(dict.fromkeys(messages))
     return distinct[0] if len(distinct) == 1 else "[" + ", ".join(distinct) + "]"
 

@@ -15,7 +15,8 @@ _MAX_AMOUNT = 1e15
 
 
 class Usage(NamedTuple):
-    """A container's usage of a resource: ``amount`` cores or bytes, or if ``relative``, that fraction of its request."""
+    """A container's usage of a resource: ``amount`` cores or bytes, or if ``relative``, that fraction of its request.
+    """
 
     amount: float
     relative: bool = False

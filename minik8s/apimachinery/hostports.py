@@ -8,7 +8,8 @@ _ANY = "0.0.0.0"
 
 
 def conflict(wanted: Iterable[HostPort], taken: Iterable[HostPort]) -> bool:
-    """Report whether a wanted host port is already taken. Runs in linear time, since a pod may have thousands of ports."""
+    """Report whether a wanted host port is already taken. Runs in linear time, since a pod may have thousands of ports.
+    """
     have = set(taken)
     everywhere = set()
     for port in wanted:

@@ -63,6 +63,7 @@ def _within(network: Network, whole: Network) -> bool:
 
 
 def _prefixes(network: Network) -> list[tuple[int, int]]:
-    """Return ``(length, prefix bits)`` for each supernet of the network, ending with itself. Used to detect overlaps."""
+    """Return ``(length, prefix bits)`` for each supernet of the network, ending with itself. Used to detect overlaps.
+    """
     address = int(network.network_address)
     return [(length, address >> (network.max_prefixlen - length)) for length in range(network.prefixlen + 1)]

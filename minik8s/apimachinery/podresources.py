@@ -67,7 +67,7 @@ def raise_to(total: dict[str, N], least: Mapping[str, N]) -> None:
             total[name] = amount
 
 
-# -- exact --------------------------------------------------------------------------------------------------------------
+# -- exact --------------------------------------------------------------------------------------------
 
 
 def pod_requests(pod: Object, *, resized: bool = False) -> Amounts:
@@ -125,7 +125,7 @@ def whole_amounts(given: Mapping[str, Any] | None) -> dict[str, int]:
     return {name: whole(name, str(value)) for name, value in given.items()} if given else {}
 
 
-# -- quality of service -------------------------------------------------------------------------------------------------
+# -- quality of service -------------------------------------------------------------------
 
 _COMPUTE = ("cpu", "memory")
 

@@ -1,8 +1,8 @@
 """Resource quantities: ``100m`` of a CPU, ``1Gi`` of memory (upstream's ``api/resource``).
 
-A quantity is an exact number with at least nano precision and the suffix family it was written in. Its canonical form has no
-fraction and the largest suffix that loses nothing. Text that upstream's fast path accepts as already canonical is kept as it
-was written (``1.234`` stays), because objects would differ from upstream's otherwise.
+A quantity is an exact number with at least nano precision and the suffix family it was written in. Its canonical form
+has no fraction and the largest suffix that loses nothing. Text that upstream's fast path accepts as already canonical
+is kept as it was written (``1.234`` stays), because objects would differ from upstream's otherwise.
 
 Schedulers and controllers count in plain ints: ``milli`` for CPU, ``value`` for everything else, both cached.
 """

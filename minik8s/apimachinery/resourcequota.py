@@ -228,7 +228,8 @@ _STORAGE = "requests.storage"
 
 
 class ClaimEvaluator(Evaluator):
-    """Computes the quota usage of PersistentVolumeClaims: count and requested storage, in total and per storage class."""
+    """Computes the quota usage of PersistentVolumeClaims: count and requested storage, in total and per storage class.
+    """
 
     def __init__(self) -> None:
         super().__init__("", _CLAIMS, _CLAIMS)

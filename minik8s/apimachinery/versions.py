@@ -1,4 +1,5 @@
-"""Order API versions by Kubernetes' priority: ``v2, v1, v1beta2, v1beta1, v1alpha1``, then other names alphabetically."""
+"""Order API versions by Kubernetes' priority: ``v2, v1, v1beta2, v1beta1, v1alpha1``, then other names alphabetically.
+"""
 
 import re
 

@@ -1,4 +1,5 @@
-"""Match PersistentVolumes to claims, for the binder and the scheduler. Upstream: ``component-helpers/storage/volume``."""
+"""Match PersistentVolumes to claims, for the binder and the scheduler. Upstream: ``component-helpers/storage/volume``.
+"""
 
 from collections.abc import Collection, Iterable, Mapping
 
@@ -75,7 +76,8 @@ def resized_status(claim: Object, size: str) -> Object:
 
 
 def is_bound_to(volume: Object, claim: Object) -> bool:
-    """Report whether the volume's ``claimRef`` refers to this claim. A recreated claim of the same name does not match."""
+    """Report whether the volume's ``claimRef`` refers to this claim. A recreated claim of the same name does not match.
+    """
     reference = volume["spec"].get("claimRef") or {}
     if (reference.get("namespace"), reference.get("name")) != (meta.namespace(claim), meta.name(claim)):
         return False

@@ -20,7 +20,8 @@ TOO_MANY = "too many objects"
 
 
 def too_many(value: Any, text: bytes | None = None) -> bool:
-    """Report whether a value has more than ``MAX_OBJECTS`` objects. Passing its JSON as ``text`` enables a fast path."""
+    """Report whether a value has more than ``MAX_OBJECTS`` objects. Passing its JSON as ``text`` enables a fast path.
+    """
     if text is not None and text.count(b"{") <= MAX_OBJECTS:
         return False
     count = 0

@@ -37,8 +37,8 @@ _GATES_OF = {
 _HEAD = """\
 # How the Go types behind the schemas differ from what the schemas let one guess; read by generate.py.
 # One line a definition, one cell a field: NAME[?|!|-][=GO TYPE]. "?": left out when empty although required;
-# "!": always written although optional; "-": dropped, for its feature gate is off by default. A type with * keeps its zero value.
-# From the v0.{minor} API types.
+# "!": always written although optional; "-": dropped, for its feature gate is off by default. A type with * keeps its
+# zero value. From the v0.{minor} API types.
 """
 
 
