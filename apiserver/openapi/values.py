@@ -48,7 +48,7 @@ def read(folders: Iterable[Path]) -> dict[str, dict[str, dict[str, object]]]:
             enums |= {f"{prefix}.{name}": values for name, values in _enums(text, constants).items()}
     found: dict[str, dict[str, dict[str, object]]] = {}
     for definition in types:
-        for field in gotypes.whole(definition, types):
+        for field in gotypes.all_fields(definition, types):
             name = field.type.rpartition(".")[2]
             package = definition.rpartition(".")[0]
             values = next((enums[f"{p}.{name}"] for p in (package, *_SHARED) if f"{p}.{name}" in enums), None)

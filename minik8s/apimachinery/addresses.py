@@ -1,5 +1,4 @@
-"""Parse IP addresses and CIDRs from API objects. They are user input: parse them before use in a rule, route or file.
-"""
+"""Parse IP addresses and CIDRs from API objects. They are user input: parse them before use in a rule or file."""
 
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 
@@ -19,19 +18,19 @@ def address(text: object, family: int) -> IPv4Address | IPv6Address | None:
     if family == 4:
         return ipv4(text)
     try:
-        found = ip_address(text) if isinstance(text, str) else None
+        parsed = ip_address(text) if isinstance(text, str) else None
     except ValueError:
         return None
-    return found if isinstance(found, IPv6Address) and not (found.scope_id or found.ipv4_mapped) else None
+    return parsed if isinstance(parsed, IPv6Address) and not (parsed.scope_id or parsed.ipv4_mapped) else None
 
 
 def network(text: object, family: int) -> IPv4Network | IPv6Network | None:
     """Parse a CIDR of the given IP family (4 or 6). Return None if it is invalid or has host bits set."""
     try:
-        found = ip_network(text) if isinstance(text, str) else None
+        parsed = ip_network(text) if isinstance(text, str) else None
     except ValueError:
         return None
-    return found if found is not None and found.version == family else None
+    return parsed if parsed is not None and parsed.version == family else None
 
 
 def by_family(texts: str) -> dict[int, str]:

@@ -30,15 +30,17 @@ class AddressPool:
         """
         if requested:
             address = addresses.address(requested, self._network.version)
-            if address is None or not self._is_ours(address):
+            if address is None or not self._is_allocatable(address):
                 raise Unavailable(f"{requested} is not in the pool {self._network}")
             if self._holders.get(address, holder) != holder:
                 raise Unavailable(f"{requested} is in use by another")
             return self._hold(holder, address)
-        known = self._held.get(holder) or has
-        if known is not None and self._is_ours(known) and self._holders.get(known, holder) == holder:
-            return self._hold(holder, known)
-        free = next((one for one in self._network.hosts() if one not in self._holders and self._is_ours(one)), None)
+        current = self._held.get(holder) or has
+        if current is not None and self._is_allocatable(current) and self._holders.get(current, holder) == holder:
+            return self._hold(holder, current)
+        free = next(
+            (host for host in self._network.hosts() if host not in self._holders and self._is_allocatable(host)), None
+        )
         if free is None:
             raise Unavailable(f"every address of the pool {self._network} is in use")
         return self._hold(holder, free)
@@ -50,11 +52,9 @@ class AddressPool:
             del self._holders[address]
         return address
 
-    def _is_ours(self, address: Address) -> bool:
-        return address in self._network and address not in (
-            self._network.network_address,
-            self._network.broadcast_address,
-        )
+    def _is_allocatable(self, address: Address) -> bool:
+        reserved = (self._network.network_address, self._network.broadcast_address)
+        return address in self._network and address not in reserved
 
     def _hold(self, holder: str, address: Address) -> Address:
         if self._held.get(holder) != address:

@@ -27,13 +27,13 @@ SIGNATURE = "jws-kubeconfig-"
 
 def data(secret: Object) -> dict[str, str]:
     """Decode the data of a bootstrap token Secret: ``token-id``, ``token-secret``, ``expiration`` and so on."""
-    found = {}
+    decoded = {}
     for key, value in (secret.get("data") or {}).items():
         try:
-            found[key] = base64.b64decode(value).decode("ascii")
+            decoded[key] = base64.b64decode(value).decode("ascii")
         except (binascii.Error, ValueError):
             continue  # treat as absent
-    return found
+    return decoded
 
 
 def time_left(expiration: str, now: float) -> float:
@@ -52,9 +52,11 @@ def signature(content: str, identity: str, secret: str) -> str:
     """Return the detached JSON Web Signature (RFC 7515, HS256) of ``content`` that kubeadm verifies. ``identity`` and
     ``secret`` are the two halves of the bootstrap token: the key id and the HMAC key.
     """
-    head, payload = (_encoded(part.encode()) for part in (f'{{"alg":"HS256","kid":"{identity}"}}', content))
-    return f"{head}..{_encoded(hmac.digest(secret.encode(), f'{head}.{payload}'.encode(), 'sha256'))}"
+    header = _base64url(f'{{"alg":"HS256","kid":"{identity}"}}'.encode())
+    payload = _base64url(content.encode())
+    digest = hmac.digest(secret.encode(), f"{header}.{payload}".encode(), "sha256")
+    return f"{header}..{_base64url(digest)}"
 
 
-def _encoded(raw: bytes) -> str:
+def _base64url(raw: bytes) -> str:
     return base64.urlsafe_b64encode(raw).rstrip(b"=").decode()

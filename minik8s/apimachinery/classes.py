@@ -1,25 +1,27 @@
-"""Select the default StorageClass: the one with the ``is-default-class`` annotation, or the newest if several have it.
-"""
+"""Select the default StorageClass: the newest one with the ``is-default-class`` annotation."""
 
 from collections.abc import Sequence
 
 from minik8s.apimachinery.meta import Object
 
-_DEFAULT = ("storageclass.kubernetes.io/is-default-class", "storageclass.beta.kubernetes.io/is-default-class")
+_DEFAULT_ANNOTATIONS = (
+    "storageclass.kubernetes.io/is-default-class",
+    "storageclass.beta.kubernetes.io/is-default-class",
+)
 
 
 def default_storage_class(classes: Sequence[Object]) -> Object | None:
-    defaults = [c for c in classes if _is_default(c)]
+    defaults = list(filter(_is_default, classes))
     return newest(defaults) if defaults else None
 
 
 def _is_default(storage_class: Object) -> bool:
     annotations = storage_class["metadata"].get("annotations") or {}
-    return any(annotations.get(key) == "true" for key in _DEFAULT)
+    return any(annotations.get(key) == "true" for key in _DEFAULT_ANNOTATIONS)
 
 
 def newest(objects: Sequence[Object]) -> Object:
     """Return the most recently created object, breaking ties by name."""
-    made = max(obj["metadata"]["creationTimestamp"] for obj in objects)
-    last = (obj for obj in objects if obj["metadata"]["creationTimestamp"] == made)
-    return min(last, key=lambda obj: str(obj["metadata"]["name"]))
+    latest_time = max(obj["metadata"]["creationTimestamp"] for obj in objects)
+    latest = (obj for obj in objects if obj["metadata"]["creationTimestamp"] == latest_time)
+    return min(latest, key=lambda obj: str(obj["metadata"]["name"]))

@@ -24,8 +24,10 @@ _MONTHS = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct",
 _DAYS = ("sun", "mon", "tue", "wed", "thu", "fri", "sat")
 #: Upstream searches five years ahead.
 _HORIZON_DAYS = 366 * 5
+_DAY = 86400.0
+_LOOKBACK_SECONDS = (60.0, 3600.0, _DAY, 31 * _DAY, 400 * _DAY, _HORIZON_DAYS * _DAY)
 #: Go's durations are 64-bit nanoseconds.
-_LONGEST = 2**63 / 1e9
+_MAX_DURATION = 2**63 / 1e9
 
 
 class ScheduleError(ValueError):
@@ -33,6 +35,8 @@ class ScheduleError(ValueError):
 
 
 class Bounds(NamedTuple):
+    """The range of one cron field, and the names that may stand for its values."""
+
     low: int
     high: int
     names: dict[str, int]
@@ -91,10 +95,11 @@ class Schedule:
         fields = _DESCRIPTORS.get(text, text).split()
         if len(fields) != len(_FIELDS):
             raise ScheduleError(f"expected exactly {len(_FIELDS)} fields, found {len(fields)}: [{' '.join(fields)}]")
-        values, stars = zip(*map(_field, fields, _FIELDS), strict=True)
+        values, stars = zip(*map(_parse_field, fields, _FIELDS), strict=True)
         self._minutes, self._hours, self._days, self._months, self._weekdays = values
         # If both day fields are restricted, matching either is enough.
-        self._either_day = not (stars[2] or stars[4])
+        _, _, any_day, _, any_weekday = stars
+        self._either_day = not (any_day or any_weekday)
 
     def next_after(self, when: float) -> float | None:
         """Return the first scheduled time after ``when``, or None if the schedule never fires (31 February)."""
@@ -103,16 +108,21 @@ class Schedule:
         start = datetime.fromtimestamp(when, self._zone)
         for offset in range(min(_HORIZON_DAYS, (date.max - start.date()).days)):
             day = start.date() + timedelta(days=offset)
-            if self._matches(day):
-                for hour in self._hours:
-                    if (offset or hour >= start.hour) and (found := self._first_in(day, hour, when)) is not None:
-                        return found
+            if not self._matches(day):
+                continue
+            for hour in self._hours:
+                if offset == 0 and hour < start.hour:
+                    continue
+                scheduled = self._first_in(day, hour, when)
+                if scheduled is not None:
+                    return scheduled
         return None
 
     def _matches(self, day: date) -> bool:
         in_month = day.day in self._days
         in_week = day.isoweekday() % 7 in self._weekdays
-        return day.month in self._months and (in_month or in_week if self._either_day else in_month and in_week)
+        day_matches = (in_month or in_week) if self._either_day else (in_month and in_week)
+        return day.month in self._months and day_matches
 
     def _first_in(self, day: date, hour: int, after: float) -> float | None:
         """Return the first scheduled time that falls in ``hour`` of ``day`` and is later than ``after``, or None.
@@ -122,11 +132,13 @@ class Schedule:
         """
         for fold in (0, 1):
             for minute in self._minutes:
-                found = datetime(day.year, day.month, day.day, hour, minute, tzinfo=self._zone, fold=fold).timestamp()
-                if found > after:
-                    local = datetime.fromtimestamp(found, self._zone)
+                scheduled = datetime(
+                    day.year, day.month, day.day, hour, minute, tzinfo=self._zone, fold=fold
+                ).timestamp()
+                if scheduled > after:
+                    local = datetime.fromtimestamp(scheduled, self._zone)
                     if (local.hour, local.minute) == (hour, minute):
-                        return found
+                        return scheduled
         return None
 
     def last_between(self, earliest: float, now: float) -> float | None:
@@ -135,15 +147,15 @@ class Schedule:
             runs = (now - earliest // 1) // self._every
             return earliest // 1 + runs * self._every if runs > 0 else None
         # Search nearby first: most schedules are frequent.
-        for back in (60.0, 3600.0, 86400.0, 31 * 86400.0, 400 * 86400.0, _HORIZON_DAYS * 86400.0):
-            start = max(earliest, now - back)
-            found = None
+        for window in _LOOKBACK_SECONDS:
+            start = max(earliest, now - window)
+            scheduled = None
             candidate = self.next_after(start)
             while candidate is not None and candidate <= now:
-                found = candidate
+                scheduled = candidate
                 candidate = self.next_after(candidate)
-            if found is not None or start == earliest:
-                return found
+            if scheduled is not None or start == earliest:
+                return scheduled
         return None
 
     def upcoming(self, last_run: float, now: float) -> float | None:
@@ -157,19 +169,19 @@ def _interval(descriptor: str) -> int:
     try:
         seconds = duration(re.sub(r"^\+(?!-)|^-(?=0$)", "", text).replace("\N{GREEK SMALL LETTER MU}", "u"))
     except ValueError:
-        seconds = _LONGEST
-    if abs(seconds) >= _LONGEST or re.search(r"(?![0-9])\d", text):
+        seconds = _MAX_DURATION
+    if abs(seconds) >= _MAX_DURATION or re.search(r"(?![0-9])\d", text):
         raise ScheduleError(f"failed to parse duration {descriptor}: time: invalid duration {quote(text)}")
     return max(1, int(round(seconds, 9)))
 
 
-def _field(text: str, bounds: Bounds) -> tuple[list[int], bool]:
+def _parse_field(text: str, bounds: Bounds) -> tuple[list[int], bool]:
     """Parse one cron field into its sorted values and whether it contains a plain ``*``."""
-    ranges = [_range(part, bounds) for part in text.split(",") if part]
+    ranges = [_parse_range(part, bounds) for part in text.split(",") if part]
     return sorted({value for values, _ in ranges for value in values}), any(star for _, star in ranges)
 
 
-def _range(text: str, bounds: Bounds) -> tuple[range, bool]:
+def _parse_range(text: str, bounds: Bounds) -> tuple[range, bool]:
     """Parse ``*``, ``a`` or ``a-b``, each with an optional ``/step``."""
     span, *steps = text.split("/")
     low, *high = span.split("-")
@@ -178,13 +190,13 @@ def _range(text: str, bounds: Bounds) -> tuple[range, bool]:
         start = bounds.low
         end = bounds.high
     else:
-        start = _number(low, bounds.names)
+        start = _parse_number(low, bounds.names)
         if len(high) > 1:
             raise ScheduleError(f"too many hyphens: {text}")
-        end = _number(high[0], bounds.names) if high else start
+        end = _parse_number(high[0], bounds.names) if high else start
     if len(steps) > 1:
         raise ScheduleError(f"too many slashes: {text}")
-    step = _number(steps[0], {}) if steps else 1
+    step = _parse_number(steps[0], {}) if steps else 1
     if steps and not high:
         end = bounds.high
     if start < bounds.low:
@@ -198,7 +210,7 @@ def _range(text: str, bounds: Bounds) -> tuple[range, bool]:
     return range(start, end + 1, step), star and step == 1
 
 
-def _number(text: str, names: dict[str, int]) -> int:
+def _parse_number(text: str, names: dict[str, int]) -> int:
     if text.lower() in names:
         return names[text.lower()]
     failure = f"failed to parse int from {text}: strconv.Atoi: parsing {quote(text)}"

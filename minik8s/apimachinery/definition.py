@@ -1,6 +1,4 @@
-"""The interface through which a ``Resource`` that describes a custom resource gets at the schema in its
-CustomResourceDefinition.
-"""
+"""The interface between a custom resource's ``Resource`` and the schema in its CustomResourceDefinition."""
 
 from typing import Any, Protocol
 

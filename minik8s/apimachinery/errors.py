@@ -59,7 +59,7 @@ class StatusError(Exception):
 
 # --- field errors -----------------------------------------------------------------------------------------------
 
-_TITLES = {
+_DESCRIPTIONS = {
     "FieldValueNotFound": "Not found",
     "FieldValueRequired": "Required value",
     "FieldValueDuplicate": "Duplicate value",
@@ -94,7 +94,7 @@ class FieldError:
     @property
     def body(self) -> str:
         """The message without the field's path."""
-        text = _TITLES[self.type]
+        text = _DESCRIPTIONS[self.type]
         if self.type not in _WITHOUT_VALUE and self.bad_value is not OMITTED:
             text += ": " + render_value(self.bad_value)
         if self.detail:
@@ -154,13 +154,15 @@ def quote(text: str) -> str:
     return '"' + "".join(_quote_rune(c) for c in text) + '"'
 
 
-def _quote_rune(c: str) -> str:
-    if c in _ESCAPES:
-        return _ESCAPES[c]
-    if c.isprintable():
-        return c
-    n = ord(c)
-    return f"\\x{n:02x}" if n < 0x80 else f"\\u{n:04x}" if n < 0x10000 else f"\\U{n:08x}"
+def _quote_rune(character: str) -> str:
+    if character in _ESCAPES:
+        return _ESCAPES[character]
+    if character.isprintable():
+        return character
+    code = ord(character)
+    if code < 0x80:
+        return f"\\x{code:02x}"
+    return f"\\u{code:04x}" if code < 0x10000 else f"\\U{code:08x}"
 
 
 def render_value(value: Any, *, sort: bool | None = None) -> str:
@@ -182,7 +184,7 @@ def render_value(value: Any, *, sort: bool | None = None) -> str:
 _MAX_ERROR_LENGTH = 1 << 20
 
 
-def explained(found: Sequence[FieldError]) -> tuple[str, list[dict[str, Any]]]:
+def explained(errors: Sequence[FieldError]) -> tuple[str, list[dict[str, Any]]]:
     """Return the combined message and the ``Status`` causes for a list of field errors.
 
     The list is truncated at a size limit, because thousands of errors may each quote the same long value.
@@ -190,9 +192,9 @@ def explained(found: Sequence[FieldError]) -> tuple[str, list[dict[str, Any]]]:
     texts: list[str] = []
     causes: list[dict[str, Any]] = []
     size = 0
-    for error in found:
+    for error in errors:
         if size > _MAX_ERROR_LENGTH:
-            texts.append(f"and {len(found) - len(causes)} more errors")
+            texts.append(f"and {len(errors) - len(causes)} more errors")
             break
         cause = error.cause()
         causes.append(cause)
@@ -202,8 +204,7 @@ def explained(found: Sequence[FieldError]) -> tuple[str, list[dict[str, Any]]]:
 
 
 def aggregate(messages: Iterable[str]) -> str:
-    """Join error messages as upstream's ``Aggregate`` does: without duplicates, and in brackets if there are several.
-    """
+    """Join messages as upstream's ``Aggregate`` does: without duplicates, and in brackets if there are several."""
     distinct = list(dict.fromkeys(messages))
     return distinct[0] if len(distinct) == 1 else "[" + ", ".join(distinct) + "]"
 

@@ -12,11 +12,12 @@ from minik8s.componentbase.flags import duration
 _MAX_START_SECONDS = 120.0
 _MAX_CRASH_RATE = 3600.0
 _MAX_AMOUNT = 1e15
+_MAX_PERCENT = 1e6
+_MAX_SECONDS = 1e9
 
 
 class Usage(NamedTuple):
-    """A container's usage of a resource: ``amount`` cores or bytes, or if ``relative``, that fraction of its request.
-    """
+    """A container's usage of a resource: ``amount`` cores or bytes or, if ``relative``, a share of its request."""
 
     amount: float
     relative: bool = False
@@ -29,40 +30,43 @@ class Usage(NamedTuple):
 _IDLE = Usage(0.0)
 
 
-def _number(text: str, most: float, want: str, parse: Callable[[str], float] = float) -> float:
+def _parse_bounded(text: str, maximum: float, expected: str, parse: Callable[[str], float] = float) -> float:
+    """Parse a number from 0 to ``maximum``. Raises ValueError, which says what was ``expected``."""
     try:
         value = parse(text)
     except (ValueError, OverflowError):
         value = math.nan
-    if not 0 <= value <= most:
-        raise ValueError(f"{text!r}: want {want}")
+    if not 0 <= value <= maximum:
+        raise ValueError(f"{text!r}: want {expected}")
     return value
 
 
 def parse_usage(text: str) -> Usage:
     """Parse a quantity (``250m``, ``64Mi``) or a percentage of the request (``80%``). Raises ValueError."""
-    want = "a quantity such as 250m or 64Mi, or a percentage of the request such as 80%"
+    expected = "a quantity such as 250m or 64Mi, or a percentage of the request such as 80%"
     if text.endswith("%"):
-        return Usage(_number(text, 1e6, want, lambda percent: float(percent[:-1])) / 100, relative=True)
-    return Usage(_number(text, _MAX_AMOUNT, want, lambda amount: quantity.milli(amount) / 1000))
+        return Usage(
+            _parse_bounded(text, _MAX_PERCENT, expected, lambda percent: float(percent[:-1])) / 100, relative=True
+        )
+    return Usage(_parse_bounded(text, _MAX_AMOUNT, expected, lambda amount: quantity.milli(amount) / 1000))
 
 
 def parse_start_time(text: str) -> float:
     """Parse a duration of at most two minutes into seconds. Raises ValueError."""
-    return _number(text, _MAX_START_SECONDS, "a duration from 0s to 2m, such as 500ms", duration)
+    return _parse_bounded(text, _MAX_START_SECONDS, "a duration from 0s to 2m, such as 500ms", duration)
 
 
 def parse_crash_rate(text: str) -> float:
     """Parse a number of crashes per container and hour. Raises ValueError."""
-    return _number(text, _MAX_CRASH_RATE, "crashes per container and hour, from 0 to 3600, such as 0.5")
+    return _parse_bounded(text, _MAX_CRASH_RATE, "crashes per container and hour, from 0 to 3600, such as 0.5")
 
 
 def _seconds(text: str) -> float:
-    return _number(text, 1e9, "a duration such as 30s or 1h", duration)
+    return _parse_bounded(text, _MAX_SECONDS, "a duration such as 30s or 1h", duration)
 
 
 def _exit_code(text: str) -> int:
-    return int(_number(text, 255, "an exit code from 0 to 255", int))
+    return int(_parse_bounded(text, 255, "an exit code from 0 to 255", int))
 
 
 _PARSERS: dict[str, Callable[[str], Any]] = {
@@ -94,7 +98,7 @@ class Behavior:
 
     def overridden(self, annotations: Mapping[str, str]) -> "Behavior":
         """Return this behavior with a pod's ``hollow.minik8s.io/`` annotations applied. Raises ValueError."""
-        given = {}
+        overrides = {}
         for key, text in annotations.items():
             if not key.startswith(hollow.PREFIX):
                 continue
@@ -102,7 +106,7 @@ class Behavior:
             if name not in _PARSERS:
                 raise ValueError(f"unknown annotation {key}: use one of {', '.join(_PARSERS)}")
             try:
-                given[name.replace("-", "_")] = _PARSERS[name](text)
+                overrides[name.replace("-", "_")] = _PARSERS[name](text)
             except ValueError as error:
                 raise ValueError(f"annotation {key}: {error}") from None
-        return replace(self, **given) if given else self
+        return replace(self, **overrides) if overrides else self

@@ -8,13 +8,12 @@ _ANY = "0.0.0.0"
 
 
 def conflict(wanted: Iterable[HostPort], taken: Iterable[HostPort]) -> bool:
-    """Report whether a wanted host port is already taken. Runs in linear time, since a pod may have thousands of ports.
-    """
-    have = set(taken)
-    everywhere = set()
-    for port in wanted:
-        if port in have or (_ANY, *port[1:]) in have:
+    """Report whether a wanted host port is already taken. Takes linear time, as a pod may have thousands of ports."""
+    in_use = set(taken)
+    wanted_everywhere = set()
+    for address, protocol, number in wanted:
+        if (address, protocol, number) in in_use or (_ANY, protocol, number) in in_use:
             return True
-        if port[0] == _ANY:
-            everywhere.add(port[1:])
-    return bool(everywhere) and any(port[1:] in everywhere for port in have)
+        if address == _ANY:
+            wanted_everywhere.add((protocol, number))
+    return bool(wanted_everywhere) and any((protocol, number) in wanted_everywhere for _, protocol, number in in_use)

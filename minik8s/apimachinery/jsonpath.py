@@ -31,6 +31,7 @@ _TOKEN = (
 _UNCLOSED = {"": "unclosed action", "\n": "unclosed action", "[": "unterminated array or filter"}
 _UNCLOSED |= dict.fromkeys("\"'", "unterminated quoted string")
 _MAX_NESTING = 50
+_MAX_FLOAT_DIGITS = 17
 _GO_ESCAPES = {ord(character): f"\\u{ord(character):04x}" for character in "<>&\u2028\u2029"}
 
 #: Maps the current values, and whether missing keys are allowed, to the next values.
@@ -65,12 +66,13 @@ class JSONPath:
         """Parse an expression whose braces and leading dot are optional, as in custom columns, ``--sort-by`` and
         ``wait``.
         """
-        found = re.fullmatch(r"\{\.?([^{}]+)\}|\.?([^{}]+)", expression)
-        if not found:
+        match = re.fullmatch(r"\{\.?([^{}]+)\}|\.?([^{}]+)", expression)
+        if not match:
             raise JSONPathError(
-                "unexpected path string, expected a 'name1.name2' or '.name1.name2' or '{name1.name2}' or '{.name1.name2}'"
+                "unexpected path string, expected a 'name1.name2' or '.name1.name2' "
+                "or '{name1.name2}' or '{.name1.name2}'"
             )
-        return cls(f"{{.{found[1] or found[2]}}}")
+        return cls(f"{{.{match[1] or match[2]}}}")
 
     def results(self, data: Any, *, missing_ok: bool = False) -> list[list[Any]]:
         """Return the matches of each expression and literal text in the template, in output order."""
@@ -79,10 +81,10 @@ class JSONPath:
     def values(self, data: Any, *, missing_ok: bool = False) -> list[Any]:
         """Return the matches of all expressions in the template, without literal text."""
         pieces = [piece for piece in self._pieces if not piece.literal]
-        return [value for found in _results(pieces, data, missing_ok) for value in found]
+        return [value for matches in _results(pieces, data, missing_ok) for value in matches]
 
     def render(self, data: Any, *, missing_ok: bool = False) -> str:
-        return "".join(" ".join(map(show, found)) for found in self.results(data, missing_ok=missing_ok))
+        return "".join(" ".join(map(show, matches)) for matches in self.results(data, missing_ok=missing_ok))
 
 
 def show(value: Any) -> str:
@@ -98,13 +100,15 @@ def go_float(number: float) -> str:
     """Format a float as Go's ``%v`` does: shortest form, with an exponent below 1e-04 and from 1e+06 upwards."""
     if not number or 1e-4 <= abs(number) < 1e6:
         return repr(number).removesuffix(".0")
-    return next((text for digits in range(17) if float(text := f"{number:.{digits}e}") == number), repr(number))
+    candidates = (f"{number:.{digits}e}" for digits in range(_MAX_FLOAT_DIGITS))
+    return next((text for text in candidates if float(text) == number), repr(number))
 
 
 # --- parsing ------------------------------------------------------------------------------------------------------
 
 
 def _parse(template: str) -> list[_Piece]:
+    """Split a template into pieces, nesting those inside a ``range``."""
     blocks: list[list[_Piece]] = [[]]
     position = 0
     while position < len(template):
@@ -114,7 +118,7 @@ def _parse(template: str) -> list[_Piece]:
             position += len(text)
             continue
         keyword = re.compile(rf"\{{ *(range|end)(?!{_NAME})").match(template, position)
-        steps, position = _action(template, keyword.end() if keyword else position + 1)
+        steps, position = _parse_action(template, keyword.end() if keyword else position + 1)
         if not keyword:
             blocks[-1].append(_Piece(steps))
         elif keyword[1] == "range":
@@ -130,7 +134,7 @@ def _parse(template: str) -> list[_Piece]:
     return blocks[0]
 
 
-def _action(text: str, position: int) -> tuple[list[_Step], int]:
+def _parse_action(text: str, position: int) -> tuple[list[_Step], int]:
     """Parse an expression up to its closing brace. Return its steps and the position after the brace."""
     steps: list[_Step] = []
     while (character := text[position : position + 1]) != "}":
@@ -140,40 +144,41 @@ def _action(text: str, position: int) -> tuple[list[_Step], int]:
         kind = token.lastgroup or ""
         if kind == "descent" and steps[-1:] == [_descend]:
             raise JSONPathError("invalid multiple recursive descent")
-        steps += _steps(kind, token[kind])
+        steps += _parse_token(kind, token[kind])
         position = token.end()
     return steps, position + 1
 
 
-def _expression(text: str) -> list[_Step]:
-    return _action(f"{text}}}", 0)[0]
+def _parse_expression(text: str) -> list[_Step]:
+    return _parse_action(f"{text}}}", 0)[0]
 
 
-def _steps(kind: str, text: str) -> list[_Step]:
+def _parse_token(kind: str, text: str) -> list[_Step]:
     match kind:
         case "field":
             return [_wildcard if text == "*" else partial(_field, text.replace("\\", ""))]
         case "descent":
-            return [_descend, *(_steps("field", text[2:]) if text[2:] else [])]
+            return [_descend, *(_parse_token("field", text[2:]) if text[2:] else [])]
         case "index":
-            return _subscript(text)
+            return _parse_subscript(text)
         case "filter":
             comparison = re.fullmatch(r"([^!<>=]+)([!<>=]{1,8})(.+)", text)
             if not comparison:
-                return [partial(_filter, _expression(text), "", [])]
-            return [partial(_filter, _expression(comparison[1]), comparison[2], _expression(comparison[3]))]
+                return [partial(_filter, _parse_expression(text), "", [])]
+            left, symbol, right = comparison.groups()
+            return [partial(_filter, _parse_expression(left), symbol, _parse_expression(right))]
         case "quoted":
             return [partial(_constant, re.sub(r"\\(x\w\w|u\w{4}|U\w{8}|[0-7]{3}|.)", _unescape, text[1:-1]))]
         case "number":
-            return [partial(_each, _number(text))]
+            return [partial(_repeat, _parse_number(text))]
         case "word" if text in ("true", "false"):
-            return [partial(_each, text == "true")]
+            return [partial(_repeat, text == "true")]
         case "word":
             raise JSONPathError(f"unrecognized identifier {text}")
     return []
 
 
-def _number(text: str) -> int | float:
+def _parse_number(text: str) -> int | float:
     try:
         return float(text) if "." in text else int(text)
     except ValueError:
@@ -183,24 +188,27 @@ def _number(text: str) -> int | float:
 def _unescape(escape: re.Match[str]) -> str:
     code = escape[1]
     try:
-        character = _ESCAPES[code] if len(code) == 1 else chr(int(code, 8) if code.isdigit() else int(code[1:], 16))
+        if len(code) == 1:
+            return _ESCAPES[code]
+        character = chr(int(code, 8) if code.isdigit() else int(code[1:], 16))
         return character.encode().decode()  # a surrogate cannot be printed
     except (KeyError, ValueError, OverflowError):
         raise JSONPathError(f"invalid escape {escape[0]} in a quoted string") from None
 
 
-def _subscript(text: str) -> list[_Step]:
+def _parse_subscript(text: str) -> list[_Step]:
     if "," in text:
-        return [partial(_union, [_subscript(part.strip(" ")) for part in text.split(",")])]
+        return [partial(_union, [_parse_subscript(part.strip(" ")) for part in text.split(",")])]
     if key := re.fullmatch(r"'([^']*)'", text):
-        return _expression(f".{key[1]}")
+        return _parse_expression(f".{key[1]}")
     bounds = re.fullmatch(r"(-?\d{1,18})?(?:(:)(-?\d{1,18})?(?::(-?\d{1,18})?)?)?", ":" if text == "*" else text)
     if not bounds:
         raise JSONPathError(f"invalid array index {text}")
-    start = int(bounds[1] or 0)
-    stop = int(bounds[3]) if bounds[3] else None
-    step = int(bounds[4] or 1)
-    return [partial(_slice, start, stop if bounds[2] else (start + 1 or None), step, not bounds[2])]
+    start_text, colon, stop_text, step_text = bounds.groups()
+    start = int(start_text or 0)
+    if not colon:
+        return [partial(_slice, start, start + 1 or None, 1, True)]  # the slice for index -1 has no end
+    return [partial(_slice, start, int(stop_text) if stop_text else None, int(step_text or 1), False)]
 
 
 # --- evaluation ---------------------------------------------------------------------------------------------------
@@ -209,11 +217,11 @@ def _subscript(text: str) -> list[_Step]:
 def _results(pieces: list[_Piece], data: Any, missing_ok: bool) -> list[list[Any]]:
     results = []
     for piece in pieces:
-        found = _walk(piece.steps, [data], missing_ok)
+        matches = _walk(piece.steps, [data], missing_ok)
         if piece.body is None:
-            results.append(found)
+            results.append(matches)
         else:
-            results += [inner for item in found for inner in _results(piece.body, item, missing_ok)]
+            results += [inner for item in matches for inner in _results(piece.body, item, missing_ok)]
     return results
 
 
@@ -227,15 +235,15 @@ def _constant(text: str, values: list[Any], missing_ok: bool) -> list[Any]:
     return [text]
 
 
-def _each(constant: Any, values: list[Any], missing_ok: bool) -> list[Any]:
+def _repeat(constant: Any, values: list[Any], missing_ok: bool) -> list[Any]:
     return [constant] * len(values)
 
 
 def _field(name: str, values: list[Any], missing_ok: bool) -> list[Any]:
-    found = [value[name] for value in values if isinstance(value, dict) and name in value]
-    if values and not found and not missing_ok:
+    matches = [value[name] for value in values if isinstance(value, dict) and name in value]
+    if values and not matches and not missing_ok:
         raise JSONPathError(f"{name} is not found")
-    return found
+    return matches
 
 
 def _children(value: Any) -> list[Any]:
@@ -250,16 +258,17 @@ def _wildcard(values: list[Any], missing_ok: bool) -> list[Any]:
 
 def _descend(values: list[Any], missing_ok: bool) -> list[Any]:
     """Implement ``..``: return all non-empty values recursively, parents before their children."""
-    filled = (value for value in values if value and isinstance(value, dict | list | str))
-    return [below for value in filled for below in (value, *_descend(_children(value), missing_ok))]
+    non_empty = (value for value in values if value and isinstance(value, dict | list | str))
+    return [node for value in non_empty for node in (value, *_descend(_children(value), missing_ok))]
 
 
 def _union(branches: list[list[_Step]], values: list[Any], missing_ok: bool) -> list[Any]:
-    return [found for steps in branches for found in _walk(steps, values, missing_ok)]
+    return [matches for steps in branches for matches in _walk(steps, values, missing_ok)]
 
 
 def _slice(start: int, stop: int | None, step: int, single: bool, values: list[Any], missing_ok: bool) -> list[Any]:
-    found: list[Any] = []
+    """Slice each list. ``single`` says that the subscript was an index, which must exist."""
+    matches: list[Any] = []
     for value in values:
         if value is None:
             continue
@@ -267,7 +276,9 @@ def _slice(start: int, stop: int | None, step: int, single: bool, values: list[A
             raise JSONPathError(f"{_go_type(value)} is not array or slice")
         length = len(value)
         first = start + length if start < 0 else start
-        end = length if stop is None else stop + length if stop < 0 else stop
+        end = length if stop is None else stop
+        if end < 0:
+            end += length
         if first == end and not single:
             break  # upstream also skips the lists that follow an empty one
         if not 0 <= first < length or not 0 <= end <= length:
@@ -277,8 +288,8 @@ def _slice(start: int, stop: int | None, step: int, single: bool, values: list[A
             raise JSONPathError(f"starting index {first} is greater than ending index {end}")
         if step <= 0:
             raise JSONPathError("step must be > 0")
-        found += value[first:end:step]
-    return found
+        matches += value[first:end:step]
+    return matches
 
 
 def _go_type(value: Any) -> str:
@@ -286,27 +297,28 @@ def _go_type(value: Any) -> str:
 
 
 def _filter(left: list[_Step], symbol: str, right: list[_Step], values: list[Any], missing_ok: bool) -> list[Any]:
-    found = []
+    """Keep the list items for which the comparison holds or, without a ``symbol``, ``left`` exists."""
+    matches = []
     for value in values:
         if not isinstance(value, list):
             raise JSONPathError(f"{show(value)[:80]} is not array or slice and cannot be filtered")
         for item in value:
-            lefts = _walk(left, [item], missing_ok or not symbol)
-            if lefts and (not symbol or _compare(lefts, symbol, _walk(right, [item], missing_ok))):
-                found.append(item)
-    return found
+            left_values = _walk(left, [item], missing_ok or not symbol)
+            if left_values and (not symbol or _compare(left_values, symbol, _walk(right, [item], missing_ok))):
+                matches.append(item)
+    return matches
 
 
-def _compare(lefts: list[Any], symbol: str, rights: list[Any]) -> bool:
-    if len(lefts) > 1 or len(rights) > 1:
+def _compare(left_values: list[Any], symbol: str, right_values: list[Any]) -> bool:
+    if len(left_values) > 1 or len(right_values) > 1:
         raise JSONPathError("can only compare one element at a time")
-    if not rights:
+    if not right_values:
         return False
     if symbol not in _OPERATORS:
         raise JSONPathError(f"unrecognized filter operator {symbol}")
     comparable = (str, int, float, bool) if symbol in ("==", "!=") else (str, int, float)
-    if type(lefts[0]) not in comparable or type(rights[0]) not in comparable:
+    if type(left_values[0]) not in comparable or type(right_values[0]) not in comparable:
         raise JSONPathError("invalid type for comparison")
-    if type(lefts[0]) is not type(rights[0]):
+    if type(left_values[0]) is not type(right_values[0]):
         raise JSONPathError("incompatible types for comparison")
-    return _OPERATORS[symbol](lefts[0], rights[0])
+    return _OPERATORS[symbol](left_values[0], right_values[0])

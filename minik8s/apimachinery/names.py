@@ -5,6 +5,11 @@ Each function returns a list of upstream's error messages, empty if the value is
 
 import re
 
+#: Maximum lengths.
+_MAX_LABEL = 63
+_MAX_SUBDOMAIN = 253
+_MAX_PORT_NAME = 15
+
 _QUALIFIED = r"([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]"
 _LABEL_VALUE = f"({_QUALIFIED})?"
 _DNS1123_LABEL = r"[a-z0-9]([-a-z0-9]*[a-z0-9])?"
@@ -69,15 +74,15 @@ def qualified_name(value: str) -> list[str]:
             problems += ["prefix part " + p for p in dns1123_subdomain(prefix)]
     if not name:
         problems.append("name part " + EMPTY)
-    elif len(name) > 63:
-        problems.append("name part " + max_length(63))
+    elif len(name) > _MAX_LABEL:
+        problems.append("name part " + max_length(_MAX_LABEL))
     if not _match_qualified(name):
         problems.append("name part " + _QUALIFIED_ERROR)
     return problems
 
 
 def label_value(value: str) -> list[str]:
-    problems = [max_length(63)] if len(value) > 63 else []
+    problems = [max_length(_MAX_LABEL)] if len(value) > _MAX_LABEL else []
     if not _match_label_value(value):
         message = f"a valid label must be an empty string or consist of {_QUALIFIED_MESSAGE[len('must consist of ') :]}"
         problems.append(_regex_error(message, _LABEL_VALUE, "MyValue", "my_value", "12345"))
@@ -85,7 +90,7 @@ def label_value(value: str) -> list[str]:
 
 
 def dns1123_label(value: str) -> list[str]:
-    problems = [max_length(63)] if len(value) > 63 else []
+    problems = [max_length(_MAX_LABEL)] if len(value) > _MAX_LABEL else []
     if not _match_dns1123_label(value):
         if _match_dns1123_subdomain(value):
             problems.append("must not contain dots")
@@ -99,7 +104,7 @@ def dns1123_label(value: str) -> list[str]:
 
 
 def dns1123_subdomain(value: str) -> list[str]:
-    problems = [max_length(253)] if len(value) > 253 else []
+    problems = [max_length(_MAX_SUBDOMAIN)] if len(value) > _MAX_SUBDOMAIN else []
     if not _match_dns1123_subdomain(value):
         message = (
             "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', "
@@ -110,7 +115,7 @@ def dns1123_subdomain(value: str) -> list[str]:
 
 
 def dns1035_label(value: str) -> list[str]:
-    problems = [max_length(63)] if len(value) > 63 else []
+    problems = [max_length(_MAX_LABEL)] if len(value) > _MAX_LABEL else []
     if not _match_dns1035_label(value):
         message = (
             "a DNS-1035 label must consist of lower case alphanumeric characters or '-', "
@@ -121,7 +126,7 @@ def dns1035_label(value: str) -> list[str]:
 
 
 def wildcard_dns1123_subdomain(value: str) -> list[str]:
-    problems = [max_length(253)] if len(value) > 253 else []
+    problems = [max_length(_MAX_SUBDOMAIN)] if len(value) > _MAX_SUBDOMAIN else []
     if not _match_wildcard(value):
         message = (
             "a wildcard DNS-1123 subdomain must start with '*.', followed by a valid DNS subdomain, which must "
@@ -138,8 +143,8 @@ def port_number(value: int) -> list[str]:
 def port_name(value: str) -> list[str]:
     """Validate an IANA service name, as used for named container ports."""
     problems = []
-    if len(value) > 15:
-        problems.append(max_length(15))
+    if len(value) > _MAX_PORT_NAME:
+        problems.append(max_length(_MAX_PORT_NAME))
     if not _match_port_charset(value):
         problems.append("must contain only alpha-numeric characters (a-z, 0-9), and hyphens (-)")
     if not _search_letter(value):
@@ -177,7 +182,7 @@ def env_var_name(value: str) -> list[str]:
 
 def config_map_key(value: str) -> list[str]:
     """Validate a ConfigMap or Secret key. It becomes a file name, so path traversal is rejected."""
-    problems = [max_length(253)] if len(value) > 253 else []
+    problems = [max_length(_MAX_SUBDOMAIN)] if len(value) > _MAX_SUBDOMAIN else []
     if not _match_config_key(value):
         message = "a valid config key must consist of alphanumeric characters, '-', '_' or '.'"
         problems.append(_regex_error(message, _CONFIG_KEY, "key.name", "KEY_NAME", "key-name"))

@@ -1,4 +1,4 @@
-"""The annotation in which the scheduler tells, on a FailedScheduling event, which nodes it rejected for which reasons.
+"""The annotation of a FailedScheduling event that lists the nodes that the scheduler rejected, by reason.
 
 Upstream's event only counts the nodes. The value is JSON: ``[{"reasons": [...], "count": 2, "names": [...]}, ...]``.
 """
@@ -12,7 +12,7 @@ ANNOTATION = "scheduler.minik8s.io/node-verdicts"
 #: Bounds on the size of an event: the distinct verdicts, and the characters of all node names together.
 _MAX_VERDICTS = 32
 _MAX_NAME_CHARACTERS = 4096
-#: The names that are kept of a group that is too large to list.
+#: How many names are listed for a group that is too large to list in full.
 _EXAMPLES = 3
 
 
@@ -34,11 +34,12 @@ def encode(nodes: Mapping[tuple[str, ...], Sequence[str]]) -> str:
         others = [name for _, names in groups[_MAX_VERDICTS - 1 :] for name in names]
         groups[_MAX_VERDICTS - 1 :] = [(("other reasons",), others)]
     rows = []
-    left = _MAX_NAME_CHARACTERS
-    for position, (reasons, names) in reversed(list(enumerate(groups, 1))):
-        kept = names if sum(map(len, names)) <= left // position else names[:_EXAMPLES]
-        left -= sum(map(len, kept))
-        rows.append({"reasons": reasons, "count": len(names), "names": sorted(kept)})
+    budget = _MAX_NAME_CHARACTERS
+    for groups_left, (reasons, names) in reversed(list(enumerate(groups, 1))):
+        fits_its_share = sum(map(len, names)) <= budget // groups_left
+        listed = names if fits_its_share else names[:_EXAMPLES]
+        budget -= sum(map(len, listed))
+        rows.append({"reasons": reasons, "count": len(names), "names": sorted(listed)})
     return json.dumps(rows[::-1], separators=(",", ":"))
 
 

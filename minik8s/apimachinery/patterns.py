@@ -9,9 +9,9 @@ from functools import lru_cache
 from minik8s.componentbase import optional
 
 #: Larger programs use a plain search, which is slower but never runs out of memory. Real patterns are far smaller.
-_LARGE = 10_000
+_LARGE_PROGRAM = 10_000
 #: The DFA cache size for small programs; RE2 resets the cache when it is full. Its default is 8 MB.
-_SMALL = 1000
+_SMALL_PROGRAM = 1000
 _SMALL_MEMORY = 1 << 20
 
 #: Maps RE2's error messages to Go's.
@@ -49,20 +49,20 @@ def matcher(pattern: str) -> Callable[[str], bool]:
     options.never_capture = True
     try:
         compiled = re2.compile(pattern, options)
-    except re2.error as e:
-        raise PatternError(_error_message(e.args[0].decode("utf-8", "replace"))) from None
-    if compiled.programsize > _LARGE:
+    except re2.error as error:
+        raise PatternError(_error_message(error.args[0].decode("utf-8", "replace"))) from None
+    if compiled.programsize > _LARGE_PROGRAM:
         return lambda text: compiled.search(text) is not None
     # A one-pattern set is ten times faster, because it does not locate the match.
-    if compiled.programsize < _SMALL:
+    if compiled.programsize < _SMALL_PROGRAM:
         options.max_mem = _SMALL_MEMORY
-    one = re2.Set.SearchSet(options)
-    one.Add(pattern)
-    one.Compile()
-    find = one.Match
+    pattern_set = re2.Set.SearchSet(options)
+    pattern_set.Add(pattern)
+    pattern_set.Compile()
+    find = pattern_set.Match
     return lambda text: bool(find(text))
 
 
 def _error_message(text: str) -> str:
-    what, _, where = text.partition(": ")
-    return f"error parsing regexp: {_GO_MESSAGES.get(what, what)}: `{where}`"
+    reason, _, fragment = text.partition(": ")
+    return f"error parsing regexp: {_GO_MESSAGES.get(reason, reason)}: `{fragment}`"

@@ -36,21 +36,21 @@ def default_pod(pod: Object) -> None:
             if spec.get("hostNetwork"):
                 for port in container.get("ports") or ():
                     port.setdefault("hostPort", port.get("containerPort", 0))
-    if own := spec.get("resources"):
-        _default_own_requests(own, spec)
+    if pod_level := spec.get("resources"):
+        _default_pod_level_requests(pod_level, spec)
     spec.setdefault("enableServiceLinks", True)
     if spec.get("terminationGracePeriodSeconds", 0) < 0:
         spec["terminationGracePeriodSeconds"] = 1
 
 
-def _default_own_requests(own: Object, spec: Object) -> None:
+def _default_pod_level_requests(pod_level: Object, spec: Object) -> None:
     """Default missing pod-level requests to the sum of the containers' requests, else to the pod-level limits."""
-    limits = own.get("limits") or {}
-    requests = own.get("requests") or {}
+    limits = pod_level.get("limits") or {}
+    requests = pod_level.get("requests") or {}
     if limits or requests:
-        asked = podresources.of_containers(spec, "requests")
-        by_containers = {name: str(amount) for name, amount in asked.items() if name in ("cpu", "memory")}
-        own["requests"] = {**limits, **by_containers, **requests}
+        container_requests = podresources.of_containers(spec, "requests")
+        by_containers = {name: str(amount) for name, amount in container_requests.items() if name in ("cpu", "memory")}
+        pod_level["requests"] = {**limits, **by_containers, **requests}
 
 
 def default_pod_spec(spec: Object) -> None:
@@ -62,13 +62,14 @@ def default_pod_spec(spec: Object) -> None:
     # These fields are aliases; set both if either is given.
     account = spec.get("serviceAccountName") or spec.get("serviceAccount")
     if account:
-        spec["serviceAccountName"] = spec["serviceAccount"] = account
+        spec["serviceAccountName"] = account
+        spec["serviceAccount"] = account
     for volume in spec.get("volumes") or ():
         _default_volume(volume)
     for container in containers_of(spec):
         _default_container(container)
-    own = spec.get("resources") or {}
-    for amounts in (spec.get("overhead"), own.get("limits"), own.get("requests")):
+    pod_level = spec.get("resources") or {}
+    for amounts in (spec.get("overhead"), pod_level.get("limits"), pod_level.get("requests")):
         if amounts:
             round_resources(amounts)
 
@@ -124,13 +125,13 @@ def _pull_policy(image: str) -> str:
     return "Always" if not colon or tag == "latest" else "IfNotPresent"
 
 
-_DEFAULT_MODE = ("secret", "configMap", "downwardAPI", "projected")
+_SOURCES_WITH_FILE_MODE = ("secret", "configMap", "downwardAPI", "projected")
 
 
 def _default_volume(volume: Object) -> None:
     if len(volume) == 1 and "name" in volume:
         volume["emptyDir"] = {}
-    for source in _DEFAULT_MODE:
+    for source in _SOURCES_WITH_FILE_MODE:
         if source in volume:
             volume[source].setdefault("defaultMode", _FILE_MODE)
     if "hostPath" in volume:
@@ -139,9 +140,9 @@ def _default_volume(volume: Object) -> None:
         for projection in volume["projected"].get("sources") or ():
             if "serviceAccountToken" in projection:
                 projection["serviceAccountToken"].setdefault("expirationSeconds", 3600)
-            _default_items(projection.get("downwardAPI"))
-    _default_items(volume.get("downwardAPI"))
-    _default_remote(volume)
+            _default_downward_api(projection.get("downwardAPI"))
+    _default_downward_api(volume.get("downwardAPI"))
+    _default_network_volume(volume)
     template = (volume.get("ephemeral") or {}).get("volumeClaimTemplate")
     if template is not None:
         template.setdefault("spec", {}).setdefault("volumeMode", "Filesystem")
@@ -149,13 +150,13 @@ def _default_volume(volume: Object) -> None:
         volume["image"]["pullPolicy"] = _pull_policy(volume["image"].get("reference", ""))
 
 
-def _default_items(source: Object | None) -> None:
+def _default_downward_api(source: Object | None) -> None:
     for item in (source or {}).get("items") or ():
         if "fieldRef" in item:
             item["fieldRef"].setdefault("apiVersion", "v1")
 
 
-def _default_remote(volume: Object) -> None:
+def _default_network_volume(volume: Object) -> None:
     """Set the defaults of the in-tree network volume sources that upstream's API still has."""
     if "iscsi" in volume:
         volume["iscsi"].setdefault("iscsiInterface", "default")

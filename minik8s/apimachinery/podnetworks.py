@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from ipaddress import IPv4Network, IPv6Network
 from typing import Any, overload
 
-from minik8s.apimachinery.addresses import network as parsed
+from minik8s.apimachinery.addresses import network as parse_network
 from minik8s.apimachinery.meta import Object
 
 Network = IPv4Network | IPv6Network
@@ -21,7 +21,7 @@ def claimed(node: Object, family: int) -> Network | None: ...
 def claimed(node: Object, family: int = 4) -> Network | None:
     """Return the Node's pod CIDR of the given IP family (4 or 6), or None."""
     spec = node.get("spec") or {}
-    networks = (parsed(cidr, family) for cidr in spec.get("podCIDRs") or [spec.get("podCIDR")])
+    networks = (parse_network(cidr, family) for cidr in spec.get("podCIDRs") or [spec.get("podCIDR")])
     return next((network for network in networks if network is not None), None)
 
 
@@ -42,28 +42,29 @@ def granted(nodes: Iterable[Object], cluster: Network | None, first: str = "", f
         meta = node.get("metadata") or {}
         return meta.get("name") != first, meta.get("creationTimestamp") or "", meta.get("name") or ""
 
-    found: dict[str, Network] = {}
+    accepted: dict[str, Network] = {}
     taken: set[tuple[int, int]] = set()
-    above: set[tuple[int, int]] = set()
+    supernets: set[tuple[int, int]] = set()
     for node in sorted(nodes, key=seniority):
         network = claimed(node, family)
         if network is None or (cluster is not None and not _within(network, cluster)):
             continue
         prefixes = _prefixes(network)
-        if prefixes[-1] in above or not taken.isdisjoint(prefixes):
+        contains_accepted = prefixes[-1] in supernets
+        is_inside_accepted = not taken.isdisjoint(prefixes)
+        if contains_accepted or is_inside_accepted:
             continue
         taken.add(prefixes[-1])
-        above.update(prefixes)
-        found[(node.get("metadata") or {}).get("name") or ""] = network
-    return found
+        supernets.update(prefixes)
+        accepted[(node.get("metadata") or {}).get("name") or ""] = network
+    return accepted
 
 
-def _within(network: Network, whole: Network) -> bool:
-    return network.network_address in whole and network.prefixlen >= whole.prefixlen
+def _within(network: Network, supernet: Network) -> bool:
+    return network.network_address in supernet and network.prefixlen >= supernet.prefixlen
 
 
 def _prefixes(network: Network) -> list[tuple[int, int]]:
-    """Return ``(length, prefix bits)`` for each supernet of the network, ending with itself. Used to detect overlaps.
-    """
+    """Return ``(length, prefix bits)`` for each supernet of the network, ending with the network itself."""
     address = int(network.network_address)
     return [(length, address >> (network.max_prefixlen - length)) for length in range(network.prefixlen + 1)]

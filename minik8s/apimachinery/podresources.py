@@ -17,32 +17,36 @@ Amounts = dict[str, Quantity]
 N = TypeVar("N", int, Quantity)
 
 
-def aggregate_resources(spec: Object, asked: Callable[[Object], dict[str, N]]) -> dict[str, N]:
+def aggregate_resources(spec: Object, resources_of: Callable[[Object], dict[str, N]]) -> dict[str, N]:
     """Return a pod's effective resources: the sum over its containers, or the peak during initialization if that is
     larger.
 
-    ``asked`` returns one container's resources. Init containers run one at a time, alongside the sidecars started
-    before them. Pod-level resources override the result.
+    ``resources_of`` returns one container's resources. Init containers run one at a time, alongside the sidecars
+    started before them. Pod-level resources override the result.
     """
     total: dict[str, N] = {}
     for container in spec.get("containers") or ():
-        add(total, asked(container))
+        add(total, resources_of(container))
     sidecars: dict[str, N] = {}
     init_peak: dict[str, N] = {}
     for container in spec.get("initContainers") or ():
-        wanted = asked(container)
+        resources = resources_of(container)
         if is_sidecar(container):
-            add(total, wanted)
-            add(sidecars, wanted)
+            add(total, resources)
+            add(sidecars, resources)
         else:
             # The total already covers resources that only sidecars request.
-            beside = {name: amount + sidecars[name] for name, amount in wanted.items() if name in sidecars}
-            raise_to(init_peak, {**wanted, **beside})
+            with_sidecars = {name: amount + sidecars[name] for name, amount in resources.items() if name in sidecars}
+            raise_to(init_peak, {**resources, **with_sidecars})
     raise_to(total, init_peak)
-    own: Object = spec.get("resources") or {}
-    if own:
-        given = {*(own.get("limits") or ()), *(own.get("requests") or ())}
-        total |= {name: n for name, n in asked({"name": "", "resources": own}).items() if name in given}
+    pod_level: Object = spec.get("resources") or {}
+    if pod_level:
+        overridden = {*(pod_level.get("limits") or ()), *(pod_level.get("requests") or ())}
+        total |= {
+            name: value
+            for name, value in resources_of({"name": "", "resources": pod_level}).items()
+            if name in overridden
+        }
     return total
 
 
@@ -57,11 +61,13 @@ def is_sidecar(container: Object) -> bool:
 
 
 def add(total: dict[str, N], more: Mapping[str, N]) -> None:
+    """Add ``more`` to ``total``, in place."""
     for name, amount in more.items():
         total[name] = total[name] + amount if name in total else amount
 
 
 def raise_to(total: dict[str, N], least: Mapping[str, N]) -> None:
+    """Raise each amount in ``total`` to at least that in ``least``, in place."""
     for name, amount in least.items():
         if name not in total or total[name] < amount:
             total[name] = amount
@@ -93,23 +99,25 @@ def pod_limits(pod: Object, *, resized: bool = False) -> Amounts:
 
 
 def amounts(given: Mapping[str, str] | None) -> Amounts:
+    """Parse a resource list into quantities."""
     return {name: quantity.parse(text) for name, text in (given or {}).items()}
 
 
-def _of_container(container: Object, which: str, statuses: dict[str, Object]) -> Amounts:
-    asked = amounts((container.get("resources") or {}).get(which))
+def _of_container(container: Object, field: str, statuses: dict[str, Object]) -> Amounts:
+    resources = amounts((container.get("resources") or {}).get(field))
     status = statuses.get(container.get("name", ""))
     if status is not None:
-        raise_to(asked, amounts((status.get("resources") or {}).get(which)))
-        if which == "requests":
-            raise_to(asked, amounts(status.get("allocatedResources")))
-    return asked
+        raise_to(resources, amounts((status.get("resources") or {}).get(field)))
+        if field == "requests":
+            raise_to(resources, amounts(status.get("allocatedResources")))
+    return resources
 
 
 def _statuses(pod: Object) -> dict[str, Object]:
+    """Return the container statuses that report resources, by container name."""
     status = pod.get("status") or {}
-    some = (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ()))
-    return {s["name"]: s for s in some if s.get("resources") is not None}
+    containers = (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ()))
+    return {container["name"]: container for container in containers if container.get("resources") is not None}
 
 
 # -- integers --------------------------------------------------------------------------------------------------------
@@ -137,21 +145,22 @@ def qos_class(spec: Object) -> str:
     If pod-level resources are set, only they are considered.
     """
     guaranteed = True
-    anything = False
-    who = [spec] if spec.get("resources") else [*(spec.get("initContainers") or ()), *(spec.get("containers") or ())]
-    for one in who:
-        resources = one.get("resources") or {}
-        limits = _compute(resources.get("limits"))
-        requests = _compute(resources.get("requests"))
-        anything = anything or bool(limits or requests)
+    has_resources = False
+    containers = [*(spec.get("initContainers") or ()), *(spec.get("containers") or ())]
+    holders = [spec] if spec.get("resources") else containers
+    for holder in holders:
+        resources = holder.get("resources") or {}
+        limits = _compute_amounts(resources.get("limits"))
+        requests = _compute_amounts(resources.get("requests"))
+        has_resources = has_resources or bool(limits or requests)
         if set(limits) != set(_COMPUTE) or {**limits, **requests} != limits:
             guaranteed = False
-    if not anything:
+    if not has_resources:
         return "BestEffort"
     return "Guaranteed" if guaranteed else "Burstable"
 
 
-def _compute(resources: Mapping[str, str] | None) -> dict[str, int]:
+def _compute_amounts(resources: Mapping[str, str] | None) -> dict[str, int]:
     """Return the non-zero CPU and memory amounts, in milli-units."""
-    found = {name: quantity.milli((resources or {}).get(name, "0")) for name in _COMPUTE}
-    return {name: amount for name, amount in found.items() if amount > 0}
+    milli_amounts = {name: quantity.milli((resources or {}).get(name, "0")) for name in _COMPUTE}
+    return {name: amount for name, amount in milli_amounts.items() if amount > 0}

@@ -6,6 +6,11 @@ Malformed input raises ValueError, IndexError or EOFError.
 from collections.abc import Iterator
 from typing import Any
 
+#: Wire types, which are the low three bits of a field's tag.
+_VARINT = 0
+_LENGTH_DELIMITED = 2
+_FIXED_SIZES = {1: 8, 5: 4}
+
 
 def wire(data: bytes) -> Iterator[tuple[int, int, Any]]:
     """Yield (field number, wire type, value) for each field. The value is an int for varints and bytes otherwise."""
@@ -13,14 +18,14 @@ def wire(data: bytes) -> Iterator[tuple[int, int, Any]]:
     while position < len(data):
         tag, position = varint(data, position)
         wire_type = tag & 7
-        if wire_type == 0:
+        if wire_type == _VARINT:
             value: Any
             value, position = varint(data, position)
         else:
-            if wire_type == 2:
+            if wire_type == _LENGTH_DELIMITED:
                 size, position = varint(data, position)
-            elif wire_type in (1, 5):
-                size = 8 if wire_type == 1 else 4
+            elif wire_type in _FIXED_SIZES:
+                size = _FIXED_SIZES[wire_type]
             else:
                 raise ValueError(f"illegal wireType {wire_type}")
             end = position + size
@@ -32,6 +37,7 @@ def wire(data: bytes) -> Iterator[tuple[int, int, Any]]:
 
 
 def packed(data: bytes) -> Iterator[int]:
+    """Yield the varints of a packed repeated field."""
     position = 0
     while position < len(data):
         number, position = varint(data, position)

@@ -20,13 +20,14 @@ _BINARY_SUFFIX = {0: "", **{v: k for k, v in _BINARY.items()}}
 _PATTERN = re.compile(r"([+-]?)(\d*)(?:\.(\d*))?((?:[eEinumkKMGTP]+[-+]?\d*|[-+]\d*)?)", re.ASCII)
 _EXPONENT = re.compile(r"[eE]([+-]?\d+)", re.ASCII)
 _NANO = -9
+_MAX_INT64_DIGITS = 18
 _MAX_BINARY = (1 << 63) - 1
 # Bounds the cost of exact arithmetic on 10**exponent for hostile input. Values within it also fit a float.
 _MAX_LENGTH = 100
 _MAX_EXPONENT = 100
 
 FORMAT_WRONG = "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
-_SUFFIX_WRONG = "unable to parse quantity's suffix"
+_SUFFIX_ERROR = "unable to parse quantity's suffix"
 
 DECIMAL_SI = "DecimalSI"
 BINARY_SI = "BinarySI"
@@ -51,11 +52,11 @@ class Quantity:
     @property
     def value(self) -> int:
         """The amount in whole units, rounded away from zero like upstream's ``Value``."""
-        return _divide(self._nanos(), 10**9)
+        return _divide_away_from_zero(self._nanos(), 10**9)
 
     @property
     def milli_value(self) -> int:
-        return _divide(self._nanos(), 10**6)
+        return _divide_away_from_zero(self._nanos(), 10**6)
 
     @property
     def sign(self) -> int:
@@ -100,7 +101,7 @@ class Quantity:
             whole, rest = divmod(self._nanos(), 10**9)
             if not rest and not -1024 < whole < 1024:
                 power = 0
-                while power < 6 and whole % 1024 == 0:
+                while power < len(_BINARY) and whole % 1024 == 0:
                     whole //= 1024
                     power += 1
                 return f"{whole}{_BINARY_SUFFIX[power]}"
@@ -127,24 +128,27 @@ def parse(text: str) -> Quantity:
     if not digits and not fraction and not text.strip("+-"):
         return Quantity(0)
     digits = digits.lstrip("0")
-    base, exponent, format = _interpret(suffix)
+    base, exponent, format = _parse_suffix(suffix)
     unscaled = int((digits or "0") + fraction)
     if sign == "-":
         unscaled = -unscaled
     if base == 2:
-        return _binary(text, digits or "0", fraction, unscaled, exponent)
+        return _parse_binary(text, digits or "0", fraction, unscaled, exponent)
     scale = exponent - len(fraction)
-    shifted = (digits or "0") + fraction
-    as_written = (
-        len(shifted) <= 18 and scale >= _NANO and scale % 3 == 0 and not shifted.endswith("000") and shifted[0] != "0"
-    )
-    if as_written:
+    if _is_canonical((digits or "0") + fraction, scale):
         return Quantity(unscaled, scale, format, text)
     unscaled, scale = _at_least_nano(unscaled, scale)
     return Quantity(unscaled, scale, format)
 
 
-def _interpret(suffix: str) -> tuple[int, int, str]:
+def _is_canonical(digits: str, scale: int) -> bool:
+    """Report whether upstream's fast path keeps the text of a decimal quantity with these digits and this scale."""
+    fits_int64 = len(digits) <= _MAX_INT64_DIGITS and scale >= _NANO
+    has_spare_zeros = digits.endswith("000") or digits[0] == "0"
+    return fits_int64 and scale % 3 == 0 and not has_spare_zeros
+
+
+def _parse_suffix(suffix: str) -> tuple[int, int, str]:
     """Return the base, the exponent (of 10 or of 1024) and the format of a quantity suffix."""
     if suffix in _DECIMAL:
         return 10, _DECIMAL[suffix], DECIMAL_SI
@@ -152,15 +156,17 @@ def _interpret(suffix: str) -> tuple[int, int, str]:
         return 2, _BINARY[suffix], BINARY_SI
     match = _EXPONENT.fullmatch(suffix)
     if not match or abs(exponent := int(match[1][:9])) > _MAX_EXPONENT:
-        raise ValueError(_SUFFIX_WRONG)
+        raise ValueError(_SUFFIX_ERROR)
     return 10, exponent, DECIMAL_EXPONENT
 
 
-def _binary(text: str, digits: str, fraction: str, unscaled: int, power: int) -> Quantity:
+def _parse_binary(text: str, digits: str, fraction: str, unscaled: int, power: int) -> Quantity:
+    """Build the quantity for a number with the suffix ``1024**power``, capped at the largest int64."""
     amount = unscaled * 1024**power
     if not fraction:
-        precise = 15 - len(digits) - power * 3 - 1 >= 0
-        if precise and int(digits) & 7:
+        # Upstream's fast path keeps the text if the value surely fits an int64 and is no multiple of eight.
+        fits_int64 = len(digits) + 3 * power < 15
+        if fits_int64 and int(digits) % 8:
             return Quantity(amount, 0, BINARY_SI, text)
         amount = max(min(amount, _MAX_BINARY), -_MAX_BINARY)
         return Quantity(amount, 0, BINARY_SI)
@@ -168,20 +174,20 @@ def _binary(text: str, digits: str, fraction: str, unscaled: int, power: int) ->
     if abs(amount) > _MAX_BINARY * 10**-scale:
         amount = _MAX_BINARY if amount > 0 else -_MAX_BINARY
         scale = 0
-    small = 0 < abs(amount) < 10**-scale
-    return Quantity(amount, scale, DECIMAL_SI if small else BINARY_SI)
+    is_below_one = 0 < abs(amount) < 10**-scale
+    return Quantity(amount, scale, DECIMAL_SI if is_below_one else BINARY_SI)
 
 
 def _at_least_nano(unscaled: int, scale: int) -> tuple[int, int]:
     """Round to nano precision, away from zero, and return the new unscaled value and scale."""
     if scale >= _NANO:
         return unscaled, scale
-    return _divide(unscaled, 10 ** (_NANO - scale)), _NANO
+    return _divide_away_from_zero(unscaled, 10 ** (_NANO - scale)), _NANO
 
 
-def _divide(amount: int, by: int) -> int:
+def _divide_away_from_zero(amount: int, divisor: int) -> int:
     """Divide, rounding away from zero, so that a non-zero request never becomes zero."""
-    return -(-amount // by) if amount >= 0 else amount // by
+    return -(-amount // divisor) if amount >= 0 else amount // divisor
 
 
 @string_cache(4096)
@@ -204,10 +210,11 @@ def milli(text: str | int | float) -> int:
 
 def compare(a: str, b: str) -> int:
     """Compare two quantity strings and return -1, 0 or 1."""
-    x = parse(a)._nanos()
-    y = parse(b)._nanos()
-    return (x > y) - (x < y)
+    left = parse(a)._nanos()
+    right = parse(b)._nanos()
+    return (left > right) - (left < right)
 
 
 def from_milli(amount: int, format: str = DECIMAL_SI) -> str:
+    """Format an amount of milli-units as a canonical quantity."""
     return str(Quantity(amount, -3, format))

@@ -26,21 +26,23 @@ def names(pod: Object) -> Iterator[tuple[str, str, bool]]:
     An entry is skipped if the pod's status says that it needs no claim. Raises ClaimNotCreated if the status does
     not list a template's entry yet.
     """
-    made = {entry["name"]: entry for entry in (pod.get("status") or {}).get("resourceClaimStatuses") or ()}
+    statuses = {entry["name"]: entry for entry in (pod.get("status") or {}).get("resourceClaimStatuses") or ()}
     for entry in pod["spec"].get("resourceClaims") or ():
         if entry.get("resourceClaimName"):
             yield entry["name"], entry["resourceClaimName"], False
-        elif entry["name"] not in made:
+        elif entry["name"] not in statuses:
             raise ClaimNotCreated(f'pod "{meta.key(pod)}": ResourceClaim not created yet')
-        elif found := made[entry["name"]].get("resourceClaimName"):
-            yield entry["name"], found, True
+        elif generated_name := statuses[entry["name"]].get("resourceClaimName"):
+            yield entry["name"], generated_name, True
 
 
 def known_names(pod: Object) -> Iterator[str]:
     """Yield the names of the pod's ResourceClaims, skipping those not generated yet."""
-    made = (entry.get("resourceClaimName") for entry in (pod.get("status") or {}).get("resourceClaimStatuses") or ())
-    own = (entry.get("resourceClaimName") for entry in pod["spec"].get("resourceClaims") or ())
-    return (name for name in (*own, *made) if name)
+    generated = (
+        entry.get("resourceClaimName") for entry in (pod.get("status") or {}).get("resourceClaimStatuses") or ()
+    )
+    named = (entry.get("resourceClaimName") for entry in pod["spec"].get("resourceClaims") or ())
+    return (name for name in (*named, *generated) if name)
 
 
 def not_for_pod(pod: Object, claim: Object) -> str:
@@ -51,13 +53,14 @@ def not_for_pod(pod: Object, claim: Object) -> str:
 
 
 def allocation(claim: Object) -> Object | None:
-    found: Object | None = (claim.get("status") or {}).get("allocation")
-    return found
+    allocated: Object | None = (claim.get("status") or {}).get("allocation")
+    return allocated
 
 
 def reserved_for(claim: Object) -> list[Object]:
-    found: list[Object] = (claim.get("status") or {}).get("reservedFor") or []
-    return found
+    """Return the consumers for which the claim is reserved."""
+    consumers: list[Object] = (claim.get("status") or {}).get("reservedFor") or []
+    return consumers
 
 
 def is_reserved_for(pod: Object, claim: Object) -> bool:
@@ -69,15 +72,15 @@ def consumer(pod: Object) -> Object:
     return {"resource": "pods", "name": meta.name(pod), "uid": meta.uid(pod)}
 
 
-def results(found: Object | None) -> list[Object]:
+def results(allocated: Object | None) -> list[Object]:
     """Return ``devices.results``, the list of allocated devices, from a claim's ``status.allocation``. It is empty if
     the allocation is None.
     """
-    devices: list[Object] = ((found or {}).get("devices") or {}).get("results") or []
+    devices: list[Object] = ((allocated or {}).get("devices") or {}).get("results") or []
     return devices
 
 
 def is_selected(selector: Object | None, identity: DeviceId) -> bool:
     """Report whether a DeviceTaintRule's ``deviceSelector`` matches the device."""
     wanted = ((selector or {}).get(name) for name in ("driver", "pool", "device"))
-    return all(value in (None, own) for value, own in zip(wanted, identity, strict=True))
+    return all(value in (None, actual) for value, actual in zip(wanted, identity, strict=True))

@@ -92,11 +92,11 @@ class PodEvaluator(Evaluator):
 
     def usage(self, obj: Object) -> Amounts:
         used = {self.count: _ONE}
-        if self._counts(obj):
-            add(used, _compute(pod_requests(obj, resized=True), pod_limits(obj, resized=True)))
+        if self._is_charged(obj):
+            add(used, _compute_usage(pod_requests(obj, resized=True), pod_limits(obj, resized=True)))
         return used
 
-    def _counts(self, pod: Object) -> bool:
+    def _is_charged(self, pod: Object) -> bool:
         """Report whether a pod's resources count against quota. They do not if it has succeeded or failed, or if its
         deletion is overdue by more than its grace period.
         """
@@ -113,16 +113,18 @@ class PodEvaluator(Evaluator):
         pod_level = obj["spec"].get("resources") or {}
         if not needed or pod_level.get("requests") or pod_level.get("limits"):
             return ""
-        lacking: dict[str, set[str]] = {}
+        containers_lacking: dict[str, set[str]] = {}
         for field in ("containers", "initContainers"):
             for container in obj["spec"].get(field) or ():
                 resources = container.get("resources") or {}
-                said = _compute(amounts(resources.get("requests")), amounts(resources.get("limits")))
-                for name in needed - said.keys():
-                    lacking.setdefault(name, set()).add(container.get("name", ""))
-        if not lacking:
+                specified = _compute_usage(amounts(resources.get("requests")), amounts(resources.get("limits")))
+                for name in needed - specified.keys():
+                    containers_lacking.setdefault(name, set()).add(container.get("name", ""))
+        if not containers_lacking:
             return ""
-        return "must specify " + "; ".join(f"{name} for: {','.join(sorted(lacking[name]))}" for name in sorted(lacking))
+        return "must specify " + "; ".join(
+            f"{name} for: {','.join(sorted(containers_lacking[name]))}" for name in sorted(containers_lacking)
+        )
 
     def in_scope(self, selector: Object, obj: Object) -> bool:
         scope = selector.get("scopeName")
@@ -130,7 +132,8 @@ class PodEvaluator(Evaluator):
         if scope in ("Terminating", "NotTerminating"):
             return _is_terminating(obj) == (scope == "Terminating")
         if scope in ("BestEffort", "NotBestEffort"):
-            return ((obj.get("status") or {}).get("qosClass") == "BestEffort") == (scope == "BestEffort")
+            is_best_effort = (obj.get("status") or {}).get("qosClass") == "BestEffort"
+            return is_best_effort == (scope == "BestEffort")
         if scope == "PriorityClass":
             name = spec.get("priorityClassName")
             return selects(selector, [name] if name else [])
@@ -141,16 +144,19 @@ def _is_terminating(pod: Object) -> bool:
     return pod["spec"].get("activeDeadlineSeconds") is not None
 
 
-def _compute(requests: Amounts, limits: Amounts) -> Amounts:
+def _compute_usage(requests: Amounts, limits: Amounts) -> Amounts:
+    """Convert requests and limits to amounts under their quota resource names."""
     used = {"pods": _ONE}
     for name in _COMPUTE:
         if name in requests:
-            used[name] = used[_REQUESTS + name] = requests[name]
+            used[name] = requests[name]
+            used[_REQUESTS + name] = requests[name]
         if name in limits:
             used[f"limits.{name}"] = limits[name]
     for name, amount in requests.items():
         if name.startswith(_HUGE_PAGES):
-            used[name] = used[_REQUESTS + name] = amount
+            used[name] = amount
+            used[_REQUESTS + name] = amount
         elif is_extended(name):
             used[_REQUESTS + name] = amount
     return used
@@ -198,6 +204,8 @@ def _crosses_namespaces(affinity: Object) -> bool:
 
 
 class ServiceEvaluator(Evaluator):
+    """Computes the quota usage of Services: their count, node ports and load balancers."""
+
     def __init__(self) -> None:
         super().__init__("", "services", "services")
 
@@ -222,14 +230,13 @@ class ServiceEvaluator(Evaluator):
 
 
 _CLASS_ANNOTATION = "volume.beta.kubernetes.io/storage-class"
-_OF_CLASS = ".storageclass.storage.k8s.io/"
+_STORAGE_CLASS_INFIX = ".storageclass.storage.k8s.io/"
 _CLAIMS = "persistentvolumeclaims"
 _STORAGE = "requests.storage"
 
 
 class ClaimEvaluator(Evaluator):
-    """Computes the quota usage of PersistentVolumeClaims: count and requested storage, in total and per storage class.
-    """
+    """Computes the quota usage of PersistentVolumeClaims: count and storage, in total and per storage class."""
 
     def __init__(self) -> None:
         super().__init__("", _CLAIMS, _CLAIMS)
@@ -238,7 +245,9 @@ class ClaimEvaluator(Evaluator):
         return operation in ("CREATE", "UPDATE") and subresource in ("", "status")
 
     def tracks(self, name: str) -> bool:
-        return name in (self.count, _CLAIMS, _STORAGE) or name.endswith((_OF_CLASS + _CLAIMS, _OF_CLASS + _STORAGE))
+        return name in (self.count, _CLAIMS, _STORAGE) or name.endswith(
+            (_STORAGE_CLASS_INFIX + _CLAIMS, _STORAGE_CLASS_INFIX + _STORAGE)
+        )
 
     def usage(self, obj: Object) -> Amounts:
         used = super().usage(obj)
@@ -248,9 +257,9 @@ class ClaimEvaluator(Evaluator):
         name = (obj["metadata"].get("annotations") or {}).get(_CLASS_ANNOTATION)
         name = obj["spec"].get("storageClassName") if name is None else name
         if name:
-            used[name + _OF_CLASS + _CLAIMS] = _ONE
+            used[name + _STORAGE_CLASS_INFIX + _CLAIMS] = _ONE
             if storage is not None:
-                used[name + _OF_CLASS + _STORAGE] = storage
+                used[name + _STORAGE_CLASS_INFIX + _STORAGE] = storage
         return used
 
     def in_scope(self, selector: Object, obj: Object) -> bool:
@@ -263,13 +272,13 @@ class ClaimEvaluator(Evaluator):
         """Return the larger of the claim's requested and allocated storage, rounded up to bytes. They differ after a
         reverted expansion.
         """
-        asked = ((claim["spec"].get("resources") or {}).get("requests") or {}).get("storage")
-        if asked is None:
+        requested = ((claim["spec"].get("resources") or {}).get("requests") or {}).get("storage")
+        if requested is None:
             return None
         allocated = ((claim.get("status") or {}).get("allocatedResources") or {}).get("storage", "0")
-        larger = max(quantity.parse(asked), quantity.parse(allocated))
-        whole = Quantity(larger.value, 0, larger.format)
-        return larger if whole == larger else whole
+        larger = max(quantity.parse(requested), quantity.parse(allocated))
+        rounded = Quantity(larger.value, 0, larger.format)
+        return larger if rounded == larger else rounded
 
 
 def _attributes_classes(claim: Object) -> list[str]:
@@ -308,12 +317,12 @@ class ResourceClaimEvaluator(Evaluator):
 
 def _most_devices(alternatives: list[Object]) -> Amounts:
     """Return the most devices of each class that any alternative of one request can be allocated."""
-    most: Amounts = {}
+    maxima: Amounts = {}
     for alternative in alternatives:
         name = alternative["deviceClassName"] + DEVICES_OF_CLASS
         count = _MAX_DEVICES if alternative.get("allocationMode") == "All" else alternative.get("count", 1)
-        most[name] = max(most.get(name, _ZERO), Quantity(count))
-    return most
+        maxima[name] = max(maxima.get(name, _ZERO), Quantity(count))
+    return maxima
 
 
 # --- registry -------------------------------------------------------------------------------------------------------
@@ -325,16 +334,16 @@ IGNORED = frozenset((("", "events"), ("events.k8s.io", "events"), ("", "bindings
 
 def evaluators(clock: Callable[[], float] = time.time) -> dict[tuple[str, str], Evaluator]:
     """Return the specialized evaluators by (group, plural). Other kinds use ``Evaluator(group, plural)``."""
-    own: list[Evaluator] = [PodEvaluator(clock), ServiceEvaluator(), ClaimEvaluator(), ResourceClaimEvaluator()]
-    own += [Evaluator("", plural, plural) for plural in _ALIASES]
-    return {(e.group, e.plural): e for e in own}
+    specialized: list[Evaluator] = [PodEvaluator(clock), ServiceEvaluator(), ClaimEvaluator(), ResourceClaimEvaluator()]
+    specialized += [Evaluator("", plural, plural) for plural in _ALIASES]
+    return {(evaluator.group, evaluator.plural): evaluator for evaluator in specialized}
 
 
 def scope_selectors(quota: Object) -> list[Object]:
     """Return a quota's ``scopes`` and ``scopeSelector`` as one list of selector expressions."""
     spec = quota.get("spec") or {}
-    plain = [{"scopeName": scope, "operator": "Exists"} for scope in spec.get("scopes") or ()]
-    return plain + ((spec.get("scopeSelector") or {}).get("matchExpressions") or [])
+    from_scopes = [{"scopeName": scope, "operator": "Exists"} for scope in spec.get("scopes") or ()]
+    return from_scopes + ((spec.get("scopeSelector") or {}).get("matchExpressions") or [])
 
 
 def in_all_scopes(quota: Object, evaluator: Evaluator, obj: Object) -> bool:

@@ -22,7 +22,10 @@ def matching_rule(container: Object, exit_code: int) -> Object | None:
     rules: list[Object] = container.get("restartPolicyRules") or []
     for rule in rules:
         codes = rule.get("exitCodes")
-        if codes and (exit_code in (codes.get("values") or ())) == (codes.get("operator") == "In"):
+        if not codes:
+            continue
+        is_listed = exit_code in (codes.get("values") or ())
+        if is_listed == (codes.get("operator") == "In"):
             return rule
     return None
 
@@ -30,4 +33,5 @@ def matching_rule(container: Object, exit_code: int) -> Object | None:
 def could_restart_all(pod_spec: Object) -> bool:
     """Report whether any container has a rule that restarts the whole pod, and so also completed containers."""
     containers = (*(pod_spec.get("initContainers") or ()), *(pod_spec.get("containers") or ()))
-    return any(rule.get("action") == RESTART_ALL for one in containers for rule in one.get("restartPolicyRules") or ())
+    rules = (rule for container in containers for rule in container.get("restartPolicyRules") or ())
+    return any(rule.get("action") == RESTART_ALL for rule in rules)

@@ -28,25 +28,28 @@ class SelectorError(ValueError):
 
 
 #: From this many requirements or values on, an index replaces the linear scan.
-_MANY = 16
+_INDEX_THRESHOLD = 16
+_MAX_CACHED_RESULTS = 4096
 
 
 class _Values(tuple[str, ...]):
     """A tuple of values with a constant-time membership test."""
 
     def __init__(self, values: Iterable[str]) -> None:
-        self._known = frozenset(self)
+        self._members = frozenset(self)
 
     def __contains__(self, value: object) -> bool:
-        return value in self._known
+        return value in self._members
 
 
 def _values(values: Iterable[str]) -> tuple[str, ...]:
-    found = tuple(values)
-    return found if len(found) < _MANY else _Values(found)
+    items = tuple(values)
+    return items if len(items) < _INDEX_THRESHOLD else _Values(items)
 
 
 class Requirement(NamedTuple):
+    """One condition of a label selector, such as ``tier in (a,b)``."""
+
     key: str
     operator: str
     values: tuple[str, ...] = ()
@@ -102,9 +105,9 @@ class Selector:
 
     def exact_match(self, key: str) -> str | None:
         """Return the single value that the selector requires for ``key``, or None. This enables index lookups."""
-        for r in self.requirements:
-            if r.key == key and r.operator in (EQUALS, IN) and len(r.values) == 1:
-                return r.values[0]
+        for requirement in self.requirements:
+            if requirement.key == key and requirement.operator in (EQUALS, IN) and len(requirement.values) == 1:
+                return requirement.values[0]
         return None
 
     def __str__(self) -> str:
@@ -131,26 +134,26 @@ class _Nothing(Selector):
 class _Indexed(Selector):
     """A label selector for many requirements, which indexes them by key and caches the result for each label."""
 
-    __slots__ = ("_by_key", "_needed", "_results")
+    __slots__ = ("_by_key", "_required_keys", "_results")
 
     def __init__(self, requirements: tuple[Requirement, ...]) -> None:
         super().__init__(requirements)
         self._by_key: dict[str, list[Requirement]] = {}
-        for r in requirements:
-            self._by_key.setdefault(r.key, []).append(r)
+        for requirement in requirements:
+            self._by_key.setdefault(requirement.key, []).append(requirement)
         #: The label keys that an object must have to match.
-        self._needed = {r.key for r in requirements if not r.matches({})}
+        self._required_keys = {requirement.key for requirement in requirements if not requirement.matches({})}
         self._results: dict[tuple[str, str], bool] = {}
 
     def matches(self, labels: Mapping[str, str]) -> bool:
-        if len(self._needed) > len(labels) or not all(key in labels for key in self._needed):
+        if len(self._required_keys) > len(labels) or not all(key in labels for key in self._required_keys):
             return False
         return all(self._allows(key, value) for key, value in labels.items() if key in self._by_key)
 
     def _allows(self, key: str, value: str) -> bool:
         result = self._results.get((key, value))
         if result is None:
-            if len(self._results) >= 4096:
+            if len(self._results) >= _MAX_CACHED_RESULTS:
                 self._results.clear()
             result = all(r.matches({key: value}) for r in self._by_key[key])
             self._results[key, value] = result
@@ -159,8 +162,8 @@ class _Indexed(Selector):
 
 def _selector(requirements: Iterable[Requirement]) -> Selector:
     """Build a selector with its requirements sorted by key."""
-    found = tuple(sorted(requirements, key=lambda r: r.key))
-    return Selector(found) if len(found) < _MANY else _Indexed(found)
+    ordered = tuple(sorted(requirements, key=lambda r: r.key))
+    return Selector(ordered) if len(ordered) < _INDEX_THRESHOLD else _Indexed(ordered)
 
 
 EVERYTHING = Selector()
@@ -202,8 +205,8 @@ class _LabelParser:
                 raise SelectorError(f"found '{self.peek()}', expected: !, identifier, or 'end of string'")
             try:
                 yield self.requirement()
-            except SelectorError as e:
-                raise SelectorError(f"unable to parse requirement: {e}") from None
+            except SelectorError as error:
+                raise SelectorError(f"unable to parse requirement: {error}") from None
             token = self.take()
             if not token:
                 return
@@ -230,7 +233,7 @@ class _LabelParser:
             raise SelectorError(f"found '{token}', expected: in, notin, =, ==, !=, gt, lt")
         operator = _BINARY[token]
         values = self.value_set() if operator in (IN, NOT_IN) else (self.exact_value(),)
-        return _checked(key, operator, values)
+        return _new_requirement(key, operator, values)
 
     def value_set(self) -> tuple[str, ...]:
         if self.peek() != "(":
@@ -264,18 +267,18 @@ class _LabelParser:
 
 
 def _tokens(text: str) -> list[str]:
-    found: list[str] = []
+    tokens: list[str] = []
     position = 0
     while position < len(text):
         match = _TOKEN.match(text, position)
         assert match, "every character belongs to a token"
         if match[1]:
-            found.append(match[1])
+            tokens.append(match[1])
         position = match.end()
-    return [*found, ""]
+    return [*tokens, ""]
 
 
-def _checked(key: str, operator: str, values: tuple[str, ...]) -> Requirement:
+def _new_requirement(key: str, operator: str, values: tuple[str, ...]) -> Requirement:
     """Build a requirement, validating its values by upstream's rules."""
     problems: list[str] = []
     if operator in (IN, NOT_IN) and not values:
@@ -286,8 +289,8 @@ def _checked(key: str, operator: str, values: tuple[str, ...]) -> Requirement:
         if operator in (GREATER, LESS) and not _INTEGER.fullmatch(value):
             detail = "for 'Gt', 'Lt' operators, the value must be an integer"
             problems.append(str(invalid_value(f"values[{i}]", value, detail)))
-        if wrong := names.label_value(value):
-            problems.append(str(invalid_value(f"values[{i}][{key}]", value, "; ".join(wrong))))
+        if messages := names.label_value(value):
+            problems.append(str(invalid_value(f"values[{i}][{key}]", value, "; ".join(messages))))
     if problems:
         raise SelectorError(aggregate(problems))
     return Requirement(key, operator, _values(values))
@@ -302,9 +305,9 @@ def from_label_selector(selector: Mapping[str, Any] | None) -> Selector:
     """Convert a ``metav1.LabelSelector``. None selects nothing; an empty selector selects everything."""
     if selector is None:
         return NOTHING
-    found = [Requirement(k, EQUALS, (v,)) for k, v in (selector.get("matchLabels") or {}).items()]
-    found += map(from_expression, selector.get("matchExpressions") or ())
-    return _selector(found)
+    requirements = [Requirement(k, EQUALS, (v,)) for k, v in (selector.get("matchLabels") or {}).items()]
+    requirements += map(from_expression, selector.get("matchExpressions") or ())
+    return _selector(requirements)
 
 
 def from_expression(expression: Mapping[str, Any]) -> Requirement:
@@ -324,34 +327,34 @@ def validate_label_selector(selector: Mapping[str, Any] | None, path: str) -> li
     """Return all validation errors of a ``LabelSelector``."""
     if selector is None:
         return []
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for key, value in (selector.get("matchLabels") or {}).items():
-        found += [invalid_value(f"{path}.matchLabels", key, p) for p in names.qualified_name(key)]
-        found += [invalid_value(f"{path}.matchLabels", value, p) for p in names.label_value(value)]
+        errors += [invalid_value(f"{path}.matchLabels", key, message) for message in names.qualified_name(key)]
+        errors += [invalid_value(f"{path}.matchLabels", value, message) for message in names.label_value(value)]
     for i, expression in enumerate(selector.get("matchExpressions") or ()):
-        found += _validate_expression(expression, f"{path}.matchExpressions[{i}]")
-    return found
+        errors += _validate_expression(expression, f"{path}.matchExpressions[{i}]")
+    return errors
 
 
 def _validate_expression(expression: Mapping[str, Any], path: str) -> list[FieldError]:
     """Return the validation errors of a ``LabelSelectorRequirement``."""
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     operator = expression.get("operator", "")
     values = expression.get("values") or ()
     key = expression.get("key", "")
     if operator in ("In", "NotIn"):
         if not values:
-            found.append(required(f"{path}.values", "must be specified when `operator` is 'In' or 'NotIn'"))
+            errors.append(required(f"{path}.values", "must be specified when `operator` is 'In' or 'NotIn'"))
     elif operator in ("Exists", "DoesNotExist"):
         if values:
             detail = "may not be specified when `operator` is 'Exists' or 'DoesNotExist'"
-            found.append(forbidden_field(f"{path}.values", detail))
+            errors.append(forbidden_field(f"{path}.values", detail))
     else:
-        found.append(invalid_value(f"{path}.operator", operator, "not a valid selector operator"))
-    found += [invalid_value(f"{path}.key", key, p) for p in names.qualified_name(key)]
+        errors.append(invalid_value(f"{path}.operator", operator, "not a valid selector operator"))
+    errors += [invalid_value(f"{path}.key", key, message) for message in names.qualified_name(key)]
     for i, value in enumerate(values):
-        found += [invalid_value(f"{path}.values[{i}]", value, p) for p in names.label_value(value)]
-    return found
+        errors += [invalid_value(f"{path}.values[{i}]", value, message) for message in names.label_value(value)]
+    return errors
 
 
 # --- field selectors --------------------------------------------------------------------------------------------
@@ -366,11 +369,11 @@ class FieldTerm(NamedTuple):
 class FieldSelector:
     """A field selector: equality and inequality terms on the selectable fields of a kind."""
 
-    __slots__ = ("_excluded", "_wanted", "terms")
+    __slots__ = ("_excluded", "_required", "terms")
 
     def __init__(self, terms: tuple[FieldTerm, ...] = ()) -> None:
         self.terms = terms
-        self._wanted = [t for t in dict.fromkeys(terms) if t.equal]
+        self._required = [term for term in dict.fromkeys(terms) if term.equal]
         self._excluded: dict[str, set[str]] = {}
         for term in terms:
             if not term.equal:
@@ -378,7 +381,7 @@ class FieldSelector:
 
     def matches(self, fields: Mapping[str, str]) -> bool:
         # With several required values for one field, this fails by the second term.
-        if not all(fields.get(t.field, "") == t.value for t in self._wanted):
+        if not all(fields.get(term.field, "") == term.value for term in self._required):
             return False
         return not self._excluded or not any(fields.get(f, "") in values for f, values in self._excluded.items())
 
@@ -387,14 +390,14 @@ class FieldSelector:
         return not self.terms
 
     def exact_match(self, field: str) -> str | None:
-        return next((t.value for t in self.terms if t.field == field and t.equal), None)
+        return next((term.value for term in self.terms if term.field == field and term.equal), None)
 
     def transform(self, rename: Callable[[str], str]) -> "FieldSelector":
         """Return the selector with each field mapped by ``rename``, which raises for an unsupported field."""
-        return FieldSelector(tuple(FieldTerm(rename(t.field), t.equal, t.value) for t in self.terms))
+        return FieldSelector(tuple(FieldTerm(rename(term.field), term.equal, term.value) for term in self.terms))
 
     def __str__(self) -> str:
-        return ",".join(f"{t.field}{'=' if t.equal else '!='}{_escape(t.value)}" for t in self.terms)
+        return ",".join(f"{term.field}{'=' if term.equal else '!='}{_escape(term.value)}" for term in self.terms)
 
 
 EVERY_FIELD = FieldSelector()
@@ -418,38 +421,39 @@ def parse_fields(text: str) -> FieldSelector:
 
 
 def _split_fields(text: str) -> list[str]:
+    """Split a field selector at its unescaped commas."""
     parts = []
     start = 0
     escaped = False
-    for i, c in enumerate(text):
+    for i, character in enumerate(text):
         if escaped:
             escaped = False
-        elif c == "\\":
+        elif character == "\\":
             escaped = True
-        elif c == ",":
+        elif character == ",":
             parts.append(text[start:i])
             start = i + 1
     return [*parts, text[start:]]
 
 
 def _unescape(text: str) -> str:
-    out = []
+    unescaped = []
     escaped = False
-    for c in text:
+    for character in text:
         if escaped:
-            if c not in "\\,=":
-                raise SelectorError(f"invalid field selector: invalid escape sequence: \\{c}")
-            out.append(c)
+            if character not in "\\,=":
+                raise SelectorError(f"invalid field selector: invalid escape sequence: \\{character}")
+            unescaped.append(character)
             escaped = False
-        elif c == "\\":
+        elif character == "\\":
             escaped = True
-        elif c in ",=":
-            raise SelectorError(f"invalid field selector: unescaped character in value: {ord(c)}")
+        elif character in ",=":
+            raise SelectorError(f"invalid field selector: unescaped character in value: {ord(character)}")
         else:
-            out.append(c)
+            unescaped.append(character)
     if escaped:
         raise SelectorError("invalid field selector: invalid escape sequence: \\")
-    return "".join(out)
+    return "".join(unescaped)
 
 
 def _escape(text: str) -> str:

@@ -13,11 +13,19 @@ from minik8s.componentbase.formats.duration import MAX_NANOSECONDS, parse_nanose
 
 Format = Callable[[str], bool]
 
+_MAX_HOSTNAME_BYTES = 255
+_MAX_LABEL_BYTES = 63
+_MAX_ADDRESS_LENGTH = 64
+_MAX_MAC_LENGTH = 60
+#: The hex digits of EUI-48, EUI-64 and InfiniBand addresses.
+_MAC_DIGITS = (12, 16, 40)
+_MAX_INT64_DIGITS = 18
+
 _HOSTNAME = (
     r"^([a-zA-Z0-9\p{S}\p{L}]((-?[a-zA-Z0-9\p{S}\p{L}]{0,62})?)"
     r"|([a-zA-Z0-9\p{S}\p{L}](([a-zA-Z0-9-\p{S}\p{L}]{0,61}[a-zA-Z0-9\p{S}\p{L}])?)(\.)){1,}([a-zA-Z\p{L}]){2,63})$"
 )
-_COLOUR = r"(0|[1-9][0-9]?|1[0-9][0-9]?|2[0-4][0-9]|25[0-5])"
+_RGB_CHANNEL = r"(0|[1-9][0-9]?|1[0-9][0-9]?|2[0-4][0-9]|25[0-5])"
 _CARD = re.compile(
     "4[0-9]{12}(?:[0-9]{3})?|5[1-5][0-9]{14}|6(?:011|5[0-9][0-9])[0-9]{12}|3[47][0-9]{13}"
     "|3(?:0[0-5]|[68][0-9])[0-9]{11}|(?:2131|1800|35[0-9]{3})[0-9]{11}"
@@ -29,7 +37,7 @@ _MAC = re.compile(
 )
 
 
-def _like(pattern: str, flags: int = 0) -> Format:
+def _fullmatch(pattern: str, flags: int = 0) -> Format:
     """Return a validator that matches ``pattern`` in full. Use only for patterns that do not backtrack."""
     match = re.compile(pattern, flags | re.ASCII).fullmatch
     return lambda text: match(text) is not None
@@ -37,11 +45,13 @@ def _like(pattern: str, flags: int = 0) -> Format:
 
 def _uuid(version: str = "", variant: str = "[0-9a-f]") -> Format:
     third = f"{version}[0-9a-f]{{3}}" if version else "[0-9a-f]{4}"
-    return _like(f"[0-9a-f]{{8}}-?[0-9a-f]{{4}}-?{third}-?{variant}[0-9a-f]{{3}}-?[0-9a-f]{{12}}", re.IGNORECASE)
+    return _fullmatch(f"[0-9a-f]{{8}}-?[0-9a-f]{{4}}-?{third}-?{variant}[0-9a-f]{{3}}-?[0-9a-f]{{12}}", re.IGNORECASE)
 
 
 def _hostname(text: str) -> bool:
-    if not text or len(text.encode()) > 255 or any(len(label.encode()) > 63 for label in text.split(".")):
+    if not text or len(text.encode()) > _MAX_HOSTNAME_BYTES:
+        return False
+    if any(len(label.encode()) > _MAX_LABEL_BYTES for label in text.split(".")):
         return False
     return matcher(_HOSTNAME)(text)
 
@@ -51,14 +61,14 @@ def _strip_leading_zeros(text: str) -> str:
     first, *rest = text.split(".")
     if not rest:
         return text
-    return ".".join([first if ":" in first else _bare(first), *map(_bare, rest)])
+    return ".".join([first if ":" in first else _strip_octet(first), *map(_strip_octet, rest)])
 
 
-def _bare(number: str) -> str:
+def _strip_octet(number: str) -> str:
     return number.lstrip("0") or number[-1:]
 
 
-def _address(text: str) -> bool:
+def _is_ip(text: str) -> bool:
     try:
         ip_address(text)
     except ValueError:
@@ -67,51 +77,50 @@ def _address(text: str) -> bool:
 
 
 def _ipv4(text: str) -> bool:
-    return "." in text and len(text) <= 64 and _address(_strip_leading_zeros(text))
+    return "." in text and len(text) <= _MAX_ADDRESS_LENGTH and _is_ip(_strip_leading_zeros(text))
 
 
 def _ipv6(text: str) -> bool:
-    return ":" in text and _address(text)
+    return ":" in text and _is_ip(text)
 
 
 def _cidr(text: str) -> bool:
-    address, slash, length = text.partition("/")
-    if (
-        not slash
-        or len(text) > 64
-        or not _address(_strip_leading_zeros(address))
-        or not re.fullmatch("[0-9]{1,3}", length)
-    ):
+    address, _, length = text.partition("/")
+    if len(text) > _MAX_ADDRESS_LENGTH or not re.fullmatch("[0-9]{1,3}", length):
         return False
-    return int(length) <= (128 if ":" in address else 32)
+    address_bits = 128 if ":" in address else 32
+    return _is_ip(_strip_leading_zeros(address)) and int(length) <= address_bits
 
 
 def _mac(text: str) -> bool:
-    return (
-        len(text) <= 60 and _MAC.fullmatch(text) is not None and len(re.sub("[^0-9a-fA-F]", "", text)) in (12, 16, 40)
-    )
+    if len(text) > _MAX_MAC_LENGTH or not _MAC.fullmatch(text):
+        return False
+    return len(re.sub("[^0-9a-fA-F]", "", text)) in _MAC_DIGITS
 
 
 def _isbn10(text: str) -> bool:
     digits = re.sub(r"[\s-]", "", text)
     if not re.fullmatch("[0-9]{9}[0-9X]", digits):
         return False
-    return sum(i * (10 if d == "X" else int(d)) for i, d in enumerate(digits, 1)) % 11 == 0
+    checksum = sum(weight * (10 if digit == "X" else int(digit)) for weight, digit in enumerate(digits, 1))
+    return checksum % 11 == 0
 
 
 def _isbn13(text: str) -> bool:
     digits = re.sub(r"[\s-]", "", text)
-    return (
-        bool(re.fullmatch("[0-9]{13}", digits)) and sum(int(d) * (1, 3)[i % 2] for i, d in enumerate(digits)) % 10 == 0
-    )
+    if not re.fullmatch("[0-9]{13}", digits):
+        return False
+    checksum = sum(map(int, digits[::2])) + 3 * sum(map(int, digits[1::2]))
+    return checksum % 10 == 0
 
 
 def _credit_card(text: str) -> bool:
+    """Report whether the text has the digits of a known card issuer, and a valid Luhn checksum."""
     digits = re.sub("[^0-9]", "", text)
     if not _CARD.fullmatch(digits):
         return False
-    doubled = (int(d) * 2 if i % 2 else int(d) for i, d in enumerate(reversed(digits)))
-    return sum(d - 9 if d > 9 else d for d in doubled) % 10 == 0
+    doubled = (int(digit) * 2 if index % 2 else int(digit) for index, digit in enumerate(reversed(digits)))
+    return sum(digit - 9 if digit > 9 else digit for digit in doubled) % 10 == 0
 
 
 def _date(text: str) -> bool:
@@ -126,9 +135,14 @@ def _date(text: str) -> bool:
 
 
 def _date_time(text: str) -> bool:
-    day, t, time = text.lower().partition("t")
-    match = _TIME.fullmatch(time.partition("t")[0]) if t and _date(day) else None
-    return match is not None and match[1] <= "23" and match[2] <= "59" and match[3] <= "59"
+    day, separator, time = text.lower().partition("t")
+    if not separator or not _date(day):
+        return False
+    match = _TIME.fullmatch(time.partition("t")[0])
+    if match is None:
+        return False
+    hour, minute, second = map(int, match.group(1, 2, 3))
+    return hour < 24 and minute < 60 and second < 60
 
 
 _UNITS = ("ns", "us", "µs", "ms", "s", "m", "h", "hr", "d", "w", "wk")
@@ -142,11 +156,11 @@ def _duration(text: str) -> bool:
     nanoseconds = parse_nanoseconds(text)
     if nanoseconds is not None and abs(nanoseconds) <= MAX_NANOSECONDS:
         return True
-    at = 0
-    while number := _NUMBER.match(text, at):
-        at = number.end()
-        unit = _UNIT.match(text, at)
-        if unit and len(number[1].lstrip("0")) > 18:
+    position = 0
+    while number := _NUMBER.match(text, position):
+        position = number.end()
+        unit = _UNIT.match(text, position)
+        if unit and len(number[1].lstrip("0")) > _MAX_INT64_DIGITS:
             return False
         if unit and (unit[1].lower() in _UNITS or unit[1].lower().startswith(_LONG_UNITS)):
             return True
@@ -188,9 +202,9 @@ def _is_host(text: str) -> bool:
 
 _ATOM = r"[A-Za-z0-9!#$%&'*+/=?^_`{|}~\x80-\U0010ffff-]+"
 _QUOTED = r'"(?:[^"\\\r\n]|\\.)*"'
-_ADDRESS = re.compile(rf"(?:{_ATOM}(?:\.{_ATOM})*|{_QUOTED})@[ \t]*(?:{_ATOM}(?:\.{_ATOM})*|\[([^\[\]\\]*)\])")
+_EMAIL_ADDRESS = re.compile(rf"(?:{_ATOM}(?:\.{_ATOM})*|{_QUOTED})@[ \t]*(?:{_ATOM}(?:\.{_ATOM})*|\[([^\[\]\\]*)\])")
 _COMMENT = re.compile(r"[ \t]*\([^()\\]*\)[ \t]*")
-_NAME = re.compile(rf"(?:{_QUOTED}|{_ATOM[:-1]}|[ \t.])*")
+_DISPLAY_NAME = re.compile(rf"(?:{_QUOTED}|{_ATOM[:-1]}|[ \t.])*")
 
 
 def _email(text: str) -> bool:
@@ -201,14 +215,14 @@ def _email(text: str) -> bool:
     text = text.strip(" \t")
     if text.endswith(">"):
         name, bracket, text = text[:-1].rpartition("<")
-        if not bracket or not _NAME.fullmatch(name):
+        if not bracket or not _DISPLAY_NAME.fullmatch(name):
             return False
-    address = _ADDRESS.fullmatch(text.strip(" \t"))
-    return address is not None and (address[1] is None or _address(address[1]))
+    address = _EMAIL_ADDRESS.fullmatch(text.strip(" \t"))
+    return address is not None and (address[1] is None or _is_ip(address[1]))
 
 
 _FORMATS: dict[str, Format] = {
-    "bsonobjectid": _like("[0-9a-fA-F]{24}"),
+    "bsonobjectid": _fullmatch("[0-9a-fA-F]{24}"),
     "byte": lambda text: len(text) % 4 == 0 and _BASE64.fullmatch(text) is not None,
     "cidr": _cidr,
     "creditcard": _credit_card,
@@ -216,7 +230,7 @@ _FORMATS: dict[str, Format] = {
     "datetime": _date_time,
     "duration": _duration,
     "email": _email,
-    "hexcolor": _like("#?([0-9a-fA-F]{3}|[0-9a-fA-F]{6})"),
+    "hexcolor": _fullmatch("#?([0-9a-fA-F]{3}|[0-9a-fA-F]{6})"),
     "hostname": _hostname,
     "ipv4": _ipv4,
     "ipv6": _ipv6,
@@ -225,7 +239,7 @@ _FORMATS: dict[str, Format] = {
     "isbn13": _isbn13,
     "mac": _mac,
     "password": lambda text: True,
-    "rgbcolor": _like(rf"rgb\(\s*{_COLOUR}\s*,\s*{_COLOUR}\s*,\s*{_COLOUR}\s*\)"),
+    "rgbcolor": _fullmatch(rf"rgb\(\s*{_RGB_CHANNEL}\s*,\s*{_RGB_CHANNEL}\s*,\s*{_RGB_CHANNEL}\s*\)"),
     "ssn": lambda text: len(text) == 11 and re.fullmatch("[0-9]{3}[- ]?[0-9]{2}[- ]?[0-9]{4}", text) is not None,
     "uri": _uri,
     "uuid": _uuid(),

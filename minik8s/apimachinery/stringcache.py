@@ -5,7 +5,7 @@ from functools import lru_cache, wraps
 from typing import TypeVar
 
 Result = TypeVar("Result")
-_LONGEST = 256
+_MAX_CACHED_LENGTH = 256
 _clears: list[Callable[[], None]] = []
 
 
@@ -15,19 +15,19 @@ def string_cache(count: int) -> Callable[[Callable[[str], Result]], Callable[[st
     """
 
     def decorate(function: Callable[[str], Result]) -> Callable[[str], Result]:
-        known = lru_cache(count)(function)
-        _clears.append(known.cache_clear)
+        cached = lru_cache(count)(function)
+        _clears.append(cached.cache_clear)
 
         @wraps(function)
-        def remembering(text: str) -> Result:
-            return known(text) if len(text) <= _LONGEST else function(text)
+        def wrapper(text: str) -> Result:
+            return cached(text) if len(text) <= _MAX_CACHED_LENGTH else function(text)
 
-        return remembering
+        return wrapper
 
     return decorate
 
 
 def clear() -> None:
     """Empty all string caches."""
-    for one in _clears:
-        one()
+    for clear_cache in _clears:
+        clear_cache()

@@ -25,8 +25,7 @@ def at(path: str, empty: Any = "", show: Callable[[Any], Any] | None = None) -> 
 
 
 class Column(NamedTuple):
-    """A table column: its definition and its cell function. With ``priority`` above 0 it appears only in wide output.
-    """
+    """A table column and its cell function. With ``priority`` above 0 it appears only in wide output."""
 
     name: str
     cell: Cell = at("")

@@ -1,11 +1,10 @@
-"""Match PersistentVolumes to claims, for the binder and the scheduler. Upstream: ``component-helpers/storage/volume``.
-"""
+"""Match PersistentVolumes to claims, for the binder and the scheduler. Upstream: ``storage/volume`` helpers."""
 
 from collections.abc import Collection, Iterable, Mapping
 
 from minik8s.apimachinery import meta, nodeaffinity, quantity
 from minik8s.apimachinery.meta import Object
-from minik8s.apimachinery.selectors import from_label_selector
+from minik8s.apimachinery.selectors import Selector, from_label_selector
 
 #: On a claim: binding has completed. If its volume later disappears, the claim is Lost, not Pending.
 BIND_COMPLETED = "pv.kubernetes.io/bind-completed"
@@ -18,32 +17,33 @@ SELECTED_NODE = "volume.kubernetes.io/selected-node"
 #: The provisioner name of classes whose volumes are created manually.
 NO_PROVISIONER = "kubernetes.io/no-provisioner"
 WAIT_FOR_CONSUMER = "WaitForFirstConsumer"
-_CLASS = "volume.beta.kubernetes.io/storage-class"
+_CLASS_ANNOTATION = "volume.beta.kubernetes.io/storage-class"
 
 
 def class_of(obj: Object) -> str:
     """Return the StorageClass name of a volume or claim, or ""."""
-    named = meta.annotations(obj).get(_CLASS)
-    return named if named is not None else obj["spec"].get("storageClassName") or ""
+    annotated = meta.annotations(obj).get(_CLASS_ANNOTATION)
+    return annotated if annotated is not None else obj["spec"].get("storageClassName") or ""
 
 
 def has_class(claim: Object) -> bool:
     """Report whether a claim specifies a storage class. An empty name counts: it opts out of the default class."""
-    return _CLASS in meta.annotations(claim) or claim["spec"].get("storageClassName") is not None
+    return _CLASS_ANNOTATION in meta.annotations(claim) or claim["spec"].get("storageClassName") is not None
 
 
 def claims_of(pod: Object) -> dict[str, str]:
     """Map the names of a pod's claim-backed volumes to their claim names."""
-    found = {}
+    claims = {}
     for volume in pod["spec"].get("volumes") or ():
         if (source := volume.get("persistentVolumeClaim")) is not None:
-            found[volume["name"]] = source["claimName"]
+            claims[volume["name"]] = source["claimName"]
         elif volume.get("ephemeral") is not None:
-            found[volume["name"]] = ephemeral_claim(pod, volume)
-    return found
+            claims[volume["name"]] = ephemeral_claim(pod, volume)
+    return claims
 
 
 def ephemeral_claim(pod: Object, volume: Object) -> str:
+    """Return the name of the claim that is created for a pod's ephemeral volume."""
     return f"{meta.name(pod)}-{volume['name']}"
 
 
@@ -63,21 +63,21 @@ def size_of(spec: Object) -> quantity.Quantity:
 def needs_expansion(claim: Object) -> bool:
     """Report whether a bound claim requests more storage than its current capacity."""
     status = claim.get("status") or {}
-    there = {"capacity": status.get("capacity") or {}}
-    return status.get("phase") == "Bound" and size_of({"resources": claim["spec"].get("resources")}) > size_of(there)
+    if status.get("phase") != "Bound":
+        return False
+    return size_of({"resources": claim["spec"].get("resources")}) > size_of({"capacity": status.get("capacity")})
 
 
 def resized_status(claim: Object, size: str) -> Object:
     """Return the claim's status after a completed resize to ``size``."""
     status = {key: value for key, value in claim["status"].items() if key != "allocatedResourceStatuses"}
     conditions = [c for c in status.get("conditions") or () if c["type"] not in ("Resizing", "FileSystemResizePending")]
-    there = {**(status.get("capacity") or {}), "storage": size}
-    return {**status, "conditions": conditions, "capacity": there, "allocatedResources": {"storage": size}}
+    capacity = {**(status.get("capacity") or {}), "storage": size}
+    return {**status, "conditions": conditions, "capacity": capacity, "allocatedResources": {"storage": size}}
 
 
 def is_bound_to(volume: Object, claim: Object) -> bool:
-    """Report whether the volume's ``claimRef`` refers to this claim. A recreated claim of the same name does not match.
-    """
+    """Report whether the volume's ``claimRef`` refers to this claim, and not to an earlier one of its name."""
     reference = volume["spec"].get("claimRef") or {}
     if (reference.get("namespace"), reference.get("name")) != (meta.namespace(claim), meta.name(claim)):
         return False
@@ -121,32 +121,39 @@ def find_matching_volume(
     chooses among the others. The scheduler passes ``node_labels``, to check the volumes' node affinity, and
     ``taken``, the names of the volumes that it has already chosen for other claims.
     """
-    wanted = size_of(claim["spec"])
+    requested = size_of(claim["spec"])
     storage_class = class_of(claim)
     selector = claim["spec"].get("selector")
-    chosen = from_label_selector(selector) if selector else None
-    best: tuple[quantity.Quantity, Object] | None = None
+    label_selector = from_label_selector(selector) if selector else None
+    smallest: Object | None = None
     for volume in volumes:
-        mine = is_bound_to(volume, claim)
-        if meta.name(volume) in taken or (volume["spec"].get("claimRef") and not mine):
+        is_prebound = is_bound_to(volume, claim)
+        if meta.name(volume) in taken or (volume["spec"].get("claimRef") and not is_prebound):
             continue
         size = size_of(volume["spec"])
-        fits = size >= wanted and same_mode(claim, volume) and has_access_modes(claim, volume)
-        if not fits or not same_attributes_class(claim, volume) or meta.is_deleting(volume):
+        if size < requested or not _is_compatible(claim, volume):
             continue
         reachable = node_labels is None or reachable_from(volume, node_labels)
-        if mine:
+        if is_prebound:
             return volume if reachable else None
-        if (
-            reachable
-            and not delayed
-            and (volume.get("status") or {}).get("phase") == "Available"
-            and class_of(volume) == storage_class
-            and (chosen is None or chosen.matches(meta.labels(volume)))
-            and (best is None or size < best[0])
-        ):
-            best = size, volume
-    return best[1] if best else None
+        if delayed or not reachable or not _is_available(volume, storage_class, label_selector):
+            continue
+        if smallest is None or size < size_of(smallest["spec"]):
+            smallest = volume
+    return smallest
+
+
+def _is_compatible(claim: Object, volume: Object) -> bool:
+    if meta.is_deleting(volume):
+        return False
+    return same_mode(claim, volume) and has_access_modes(claim, volume) and same_attributes_class(claim, volume)
+
+
+def _is_available(volume: Object, storage_class: str, selector: Selector | None) -> bool:
+    """Report whether an unbound volume may be chosen for a claim with this class and selector."""
+    if (volume.get("status") or {}).get("phase") != "Available" or class_of(volume) != storage_class:
+        return False
+    return selector is None or selector.matches(meta.labels(volume))
 
 
 def bound(volume: Object, claim: Object) -> Object:
@@ -162,11 +169,15 @@ def bound(volume: Object, claim: Object) -> Object:
 
 
 def claim_reference(claim: Object) -> Object:
-    about = claim["metadata"]
+    claim_metadata = claim["metadata"]
     return {
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
-        **{key: about[key] for key in ("namespace", "name", "uid", "resourceVersion") if about.get(key)},
+        **{
+            key: claim_metadata[key]
+            for key in ("namespace", "name", "uid", "resourceVersion")
+            if claim_metadata.get(key)
+        },
     }
 
 

@@ -21,23 +21,23 @@ class _Loader:
         import yaml
 
         try:
-            self._left = reader.documents(stream.read() if hasattr(stream, "read") else stream, "")[::-1]
+            self._pending = reader.documents(stream.read() if hasattr(stream, "read") else stream, "")[::-1]
         except reader.ReadError as error:
             raise yaml.YAMLError(str(error)) from None
         self.twice: list[str] = []
 
     def check_data(self) -> bool:
-        return bool(self._left)
+        return bool(self._pending)
 
     def get_data(self) -> Any:
-        document = self._left.pop() if self._left else reader.Document(None)
+        document = self._pending.pop() if self._pending else reader.Document(None)
         self.twice += [f'line {line}: key "{key}" already set in map' for line, key, _ in document.duplicates]
         return document.value
 
     get_single_data = get_data
 
     def dispose(self) -> None:
-        self._left = []
+        self._pending = []
 
 
 def loader() -> Any:

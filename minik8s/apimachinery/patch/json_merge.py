@@ -4,6 +4,7 @@ from minik8s.apimachinery.patch import Json
 
 
 def apply(original: Json, patch: Json) -> Json:
+    """Return the patched value. Neither argument is mutated."""
     if not isinstance(patch, dict):
         return patch
     merged = dict(original) if isinstance(original, dict) else {}
@@ -36,14 +37,14 @@ def three_way(last: Json, modified: Json, live: Json) -> Json:
     The result is {} if nothing changes.
     """
     patch: dict[str, Json] = {}
-    for key, wanted in modified.items():
-        had = live.get(key)
-        if isinstance(wanted, dict) and isinstance(had, dict):
-            mine = last.get(key)
-            inner = three_way(mine if isinstance(mine, dict) else {}, wanted, had)
+    for key, desired in modified.items():
+        current = live.get(key)
+        if isinstance(desired, dict) and isinstance(current, dict):
+            applied = last.get(key)
+            inner = three_way(applied if isinstance(applied, dict) else {}, desired, current)
             if inner:
                 patch[key] = inner
-        elif had != wanted:
-            patch[key] = wanted
+        elif current != desired:
+            patch[key] = desired
     patch.update((key, None) for key in last if key not in modified and key in live)
     return patch

@@ -13,6 +13,7 @@ MAX_COPIED = 3 * 1024 * 1024
 #: The limit on list elements shifted by inserts and removals, about 0.2 s of work. Thousands of operations at the head
 #: of a long list would otherwise take seconds.
 MAX_MOVED = 200_000_000
+_MAX_INDEX_LENGTH = 19
 
 
 def apply(original: Json, patch: Json, *, missing_is_null: bool = False) -> Json:
@@ -29,9 +30,9 @@ def apply(original: Json, patch: Json, *, missing_is_null: bool = False) -> Json
             code=413,
         )
     document = _copy(original)
-    spent = _Limits()
+    limits = _Limits()
     for operation in patch:
-        document = _apply_one(document, operation, spent, missing_is_null)
+        document = _apply_operation(document, operation, limits, missing_is_null)
     if too_deep(document):
         raise PatchError(TOO_DEEP, code=422)
     return document
@@ -45,7 +46,7 @@ class _Limits:
     """Enforces the limits on the bytes that a patch copies and the list elements that it shifts."""
 
     def __init__(self) -> None:
-        self._size = 0
+        self._copied_bytes = 0
         self._moved = 0
 
     def move(self, elements: int) -> None:
@@ -57,10 +58,10 @@ class _Limits:
         if too_deep(value):
             raise PatchError(TOO_DEEP, code=422)
         data = orjson.dumps(value)
-        self._size += len(data)
-        if self._size > MAX_COPIED:
+        self._copied_bytes += len(data)
+        if self._copied_bytes > MAX_COPIED:
             raise PatchError(
-                f"Unable to complete the copy, the accumulated size increase of copy is {self._size}, "
+                f"Unable to complete the copy, the accumulated size increase of copy is {self._copied_bytes}, "
                 f"exceeding the limit {MAX_COPIED}",
                 code=422,
             )
@@ -72,7 +73,7 @@ def _copy(value: Json) -> Json:
     return orjson.loads(orjson.dumps(value))
 
 
-def _apply_one(document: Json, operation: Any, spent: _Limits, missing_is_null: bool) -> Json:
+def _apply_operation(document: Json, operation: Any, limits: _Limits, missing_is_null: bool) -> Json:
     if not isinstance(operation, dict):
         raise PatchError("json: cannot unmarshal value into Go value of type jsonpatch.Operation")
     kind = operation.get("op")
@@ -84,22 +85,23 @@ def _apply_one(document: Json, operation: Any, spent: _Limits, missing_is_null: 
                 _get(document, path[:-1])  # only the last step may be missing
             return _test(document, path, value)
         insert = kind == "add" or (missing_is_null and _lacks_member(document, path))
-        return _set(document, path, value, spent, insert=insert)
+        return _set(document, path, value, limits, insert=insert)
     if kind == "remove":
-        return _remove(document, path, spent)[0]
+        return _remove(document, path, limits)[0]
     if kind in ("move", "copy"):
         source = _pointer(operation, "from")
         if kind == "copy":
             value = None if missing_is_null and _lacks_member(document, source) else _get(document, source)
-            return _set(document, path, spent.copy(value), spent, insert=True)
+            return _set(document, path, limits.copy(value), limits, insert=True)
         if path[: len(source)] == source and len(path) > len(source):
             raise PatchError("move operation: cannot move a value into itself", code=422)
-        document, value = _remove(document, source, spent)
-        return _set(document, path, value, spent, insert=True)
+        document, value = _remove(document, source, limits)
+        return _set(document, path, value, limits, insert=True)
     raise PatchError(f"Unexpected kind: {kind}", code=422)
 
 
 def _pointer(operation: dict[str, Any], member: str) -> list[str]:
+    """Parse the JSON pointer (RFC 6901) in an operation's ``path`` or ``from`` into its tokens."""
     text = operation.get(member)
     if not isinstance(text, str):
         raise PatchError(f"operation missing {member!r} field", code=422)
@@ -120,7 +122,7 @@ def _index(container: list[Json], token: str, limit: int) -> int:
     if not digits.isascii() or not digits.isdigit() or (len(digits) > 1 and digits.startswith("0")):
         raise PatchError(f"invalid array index {token!r}", code=422)
     # A very long index is out of range anyway, and int() may refuse to parse it.
-    index = int(token) if len(token) < 20 else -1 - limit
+    index = int(token) if len(token) <= _MAX_INDEX_LENGTH else -1 - limit
     if index < 0:
         index += limit
     if not 0 <= index < limit:
@@ -144,7 +146,8 @@ def _lacks_member(document: Json, path: list[str]) -> bool:
     return bool(path) and isinstance(parent, dict) and path[-1] not in parent
 
 
-def _set(document: Json, path: list[str], value: Json, spent: _Limits, *, insert: bool) -> Json:
+def _set(document: Json, path: list[str], value: Json, limits: _Limits, *, insert: bool) -> Json:
+    """Replace or ``insert`` the value at ``path``, in place. Return the document, which is new for the empty path."""
     if not path:
         return value
     container = _get(document, path[:-1])
@@ -159,14 +162,15 @@ def _set(document: Json, path: list[str], value: Json, spent: _Limits, *, insert
         elif token == "-":
             container.append(value)
         else:
-            spent.move(len(container))
+            limits.move(len(container))
             container.insert(_index(container, token, len(container) + 1), value)
     else:
         raise _missing(path)
     return document
 
 
-def _remove(document: Json, path: list[str], spent: _Limits) -> tuple[Json, Json]:
+def _remove(document: Json, path: list[str], limits: _Limits) -> tuple[Json, Json]:
+    """Remove the value at ``path``, in place. Return the document and the removed value."""
     if not path:
         raise PatchError("remove operation: the whole document cannot be removed", code=422)
     container = _get(document, path[:-1])
@@ -174,7 +178,7 @@ def _remove(document: Json, path: list[str], spent: _Limits) -> tuple[Json, Json
     if isinstance(container, dict) and token in container:
         return document, container.pop(token)
     if isinstance(container, list):
-        spent.move(len(container))
+        limits.move(len(container))
         return document, container.pop(_index(container, token, len(container)))
     raise _missing(path)
 
@@ -192,14 +196,14 @@ def _test(document: Json, path: list[str], expected: Json) -> Json:
     return document
 
 
-def _equal(a: Json, b: Json) -> bool:
+def _equal(left: Json, right: Json) -> bool:
     """Compare two JSON values. Unlike ``==``, this distinguishes true from 1."""
-    if isinstance(a, bool) or isinstance(b, bool):
-        return a is b
-    if isinstance(a, dict) and isinstance(b, dict):
-        return a.keys() == b.keys() and all(_equal(v, b[k]) for k, v in a.items())
-    if isinstance(a, list) and isinstance(b, list):
-        return len(a) == len(b) and all(map(_equal, a, b))
-    if isinstance(a, int | float) and isinstance(b, int | float):
-        return a == b
-    return type(a) is type(b) and a == b
+    if isinstance(left, bool) or isinstance(right, bool):
+        return left is right
+    if isinstance(left, dict) and isinstance(right, dict):
+        return left.keys() == right.keys() and all(_equal(v, right[k]) for k, v in left.items())
+    if isinstance(left, list) and isinstance(right, list):
+        return len(left) == len(right) and all(map(_equal, left, right))
+    if isinstance(left, int | float) and isinstance(right, int | float):
+        return left == right
+    return type(left) is type(right) and left == right

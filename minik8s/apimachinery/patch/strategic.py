@@ -27,7 +27,7 @@ _BAD_ORDER = "invalid patch format of setElementOrder list"
 #: The limit on patches to one list element, each of which traverses the whole element.
 _MAX_PATCHES_PER_ELEMENT = 100
 
-_FREE = Schema("any")
+_SCHEMALESS = Schema("any")
 """The schema of undescribed fields: maps are merged, lists are replaced."""
 
 
@@ -59,7 +59,7 @@ def below(schema: Schema, field: Field | None) -> Schema:
     """Return the schema of a struct field's value, or of a map's values."""
     if field is not None:
         return field.schema
-    return schema.element if schema.kind == "map" and schema.element is not None else _FREE
+    return schema.element if schema.kind == "map" and schema.element is not None else _SCHEMALESS
 
 
 def strategy_of(field: Field | None) -> str:
@@ -72,17 +72,18 @@ def strategy_of(field: Field | None) -> str:
 
 
 def element_schema(schema: Schema) -> Schema:
-    return schema.element if schema.kind == "list" and schema.element is not None else _FREE
+    return schema.element if schema.kind == "list" and schema.element is not None else _SCHEMALESS
 
 
 def _merge_map(original: dict[str, Json], patch: dict[str, Json], schema: Schema) -> dict[str, Json]:
+    """Merge a patch into a map and return the result. Both arguments are modified."""
     if _DIRECTIVE in patch:
         return _replace_or_delete(patch)
     _retain_keys(original, patch)
     _merge_ordered_lists(original, patch, schema)
     for key, value in patch.items():
         deleting = key.startswith(_DELETE)
-        name = _directed_field(key, _DELETE, _BAD_PRIMITIVE_LIST) if deleting else key
+        name = _directive_field(key, _DELETE, _BAD_PRIMITIVE_LIST) if deleting else key
         if value is None:
             original.pop(name, None)
         elif name not in original or type(original[name]) is not type(value):
@@ -147,18 +148,19 @@ def _retain_keys(original: dict[str, Json], patch: dict[str, Json]) -> None:
     retained = patch.pop(_RETAIN)
     if not isinstance(retained, list) or not all(isinstance(k, str) for k in retained):
         raise PatchError(_BAD_RETAIN_KEYS)
-    kept = set(retained)
+    retained_keys = set(retained)
     for key, value in patch.items():
-        if value is not None and not key.startswith((_DELETE, _ORDER)) and key not in kept:
+        if value is not None and not key.startswith((_DELETE, _ORDER)) and key not in retained_keys:
             raise PatchError(_BAD_RETAIN_KEYS)
-    for key in original.keys() - kept:
+    for key in original.keys() - retained_keys:
         del original[key]
 
 
-def _directed_field(key: str, directive: str, complaint: str) -> str:
+def _directive_field(key: str, directive: str, error_message: str) -> str:
+    """Return FIELD of a key ``directive/FIELD``."""
     prefix, _, name = key.partition("/")
     if prefix != directive or not name:
-        raise PatchError(complaint)
+        raise PatchError(error_message)
     return name
 
 
@@ -166,6 +168,7 @@ def _directed_field(key: str, directive: str, complaint: str) -> str:
 
 
 def _merge_list(live: list[Json], patch: list[Json], schema: Schema, name: str, deleting: bool) -> list[Json]:
+    """Merge the list field ``name``. With ``deleting``, ``patch`` lists the scalars to remove."""
     field = field_of(schema, name)
     if strategy_of(field) != "merge" and not deleting:
         return patch
@@ -173,15 +176,15 @@ def _merge_list(live: list[Json], patch: list[Json], schema: Schema, name: str, 
         return live
     if not _holds_maps(live, patch):
         if deleting:
-            gone = {_comparable(v) for v in patch}
-            return [v for v in live if _comparable(v) not in gone]
+            deleted = {_comparable(v) for v in patch}
+            return [v for v in live if _comparable(v) not in deleted]
         merged = _distinct(live + patch)
         return _ordered(merged, patch, live, "")
     key = field.merge_key if field else ""
     if not key:
         raise PatchError(f"cannot merge lists without merge key for {schema.go}")
-    merged, plain, server_order = _merge_elements(live, patch, key, element_schema(below(schema, field)))
-    return _ordered(merged, plain, server_order, key)
+    merged, patch_order, server_order = _merge_elements(live, patch, key, element_schema(below(schema, field)))
+    return _ordered(merged, patch_order, server_order, key)
 
 
 def _holds_maps(*lists: list[Json]) -> bool:
@@ -206,40 +209,40 @@ def _merge_elements(
     The last two give the order of the result. With ``$patch: replace``, the patch's elements take the place of the
     live ones, and the second list is empty.
     """
-    plain: list[Json] = []
-    gone: set[Any] = set()
+    patch_elements: list[Json] = []
+    deleted: set[Any] = set()
     replace = False
     for element in patch:
         directive = element.get(_DIRECTIVE)
         if directive is None:
-            plain.append(element)
+            patch_elements.append(element)
         elif directive == "delete":
-            gone.add(_comparable(_key_of(element, key)))
+            deleted.add(_comparable(_key_of(element, key)))
         elif directive == "replace":
             replace = True
         elif directive == "merge":
             raise PatchError("merging lists cannot yet be specified in the patch")
         else:
             raise _bad_directive(directive, element)
-    if gone:
-        live = [v for v in live if _comparable(_key_of(v, key)) not in gone]
+    if deleted:
+        live = [v for v in live if _comparable(_key_of(v, key)) not in deleted]
     if replace:
-        return plain, [], plain
+        return patch_elements, [], patch_elements
     merged = list(live)
-    places: dict[Any, int] = {}
-    for i, element in enumerate(merged if plain else ()):
-        places.setdefault(_comparable(_key_of(element, key)), i)
-    named: Counter[int] = Counter()
-    for element in plain:
-        at = places.setdefault(_comparable(_key_of(element, key)), len(merged))
-        named[at] += 1
-        if at == len(merged):
+    indexes: dict[Any, int] = {}
+    for i, element in enumerate(merged if patch_elements else ()):
+        indexes.setdefault(_comparable(_key_of(element, key)), i)
+    patch_counts: Counter[int] = Counter()
+    for element in patch_elements:
+        index = indexes.setdefault(_comparable(_key_of(element, key)), len(merged))
+        patch_counts[index] += 1
+        if index == len(merged):
             merged.append(_without_directives(element)[0])
-        elif named[at] > _MAX_PATCHES_PER_ELEMENT:
+        elif patch_counts[index] > _MAX_PATCHES_PER_ELEMENT:
             raise PatchError(f"the patch changes one element of a list more than {_MAX_PATCHES_PER_ELEMENT} times")
         else:
-            merged[at] = _merge_map(merged[at], dict(element), schema)
-    return merged, plain, live
+            merged[index] = _merge_map(merged[index], dict(element), schema)
+    return merged, patch_elements, live
 
 
 def _key_of(element: Json, key: str) -> Json:
@@ -267,7 +270,7 @@ def _merge_ordered_lists(original: dict[str, Json], patch: dict[str, Json], sche
     """Apply each ``$setElementOrder/FIELD`` directive together with the patch for that FIELD."""
     for key in [k for k in patch if k.startswith(_ORDER)]:
         order = patch.pop(key)
-        name = _directed_field(key, _ORDER, _BAD_ORDER)
+        name = _directive_field(key, _ORDER, _BAD_ORDER)
         live = original.get(name)
         change = patch.pop(name, None)
         for value in (order, live, change):
@@ -293,13 +296,13 @@ def _check_order(patch: list[Json], order: list[Json], key: str) -> None:
     """Raise PatchError unless the patch's elements appear in ``$setElementOrder``, in the same order."""
     if not patch or not order:
         return
-    wanted = [_identity(v, key) for v in order]
-    at = 0
+    ordered_keys = [_identity(v, key) for v in order]
+    position = 0
     for element in patch:
         if isinstance(element, dict) and _DIRECTIVE in element:
             continue
         try:
-            at = wanted.index(_identity(element, key), at) + 1
+            position = ordered_keys.index(_identity(element, key), position) + 1
         except ValueError:
             raise PatchError(
                 f"The order in patch list:\n{_go_list(patch)}\n doesn't match {_ORDER} list:\n{_go_list(order)}\n"
@@ -312,33 +315,37 @@ def _ordered(merged: list[Json], patch_order: list[Json], live_order: list[Json]
     Elements that occur in ``patch_order`` follow that order, and the others follow ``live_order``. The two groups
     are interleaved by their positions in the live list. ``key`` is the merge key, or "" for a list of scalars.
     """
-    wanted = _positions(patch_order, key)
-    live = _positions(live_order, key)
+    patch_positions = _positions(patch_order, key)
+    live_positions = _positions(live_order, key)
 
     def position(order: dict[str, int], value: Json) -> int:
         return order.get(repr(_identity(value, key)), -1)
 
-    named = sorted((v for v in merged if position(wanted, v) >= 0), key=lambda v: position(wanted, v))
-    others = sorted((v for v in merged if position(wanted, v) < 0), key=lambda v: position(live, v))
-    out: list[Json] = []
+    patched = sorted(
+        (v for v in merged if position(patch_positions, v) >= 0), key=lambda v: position(patch_positions, v)
+    )
+    live_only = sorted(
+        (v for v in merged if position(patch_positions, v) < 0), key=lambda v: position(live_positions, v)
+    )
+    ordered: list[Json] = []
     i = 0
     j = 0
-    while i < len(others) and j < len(named):
-        if 0 <= position(live, others[i]) < position(live, named[j]):
-            out.append(others[i])
+    while i < len(live_only) and j < len(patched):
+        if 0 <= position(live_positions, live_only[i]) < position(live_positions, patched[j]):
+            ordered.append(live_only[i])
             i += 1
         else:
-            out.append(named[j])
+            ordered.append(patched[j])
             j += 1
-    return out + others[i:] + named[j:]
+    return ordered + live_only[i:] + patched[j:]
 
 
 def _positions(order: list[Json], key: str) -> dict[str, int]:
     """Map the ``repr`` of each element's merge key, which may be unhashable, to its first index."""
-    found: dict[str, int] = {}
+    positions: dict[str, int] = {}
     for i, value in enumerate(order):
-        found.setdefault(repr(_identity(value, key)), i)
-    return found
+        positions.setdefault(repr(_identity(value, key)), i)
+    return positions
 
 
 # --- Go formatting for error messages -------------------------------------------------------------------------------
@@ -357,7 +364,7 @@ def go_map(value: Any) -> str:
         return _go_list(value)
     if value is None:
         return "<nil>"
-    return ("true" if value else "false") if isinstance(value, bool) else str(value)
+    return str(value).lower() if isinstance(value, bool) else str(value)
 
 
 def _go_list(values: list[Json]) -> str:

@@ -4,6 +4,7 @@
 of the last applied configuration, so fields set by others are kept.
 """
 
+from collections.abc import Collection
 from typing import Any
 
 from minik8s.apimachinery.patch import Json, PatchError
@@ -15,7 +16,7 @@ Map = dict[str, Json]
 
 def two_way(original: Map, modified: Map, schema: Schema) -> Map:
     """Return the patch for which ``apply(original, patch) == modified``; {} if they are equal."""
-    return _maps(original, modified, original, schema, retain=False)
+    return _diff_maps(original, modified, original, schema, retain=False)
 
 
 def three_way(last: Map, modified: Map, live: Map, schema: Schema) -> Map:
@@ -23,39 +24,42 @@ def three_way(last: Map, modified: Map, live: Map, schema: Schema) -> Map:
 
     It deletes only the fields that are in ``last``, the last applied configuration, and no longer in ``modified``.
     """
-    return _maps(live, modified, last, schema, retain=False)
+    return _diff_maps(live, modified, last, schema, retain=False)
 
 
-def _maps(current: Map, modified: Map, owned: Map, schema: Schema, *, retain: bool) -> Map:
+def _diff_maps(current: Map, modified: Map, owned: Map, schema: Schema, *, retain: bool) -> Map:
     """Diff two maps: changes are relative to ``current``, and only keys in ``owned`` are deleted."""
     patch: Map = {}
-    for key, wanted in modified.items():
-        if key not in current or type(current[key]) is not type(wanted):
-            patch[key] = wanted
+    for key, new in modified.items():
+        if key not in current or type(current[key]) is not type(new):
+            patch[key] = new
             continue
-        had = current[key]
-        mine = owned.get(key)
+        old = current[key]
+        applied = owned.get(key)
         field = field_of(schema, key)
-        if isinstance(wanted, dict):
-            _map(patch, key, had, wanted, mine if isinstance(mine, dict) else {}, schema, field)
-        elif isinstance(wanted, list):
-            _list(patch, key, had, wanted, mine if isinstance(mine, list) else [], schema, field)
-        elif had != wanted:
-            patch[key] = wanted
+        if isinstance(new, dict):
+            _diff_map_field(patch, key, old, new, applied if isinstance(applied, dict) else {}, schema, field)
+        elif isinstance(new, list):
+            _diff_list_field(patch, key, old, new, applied if isinstance(applied, list) else [], schema, field)
+        elif old != new:
+            patch[key] = new
     patch.update((key, None) for key in owned if key not in modified)
-    extra = any(value is not None and key not in modified for key, value in current.items())
-    kept = sorted(key for key, value in modified.items() if value is not None)
-    if retain and kept and (patch or extra):
-        patch["$retainKeys"] = kept
+    has_other_keys = any(value is not None and key not in modified for key, value in current.items())
+    retained = sorted(key for key, value in modified.items() if value is not None)
+    if retain and retained and (patch or has_other_keys):
+        patch["$retainKeys"] = retained
     return patch
 
 
-def _map(patch: Map, key: str, had: Map, wanted: Map, mine: Map, schema: Schema, field: Field | None) -> None:
+def _diff_map_field(
+    patch: Map, key: str, old: Map, new: Map, applied: Map, schema: Schema, field: Field | None
+) -> None:
+    """Add to ``patch`` the changes to the map under ``key``. ``applied`` is its last applied value."""
     if strategy_of(field) == "replace":
-        if had != wanted:
-            patch[key] = wanted
+        if old != new:
+            patch[key] = new
         return
-    inner = _maps(had, wanted, mine, below(schema, field), retain=_retains(field))
+    inner = _diff_maps(old, new, applied, below(schema, field), retain=_retains(field))
     if inner:
         patch[key] = inner
 
@@ -64,57 +68,63 @@ def _retains(field: Field | None) -> bool:
     return field is not None and "retainKeys" in field.patch_strategies
 
 
-def _list(
-    patch: Map, key: str, had: list[Json], wanted: list[Json], mine: list[Json], schema: Schema, field: Field | None
+def _diff_list_field(
+    patch: Map, key: str, old: list[Json], new: list[Json], applied: list[Json], schema: Schema, field: Field | None
 ) -> None:
+    """Add to ``patch`` the changes to the list under ``key``. ``applied`` is its last applied value."""
     if strategy_of(field) != "merge":
-        if had != wanted:
-            patch[key] = wanted
-    elif field is not None and any(isinstance(v, dict) for v in (*had, *wanted, *mine)):
-        _merging_maps(patch, key, had, wanted, mine, element_schema(below(schema, field)), field)
+        if old != new:
+            patch[key] = new
+    elif field is not None and any(isinstance(v, dict) for v in (*old, *new, *applied)):
+        _diff_keyed_lists(patch, key, old, new, applied, element_schema(below(schema, field)), field)
     else:
-        _merging_scalars(patch, key, had, wanted, mine)
+        _diff_scalar_lists(patch, key, old, new, applied)
 
 
-def _merging_scalars(patch: Map, key: str, had: list[Json], wanted: list[Json], mine: list[Json]) -> None:
-    added = [v for v in wanted if v not in had]
-    gone = [v for v in mine if v not in wanted]
+def _diff_scalar_lists(patch: Map, key: str, old: list[Json], new: list[Json], applied: list[Json]) -> None:
+    added = [v for v in new if v not in old]
+    deleted = [v for v in applied if v not in new]
     if added:
         patch[key] = added
-    if gone:
-        patch[f"$deleteFromPrimitiveList/{key}"] = gone
-    # Ignore elements added by others: only elements in both lists can be out of order.
-    if had and (added or gone or [v for v in had if v in wanted] != [v for v in wanted if v in had]):
-        patch[f"$setElementOrder/{key}"] = wanted
+    if deleted:
+        patch[f"$deleteFromPrimitiveList/{key}"] = deleted
+    if old and (added or deleted or _is_reordered(old, new)):
+        patch[f"$setElementOrder/{key}"] = new
 
 
-def _merging_maps(
-    patch: Map, key: str, had: list[Json], wanted: list[Json], mine: list[Json], schema: Schema, field: Field
+def _diff_keyed_lists(
+    patch: Map, key: str, old: list[Json], new: list[Json], applied: list[Json], schema: Schema, field: Field
 ) -> None:
     merge_key = field.merge_key
-    current = _by_key(had, merge_key)
-    owned = _by_key(mine, merge_key)
+    current = _by_key(old, merge_key)
+    owned = _by_key(applied, merge_key)
+    desired = _by_key(new, merge_key)
     changes: list[Any] = []
-    for name, element in _by_key(wanted, merge_key).items():
+    for name, element in desired.items():
         if name not in current:
             changes.append(element)
             continue
-        inner = _maps(current[name], element, owned.get(name, {}), schema, retain=_retains(field))
+        inner = _diff_maps(current[name], element, owned.get(name, {}), schema, retain=_retains(field))
         if inner:
             changes.append({**inner, merge_key: element[merge_key]})
-    names = _by_key(wanted, merge_key)
-    gone = [{"$patch": "delete", merge_key: e[merge_key]} for name, e in owned.items() if name not in names]
-    if changes or gone:
-        patch[key] = changes + gone
-    if had and (changes or gone or [n for n in current if n in names] != [n for n in names if n in current]):
-        patch[f"$setElementOrder/{key}"] = [{merge_key: e[merge_key]} for e in names.values()]
+
+    deleted = [{"$patch": "delete", merge_key: item[merge_key]} for name, item in owned.items() if name not in desired]
+    if changes or deleted:
+        patch[key] = changes + deleted
+    if old and (changes or deleted or _is_reordered(current, desired)):
+        patch[f"$setElementOrder/{key}"] = [{merge_key: item[merge_key]} for item in desired.values()]
+
+
+def _is_reordered(old: Collection[Json], new: Collection[Json]) -> bool:
+    """Report whether the elements that both lists have are in another order. Those that others added are ignored."""
+    return [value for value in old if value in new] != [value for value in new if value in old]
 
 
 def _by_key(elements: list[Json], key: str) -> dict[str, Map]:
     """Index list elements by merge key, in order. For a duplicate key the last element wins."""
-    found: dict[str, Map] = {}
+    indexed: dict[str, Map] = {}
     for element in elements:
         if not isinstance(element, dict) or key not in element:
             raise PatchError(f"an element of a merged list does not contain declared merge key: {key}")
-        found[repr(element[key])] = element
-    return found
+        indexed[repr(element[key])] = element
+    return indexed

@@ -35,11 +35,14 @@ __all__ = [
     "unknown_fields",
 ]
 
+_SUMMARY_BYTES = 30
 _SCHEME = "pkg/api/legacyscheme/scheme.go:30"
 #: The Go type into which upstream decodes a body's apiVersion and kind, as it appears in errors.
-_TYPE = r'struct { APIVersion string "json:\"apiVersion,omitempty\""; Kind string "json:\"kind,omitempty\"" }'
+_TYPE_META_STRUCT = (
+    r'struct { APIVersion string "json:\"apiVersion,omitempty\""; Kind string "json:\"kind,omitempty\"" }'
+)
 #: Versions that are no longer served but still accepted in request bodies, and the version they map to.
-_STILL_TAKEN = {("policy/v1beta1", "Eviction"): "policy/v1"}
+_LEGACY_VERSIONS = {("policy/v1beta1", "Eviction"): "policy/v1"}
 
 
 class UndecodableKindError(errors.StatusError):
@@ -52,6 +55,8 @@ class UndecodableKindError(errors.StatusError):
 
 
 class Decoded(NamedTuple):
+    """A decoded object, with the findings that ``fieldValidation`` acts on."""
+
     obj: dict[str, Any]
     strict: list[str]
     """Messages such as ``unknown field "spec.replica"`` and ``duplicate field "spec.replicas"``. They are an error with
@@ -69,36 +74,48 @@ def read_object(
     ``scale``. Raises ``StatusError`` 400 with upstream's message.
     """
     try:
-        value, twice = parse_yaml(body) if yaml else parse_json(body)
-    except DecodeError as e:
-        raise _unrecognized(f"couldn't get version/kind; {e}", body, kind, resource) from None
+        value, duplicates = parse_yaml(body) if yaml else parse_json(body)
+    except DecodeError as error:
+        raise _unrecognized(f"couldn't get version/kind; {error}", body, kind, resource) from None
     if value is None:
         value = {}
     if not isinstance(value, dict):
-        wrong = f"couldn't get version/kind; json parse error: {not_an_object(value, _TYPE)}"
-        raise _unrecognized(wrong, body, kind, resource)
-    found = twice if yaml else [f"duplicate field {quote(path)}" for path in twice]
+        problem = f"couldn't get version/kind; json parse error: {not_an_object(value, _TYPE_META_STRUCT)}"
+        raise _unrecognized(problem, body, kind, resource)
+    messages = duplicates if yaml else [f"duplicate field {quote(path)}" for path in duplicates]
     decoded = decode_object(value, resource, kind=kind)
-    if found and decoded.strict and not yaml and resource.definition is None:
+    is_builtin_json = not yaml and resource.definition is None
+    if messages and decoded.strict and is_builtin_json:
         from minik8s.apimachinery.schema._order import in_body_order
 
-        return Decoded(decoded.obj, in_body_order(body, found + decoded.strict))
-    return Decoded(decoded.obj, found + decoded.strict)
+        return Decoded(decoded.obj, in_body_order(body, messages + decoded.strict))
+    return Decoded(decoded.obj, messages + decoded.strict)
 
 
-def _unrecognized(why: str, body: bytes, kind: tuple[str, str, str] | None, resource: Resource) -> errors.StatusError:
+def _unrecognized(
+    reason: str, body: bytes, kind: tuple[str, str, str] | None, resource: Resource
+) -> errors.StatusError:
     expected = kind[2] if kind else resource.kind
-    start = body[:30].decode(errors="replace") if body.startswith(b"{") else body[:30].hex()
-    shown = "<empty>" if not body else start + (" ..." if len(body) > 30 else "")
-    return errors.bad_request(f"the object provided is unrecognized (must be of type {expected}): {why} ({shown})")
+    return errors.bad_request(
+        f"the object provided is unrecognized (must be of type {expected}): {reason} ({_summarize(body)})"
+    )
+
+
+def _summarize(body: bytes) -> str:
+    """Return the start of a body for an error message: as text if it looks like JSON, else in hex."""
+    if not body:
+        return "<empty>"
+    start = body[:_SUMMARY_BYTES]
+    summary = start.decode(errors="replace") if body.startswith(b"{") else start.hex()
+    return f"{summary} ..." if len(body) > _SUMMARY_BYTES else summary
 
 
 def not_an_object(value: Any, expected: str) -> str:
     """Return Go's unmarshal error for a list, string or number found where the ``expected`` type belongs."""
     try:
         decode(Schema("object", expected), value)
-    except DecodeError as e:
-        return str(e)
+    except DecodeError as error:
+        return str(error)
     return "unexpected value"
 
 
@@ -108,9 +125,9 @@ def decode_object(value: dict[str, Any], resource: Resource, *, kind: tuple[str,
     """
     try:
         return decode_typed(value, resource, kind=kind)
-    except DecodeError as e:
+    except DecodeError as error:
         _, version, expected = kind or (resource.group, resource.version, resource.kind)
-        raise UndecodableKindError(expected, version, expected, str(e)) from None
+        raise UndecodableKindError(expected, version, expected, str(error)) from None
 
 
 def decode_typed(value: dict[str, Any], resource: Resource, *, kind: tuple[str, str, str] | None = None) -> Decoded:
@@ -132,29 +149,32 @@ def decode_typed(value: dict[str, Any], resource: Resource, *, kind: tuple[str, 
 
 
 def _check_kind(given_version: Any, given_kind: Any, api_version: str, expected: str) -> None:
+    """Raise upstream's 400 error unless a body's apiVersion and kind are the expected ones."""
     if not isinstance(given_version, str) or not isinstance(given_kind, str):
-        wrong = "number" if isinstance(given_version, int | float) else "object"
+        problem = "number" if isinstance(given_version, int | float) else "object"
         raise errors.bad_request(
-            f"couldn't get version/kind; json parse error: json: cannot unmarshal {wrong} into Go struct field "
+            f"couldn't get version/kind; json parse error: json: cannot unmarshal {problem} into Go struct field "
             ".apiVersion of type string"
         )
     if given_version == api_version and given_kind == expected:
         return
-    if _STILL_TAKEN.get((given_version, given_kind)) == api_version:
+    if _LEGACY_VERSIONS.get((given_version, given_kind)) == api_version:
         return
-    short = given_version.rpartition("/")[2]
-    if by_kind(given_version, given_kind) is None and (given_version, given_kind) != (api_version, expected):
-        why = f"no kind {quote(given_kind)} is registered for version {quote(given_version)} in scheme {quote(_SCHEME)}"
-        raise UndecodableKindError(given_kind, short, expected, why)
+    version_name = given_version.rpartition("/")[2]
+    if by_kind(given_version, given_kind) is None:
+        reason = (
+            f"no kind {quote(given_kind)} is registered for version {quote(given_version)} in scheme {quote(_SCHEME)}"
+        )
+        raise UndecodableKindError(given_kind, version_name, expected, reason)
     if given_version != api_version:
         raise errors.bad_request(
             f"the API version in the data ({given_version}) does not match the expected API version ({api_version})"
         )
-    why = f"converting (v1.{given_kind}) to ({api_version.partition('/')[0]}.{expected}): unknown conversion"
-    raise UndecodableKindError(given_kind, short, expected, why)
+    reason = f"converting (v1.{given_kind}) to ({api_version.partition('/')[0]}.{expected}): unknown conversion"
+    raise UndecodableKindError(given_kind, version_name, expected, reason)
 
 
 def strict_error(decoded: Decoded, kind: str, version: str) -> errors.StatusError:
     """Return the ``fieldValidation=Strict`` error for an object with unknown or duplicate fields."""
-    why = "strict decoding error: " + ", ".join(decoded.strict)
-    return UndecodableKindError(kind, version, kind, why)
+    reason = "strict decoding error: " + ", ".join(decoded.strict)
+    return UndecodableKindError(kind, version, kind, reason)

@@ -6,6 +6,7 @@ from typing import Any
 
 #: Maps each key of a JSON object to the index of its first and last occurrence, and its value.
 _Members = dict[str, tuple[int, int, Any]]
+_MAX_INDEX_DIGITS = 9
 _SEPARATOR = re.compile(r"[.\[\]]")
 
 
@@ -31,12 +32,15 @@ def _position(value: Any, message: str) -> list[int]:
     for number, step in enumerate(steps, 1):
         if not step:
             continue
-        if isinstance(value, list) and step.isdecimal() and len(step) < 10 and int(step) < len(value):
+        is_index = step.isdecimal() and len(step) <= _MAX_INDEX_DIGITS
+        if isinstance(value, list) and is_index and int(step) < len(value):
             position.append(int(step))
             value = value[position[-1]]
         elif isinstance(value, dict) and step in value:
             first, last, value = value[step]
-            position.append(first if kind == "unknown" and number == len(steps) else last)
+            # An unknown field is reported where it first appears, a duplicate where it is repeated.
+            is_unknown_field = kind == "unknown" and number == len(steps)
+            position.append(first if is_unknown_field else last)
         else:
             break
     return position

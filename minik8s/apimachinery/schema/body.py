@@ -22,8 +22,8 @@ def parse_json(body: bytes) -> tuple[Any, list[str]]:
     """Parse JSON and return the value and the paths of duplicate fields. Raises JSONParseError."""
     try:
         value = orjson.loads(body)
-    except orjson.JSONDecodeError as e:
-        raise JSONParseError(_error_message(body, e)) from None
+    except orjson.JSONDecodeError as decode_error:
+        raise JSONParseError(_error_message(body, decode_error)) from None
     if too_deep(value, body):
         raise JSONParseError(TOO_DEEP)
     if too_many(value, body):
@@ -32,12 +32,13 @@ def parse_json(body: bytes) -> tuple[Any, list[str]]:
 
 
 def _error_message(body: bytes, error: orjson.JSONDecodeError) -> str:
+    """Translate orjson's syntax error to Go's."""
     text = body.decode("utf-8", "replace")
     if error.pos >= len(text.rstrip()):
         return "unexpected end of JSON input"
-    c = chr(body[len(text[: error.pos].encode())])  # Go reports the byte, not the character
-    where = "after top-level value" if "after document" in error.msg else "looking for beginning of value"
-    return f"invalid character {c!r} {where}"
+    character = chr(body[len(text[: error.pos].encode())])  # Go reports the byte, not the character
+    context = "after top-level value" if "after document" in error.msg else "looking for beginning of value"
+    return f"invalid character {character!r} {context}"
 
 
 class _WithDuplicates(dict[str, Any]):
@@ -45,10 +46,10 @@ class _WithDuplicates(dict[str, Any]):
 
     def __init__(self, pairs: list[tuple[str, Any]]) -> None:
         super().__init__()
-        self.keys_given_twice: list[str] = []
+        self.duplicate_keys: list[str] = []
         for key, value in pairs:
             if key in self:
-                self.keys_given_twice.append(key)
+                self.duplicate_keys.append(key)
             self[key] = value
 
 
@@ -56,27 +57,27 @@ def duplicate_fields(body: bytes) -> list[str]:
     """Return the paths of the duplicate fields in a JSON body."""
     import json  # orjson does not show duplicates
 
-    found = False
+    has_duplicates = False
 
     def to_object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-        nonlocal found
+        nonlocal has_duplicates
         plain = dict(pairs)
         if len(plain) == len(pairs):
             return plain
-        found = True
+        has_duplicates = True
         return _WithDuplicates(pairs)
 
     # Leave integers as strings: they are unused, and Python refuses to parse thousands of digits.
     value = json.loads(body, object_pairs_hook=to_object, parse_int=str)
-    return format_paths(_duplicate_paths(value, Path())) if found else []
+    return format_paths(_duplicate_paths(value, Path())) if has_duplicates else []
 
 
 def _duplicate_paths(value: Any, path: Path) -> Iterator[Path]:
     if isinstance(value, _WithDuplicates):
-        yield from map(path.field, value.keys_given_twice)
+        yield from map(path.field, value.duplicate_keys)
     if isinstance(value, dict):
         for key, item in value.items():
             yield from _duplicate_paths(item, path.field(key))
     elif isinstance(value, list):
-        for i, item in enumerate(value):
-            yield from _duplicate_paths(item, path.item(i))
+        for index, item in enumerate(value):
+            yield from _duplicate_paths(item, path.item(index))

@@ -27,6 +27,7 @@ class Schema:
       value has when it is an object.
     - ``list_type`` (atomic, set or map) and ``list_keys`` say how the items of a list are identified.
     - ``atomic`` marks an object or map that is owned and replaced as a whole.
+    - ``always`` has the fields that are serialized even if the client omits them.
     - ``off`` lists the fields that are silently dropped because their feature gate is disabled.
     """
 
@@ -75,7 +76,7 @@ class Field:
 
 
 @cache
-def _text() -> str:
+def _data_text() -> str:
     return zlib.decompress(_DATA.read_bytes(), wbits=zlib.MAX_WBITS | 16).decode()
 
 
@@ -87,10 +88,10 @@ def _parse(key: str) -> dict[str, Any]:
     import json
 
     marker = f'"{key}":{{'
-    if (start := _text().find(marker)) < 0:
+    if (start := _data_text().find(marker)) < 0:
         raise KeyError(key)
-    found: dict[str, Any] = json.JSONDecoder().raw_decode(_text(), start + len(marker) - 1)[0]
-    return found
+    parsed: dict[str, Any] = json.JSONDecoder().raw_decode(_data_text(), start + len(marker) - 1)[0]
+    return parsed
 
 
 @cache
@@ -115,8 +116,9 @@ def definition(name: str) -> Schema:
 
 
 def _fill(node: Schema, data: dict[str, Any]) -> None:
+    """Set an object's fields from its stored definition, whose one-letter keys ``generate.py`` lists."""
     for name, spec in data["f"].items():
-        field = Field(name, _node(spec))
+        field = Field(name, _build_node(spec))
         field.pointer = bool(spec.get("p"))
         field.required = bool(spec.get("q"))
         field.merge_key = spec.get("i", "")
@@ -126,18 +128,18 @@ def _fill(node: Schema, data: dict[str, Any]) -> None:
         node.fields[name] = field
     node.atomic = data.get("m") == "atomic"
     node.off = data.get("o", ())
-    node.always = tuple(
-        f
-        for f in node.fields.values()
-        if not f.pointer and f.keep and f.schema.kind not in ("any", "quantity", "intstr")
-    )
+    node.always = tuple(filter(_is_always_written, node.fields.values()))
     if node.name == _OBJECT_META:
         # An empty list is meaningful here: it resets the owners.
         node.fields["managedFields"].keep = True
         node.always = ()  # creationTimestamp is left out when there is none (``omitzero``, since v1.34)
 
 
-def _node(spec: dict[str, Any]) -> Schema:
+def _is_always_written(field: Field) -> bool:
+    return field.keep and not field.pointer and field.schema.kind not in ("any", "quantity", "intstr")
+
+
+def _build_node(spec: dict[str, Any]) -> Schema:
     kind = spec["t"]
     if kind == "ref":
         return definition(spec["r"])
@@ -145,7 +147,7 @@ def _node(spec: dict[str, Any]) -> Schema:
     node.bits = spec.get("b", 64)
     node.atomic = spec.get("m") == "atomic"
     if "e" in spec:
-        node.element = _node(spec["e"])
+        node.element = _build_node(spec["e"])
     node.list_type = spec.get("l", "")
     node.list_keys = tuple(spec.get("k", ()))
     return node

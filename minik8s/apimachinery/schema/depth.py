@@ -20,20 +20,19 @@ TOO_MANY = "too many objects"
 
 
 def too_many(value: Any, text: bytes | None = None) -> bool:
-    """Report whether a value has more than ``MAX_OBJECTS`` objects. Passing its JSON as ``text`` enables a fast path.
-    """
+    """Report whether a value has over ``MAX_OBJECTS`` objects. Passing its JSON as ``text`` enables a fast path."""
     if text is not None and text.count(b"{") <= MAX_OBJECTS:
         return False
     count = 0
-    left = [value]
-    while left and count <= MAX_OBJECTS:
-        item = left.pop()
+    pending = [value]
+    while pending and count <= MAX_OBJECTS:
+        item = pending.pop()
         if type(item) is dict:
             count += 1
             item = item.values()
         elif type(item) is not list:
             continue
-        left.extend(v for v in item if type(v) is dict or type(v) is list)
+        pending.extend(child for child in item if type(child) is dict or type(child) is list)
     return count > MAX_OBJECTS
 
 
@@ -41,6 +40,7 @@ def too_deep(value: Any, text: bytes | None = None) -> bool:
     """Report whether a value is nested deeper than ``MAX_DEPTH``. Passing its JSON as ``text`` enables a fast path."""
     if text is not None and text.count(b"[") + text.count(b"{") <= MAX_DEPTH:
         return False
+    # Wrap the value so that orjson reaches its own limit exactly when the value exceeds ours.
     for _ in range(_ENCODABLE - MAX_DEPTH):
         value = [value]
     try:

@@ -10,6 +10,7 @@ from minik8s.apimachinery.meta import utc_text
 from minik8s.apimachinery.stringcache import string_cache
 
 _RFC3339 = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:[.,](\d+))?(Z|[+-]\d\d:\d\d)")
+#: The parts of Go's time layout, each with the pattern that it matches.
 _LAYOUT = (
     ("2006", r"\d{4}"), ("-", "-"), ("01", r"\d\d"), ("-", "-"), ("02", r"\d\d"), ("T", "T"),
     ("15", r"\d\d?"), (":", ":"), ("04", r"\d\d"), (":", ":"), ("05", r"\d\d"),
@@ -22,48 +23,55 @@ def canonical_time(text: str) -> str:
 
     Results are cached, because updates resend an object's existing timestamps.
     """
-    when, _ = _parse(text, "2006-01-02T15:04:05Z07:00")
-    return when
+    moment, _ = _parse(text, "2006-01-02T15:04:05Z07:00")
+    return moment
 
 
 def canonical_micro_time(text: str) -> str:
     """Canonicalize a ``metav1.MicroTime`` to UTC with six fractional digits."""
-    when, fraction = _parse(text, "2006-01-02T15:04:05.000000Z07:00")
-    return f"{when[:-1]}.{(fraction + '000000')[:6]}Z"
+    moment, fraction = _parse(text, "2006-01-02T15:04:05.000000Z07:00")
+    return f"{moment[:-1]}.{(fraction + '000000')[:6]}Z"
 
 
 def _parse(text: str, layout: str) -> tuple[str, str]:
+    """Return a timestamp in UTC and whole seconds, and its fractional digits. ``layout`` is Go's, for errors."""
     match = _RFC3339.fullmatch(text)
     if not match:
         raise ValueError(_error_message(text, layout))
-    seconds, fraction, zone = match.groups()
+    date_time, fraction, zone = match.groups()
     try:
-        when = datetime.fromisoformat(seconds + ("+00:00" if zone == "Z" else zone))
+        moment = datetime.fromisoformat(date_time + ("+00:00" if zone == "Z" else zone))
         if zone != "Z":
-            return utc_text(when.astimezone(UTC)), fraction or ""
+            return utc_text(moment.astimezone(UTC)), fraction or ""
     except OverflowError:
         raise ValueError(f"parsing time {quote(text)}: year out of range") from None
     except ValueError:
-        raise ValueError(f"parsing time {quote(text)}: {_out_of_range(seconds)} out of range") from None
-    return seconds + "Z", fraction or ""
+        raise ValueError(f"parsing time {quote(text)}: {_out_of_range(date_time)} out of range") from None
+    return date_time + "Z", fraction or ""
 
 
-def _out_of_range(seconds: str) -> str:
-    month = int(seconds[5:7])
-    day = int(seconds[8:10])
-    hour = int(seconds[11:13])
-    minute = int(seconds[14:16])
+def _out_of_range(date_time: str) -> str:
+    """Return the name of the field that is out of range in an invalid date and time."""
+    month = int(date_time[5:7])
+    day = int(date_time[8:10])
+    hour = int(date_time[11:13])
+    minute = int(date_time[14:16])
+    second = int(date_time[17:19])
     if not 1 <= month <= 12:
         return "month"
-    if not 1 <= day <= 31 or (hour < 24 and minute < 60 and int(seconds[17:19]) < 60):
+    if not 1 <= day <= 31:
         return "day"
-    return "hour" if hour >= 24 else "minute" if minute >= 60 else "second"
+    if hour >= 24:
+        return "hour"
+    if minute >= 60:
+        return "minute"
+    return "second" if second >= 60 else "day"  # the month has fewer days
 
 
 def _error_message(text: str, layout: str) -> str:
     """Return the error of Go's time.Parse, which names the first part of the layout that does not match."""
     rest = text
-    expected = layout[19:]
+    expected = layout.removeprefix("2006-01-02T15:04:05")
     for part, pattern in _LAYOUT:
         match = re.match(pattern, rest)
         if not match:
@@ -93,7 +101,7 @@ def _illegal_byte(text: str) -> int:
     match = re.search(r"[^A-Za-z0-9+/=\r\n]", text)
     if match:
         return len(text[: match.start()].encode())
-    pad = text.find("=")
-    if pad >= 0:
-        return pad
+    padding = text.find("=")
+    if padding >= 0:
+        return padding
     return max(len(text) - len(text) % 4, 0)

@@ -41,13 +41,14 @@ _SPECIAL = {
     _EXTENSIONS + "JSON": "any",
 }
 #: Union types: an object of the named type, or another value (a list, a boolean) that is passed through unchanged.
-_EITHER = {
+_UNIONS = {
     _EXTENSIONS + f"JSONSchemaPropsOr{other}": _EXTENSIONS + "JSONSchemaProps"
     for other in ("Array", "Bool", "StringArray")
 }
 
 
 def load() -> dict[str, Any]:
+    """Return upstream's OpenAPI definitions, by name."""
     import kubernetes_validate  # a development dependency: only this script needs it
 
     path = (
@@ -77,16 +78,18 @@ def _facts() -> dict[str, dict[str, tuple[str, str]]]:
 
 
 def _json_type(schema: dict[str, Any]) -> str:
-    found = schema.get("type", "any")
-    return found if isinstance(found, str) else found[0]
+    declared = schema.get("type", "any")
+    return declared if isinstance(declared, str) else declared[0]
 
 
 def reference(schema: dict[str, Any]) -> str | None:
+    """Return the name of the definition that a schema refers to, if any."""
     ref = schema.get("$ref")
     return ref.rpartition("/")[2] if ref else None
 
 
 def go_type(schema: dict[str, Any]) -> str:
+    """Infer the Go type of a schema."""
     ref = reference(schema)
     if ref:
         package, name = ref.rsplit(".", 2)[1:]
@@ -101,7 +104,7 @@ def go_type(schema: dict[str, Any]) -> str:
     return {"integer": schema.get("format", "int64"), "number": "float64", "boolean": "bool"}.get(kind, kind)
 
 
-def _type(schema: dict[str, Any], go: str, todo: list[str]) -> dict[str, Any]:
+def _type(schema: dict[str, Any], go: str, pending: list[str]) -> dict[str, Any]:
     """Convert an OpenAPI type, whose Go type is ``go``, to the form stored in ``definitions.json.gz``. The names of the
     definitions that it refers to are appended to ``todo``.
 
@@ -114,43 +117,55 @@ def _type(schema: dict[str, Any], go: str, todo: list[str]) -> dict[str, Any]:
         l   the list type
         k   the list's key fields
         m   the map type
+        b   the bits of an integer, if not 64
     """
     ref = reference(schema)
     go = go.removeprefix("*")
     if ref:
         if ref in _SPECIAL:
             return {"t": _SPECIAL[ref]}
-        if ref in _EITHER:
-            todo.append(_EITHER[ref])
-            return {"t": "any", "e": {"t": "ref", "r": _EITHER[ref]}}
-        todo.append(ref)
+        if ref in _UNIONS:
+            pending.append(_UNIONS[ref])
+            return {"t": "any", "e": {"t": "ref", "r": _UNIONS[ref]}}
+        pending.append(ref)
         return {"t": "ref", "r": ref, **({"m": "atomic"} if schema.get("x-kubernetes-map-type") == "atomic" else {})}
     kind = _json_type(schema)
-    out: dict[str, Any] = {"g": go}
+    stored: dict[str, Any] = {"g": go}
     if kind == "array":
-        out |= {"t": "list", "e": _type(schema["items"], go.removeprefix("[]"), todo)}
-        for short, long in (("l", "x-kubernetes-list-type"), ("k", "x-kubernetes-list-map-keys")):
-            if schema.get(long):
-                out[short] = schema[long]
+        stored |= {"t": "list", "e": _type(schema["items"], go.removeprefix("[]"), pending)}
+        for key, extension in (("l", "x-kubernetes-list-type"), ("k", "x-kubernetes-list-map-keys")):
+            if schema.get(extension):
+                stored[key] = schema[extension]
     elif kind == "object" and "additionalProperties" in schema:
         element = go.partition("]")[2] if go.startswith("map[") else go_type(schema["additionalProperties"])
-        out |= {"t": "map", "e": _type(schema["additionalProperties"], element, todo)}
+        stored |= {"t": "map", "e": _type(schema["additionalProperties"], element, pending)}
     elif kind == "string":
-        out["t"] = "bytes" if schema.get("format") == "byte" else "string"
+        stored["t"] = "bytes" if schema.get("format") == "byte" else "string"
         if schema.get("format") == "date-time":
-            out["t"] = "time"
+            stored["t"] = "time"
     elif kind in ("integer", "number", "boolean"):
-        out["t"] = kind
+        stored["t"] = kind
         if kind == "integer" and schema.get("format") == "int32":
-            out["b"] = 32
+            stored["b"] = 32
     else:
-        out["t"] = "any"
+        stored["t"] = "any"
     if schema.get("x-kubernetes-map-type") == "atomic":
-        out["m"] = "atomic"
-    return out
+        stored["m"] = "atomic"
+    return stored
 
 
-def _definition(schema: dict[str, Any], facts: dict[str, tuple[str, str]], todo: list[str]) -> dict[str, Any]:
+def _definition(schema: dict[str, Any], facts: dict[str, tuple[str, str]], pending: list[str]) -> dict[str, Any]:
+    """Convert an OpenAPI definition to its stored form. The names that it refers to are appended to ``pending``.
+
+    The result has the keys ``f`` (fields), ``o`` (fields whose feature gate is off) and ``m`` (map type). Each field
+    has the keys of ``_type``, and:
+
+        p   it is a pointer in Go
+        q   it is required
+        a   it is written even when empty
+        s   the patch strategy
+        i   the patch merge key
+    """
     required = set(schema.get("required", ()))
     fields: dict[str, Any] = {}
     dropped = []
@@ -159,25 +174,25 @@ def _definition(schema: dict[str, Any], facts: dict[str, tuple[str, str]], todo:
         if mark == "-":
             dropped.append(name)
             continue
-        guessed = go_type(field)
-        pointer = go.startswith("*") if go else ("$ref" in field and name not in required and name != "metadata")
-        out = _type(field, go or guessed, todo)
+        is_optional_struct = "$ref" in field and name not in required and name != "metadata"
+        pointer = go.startswith("*") if go else is_optional_struct
+        stored = _type(field, go or go_type(field), pending)
         if pointer:
-            out["p"] = 1
+            stored["p"] = 1
         if name in required:
-            out["q"] = 1
+            stored["q"] = 1
         if (name in required) != bool(mark):
-            out["a"] = 1  # written even when empty
-        for short, long in (("s", "x-kubernetes-patch-strategy"), ("i", "x-kubernetes-patch-merge-key")):
-            if field.get(long):
-                out[short] = field[long]
-        fields[name] = out
-    found: dict[str, Any] = {"f": fields}
+            stored["a"] = 1
+        for key, extension in (("s", "x-kubernetes-patch-strategy"), ("i", "x-kubernetes-patch-merge-key")):
+            if field.get(extension):
+                stored[key] = field[extension]
+        fields[name] = stored
+    definition: dict[str, Any] = {"f": fields}
     if dropped:
-        found["o"] = dropped
+        definition["o"] = dropped
     if schema.get("x-kubernetes-map-type") == "atomic":
-        found["m"] = "atomic"
-    return found
+        definition["m"] = "atomic"
+    return definition
 
 
 def generate() -> dict[str, Any]:
@@ -187,19 +202,19 @@ def generate() -> dict[str, Any]:
     source = load()
     facts = _facts()
     kinds = {
-        f"{g['group']}/{g['version']}/{g['kind']}": name
+        f"{gvk['group']}/{gvk['version']}/{gvk['kind']}": name
         for name, schema in source.items()
-        for g in schema.get("x-kubernetes-group-version-kind", ())
+        for gvk in schema.get("x-kubernetes-group-version-kind", ())
     }
-    wanted = {(r.group, r.version, r.kind) for r in RESOURCES} | set(MORE_KINDS)
-    wanted |= {(r.group, r.version, r.list_kind) for r in RESOURCES}
-    roots = {"/".join(w): kinds["/".join(w)] for w in sorted(wanted) if "/".join(w) in kinds}
-    todo = list(roots.values())
+    wanted = {(resource.group, resource.version, resource.kind) for resource in RESOURCES} | set(MORE_KINDS)
+    wanted |= {(resource.group, resource.version, resource.list_kind) for resource in RESOURCES}
+    roots = {key: kinds[key] for key in map("/".join, sorted(wanted)) if key in kinds}
+    pending = list(roots.values())
     definitions = {}
-    while todo:
-        name = todo.pop()
+    while pending:
+        name = pending.pop()
         if name not in definitions and name not in _SPECIAL:
-            definitions[name] = _definition(source[name], facts.get(name, {}), todo)
+            definitions[name] = _definition(source[name], facts.get(name, {}), pending)
     return {"kinds": roots, "definitions": dict(sorted(definitions.items()))}
 
 

@@ -17,7 +17,7 @@ from minik8s.apimachinery.schema import generate
 from minik8s.apimachinery.schema.generate import FACTS, go_type, load, reference
 
 #: Maps a checkout's directory name to the prefix of its definition names.
-_PLACES = {
+_PREFIXES = {
     "api": "io.k8s.api.{group}.{version}",
     "apimachinery": "io.k8s.apimachinery.pkg.apis.{group}.{version}",
     "apiextensions-apiserver": "io.k8s.apiextensions-apiserver.pkg.apis.{group}.{version}",
@@ -27,14 +27,14 @@ _STRUCT = re.compile(r"^type (\w+) struct \{\n(.*?)^\}", re.DOTALL | re.MULTILIN
 _FIELD = re.compile(r'^((?:\t//.*\n)*)\t(?:(\w+) +)?(\S+)\s+`[^`]*json:"([^"]*)"', re.MULTILINE)
 _GATES = re.compile(r"^\t// \+featureGate=(\S+)", re.MULTILINE)
 _IMPORT = re.compile(r'^(?:\t|import )(\w*) ?"k8s\.io/([^"\n]*)"$', re.MULTILINE)
-_PLAIN = frozenset(("map", "string", "bool", "int", "int32", "int64", "float64", "byte", "uint8"))
+_BUILTIN_TYPES = frozenset(("map", "string", "bool", "int", "int32", "int64", "float64", "byte", "uint8"))
 #: Feature gate overrides, for fields whose comment names no gate or where upstream drops more than the field.
-_GATES_OF = {
+_GATE_OVERRIDES = {
     ("io.k8s.api.authentication.v1.TokenRequestSpec", "attestations"): ("APIServerWebhookAuthenticationToken",),
     ("io.k8s.api.core.v1.Lifecycle", "stopSignal"): ("ContainerStopSignals",),
     ("io.k8s.api.core.v1.TypedObjectReference", "namespace"): (),
 }
-_HEAD = """\
+_HEADER = """\
 # How the Go types behind the schemas differ from what the schemas let one guess; read by generate.py.
 # One line a definition, one cell a field: NAME[?|!|-][=GO TYPE]. "?": left out when empty although required;
 # "!": always written although optional; "-": dropped, for its feature gate is off by default. A type with * keeps its
@@ -55,23 +55,32 @@ class Field:
 def sources(folder: Path) -> Iterator[tuple[str, str]]:
     """Yield the definition name prefix and the source text of each Go types file in a checkout."""
     for path in sorted(folder.glob("**/v[0-9]*/*types*.go")):
-        yield _PLACES[folder.name].format(group=path.parent.parent.name, version=path.parent.name), path.read_text()
+        yield _PREFIXES[folder.name].format(group=path.parent.parent.name, version=path.parent.name), path.read_text()
 
 
 def read(folder: Path) -> dict[str, list[Field]]:
     """Parse a checkout's Go types into a map from definition name to fields."""
-    found: dict[str, list[Field]] = {}
+    types: dict[str, list[Field]] = {}
     for prefix, text in sources(folder):
-        packages = {short or path.rpartition("/")[2]: path.rpartition("/")[2] for short, path in _IMPORT.findall(text)}
+        packages = _imported_packages(text)
         for name, body in _STRUCT.findall(text):
-            found[f"{prefix}.{name}"] = list(_fields(body, prefix.rpartition(".")[2], packages))
-    return found
+            types[f"{prefix}.{name}"] = list(_fields(body, prefix.rpartition(".")[2], packages))
+    return types
+
+
+def _imported_packages(source: str) -> dict[str, str]:
+    """Map the names by which a Go file refers to Kubernetes packages to the packages' own names."""
+    packages = {}
+    for alias, path in _IMPORT.findall(source):
+        package = path.rpartition("/")[2]
+        packages[alias or package] = package
+    return packages
 
 
 def _fields(body: str, package: str, packages: dict[str, str]) -> Iterator[Field]:
     for comment, _, kind, tag in _FIELD.findall(body):
         name, *options = tag.split(",")
-        gates = tuple(gate for found in _GATES.findall(comment) for gate in found.split(","))
+        gates = tuple(gate for listed in _GATES.findall(comment) for gate in listed.split(","))
         if name != "-":
             omitted = "omitempty" in options or "omitzero" in options
             yield Field(name, _qualified(kind, package, packages), omitted, gates)
@@ -82,13 +91,15 @@ def _qualified(kind: str, package: str, packages: dict[str, str]) -> str:
     ``v1.Time``.
     """
 
-    def named(match: re.Match[str]) -> str:
+    def qualify(match: re.Match[str]) -> str:
         outer, dot, name = match[0].rpartition(".")
         if dot:
             return f"{packages.get(outer, outer)}.{name}"
-        return "uint8" if name == "byte" else name if name in _PLAIN else f"{package}.{name}"
+        if name == "byte":
+            return "uint8"
+        return name if name in _BUILTIN_TYPES else f"{package}.{name}"
 
-    return re.sub(r"[\w.]+", named, kind)
+    return re.sub(r"[\w.]+", qualify, kind)
 
 
 def gates_off(file: Path) -> frozenset[str]:
@@ -96,12 +107,12 @@ def gates_off(file: Path) -> frozenset[str]:
     import yaml  # a development dependency: only this script needs it
 
     minor = _minor(generate.VERSION)
-    found = set()
+    disabled = set()
     for gate in yaml.safe_load(file.read_text()):
-        past = [spec["default"] for spec in gate["versionedSpecs"] if _minor(spec["version"]) <= minor]
-        if past and not past[-1]:
-            found.add(gate["name"])
-    return frozenset(found)
+        defaults = [spec["default"] for spec in gate["versionedSpecs"] if _minor(spec["version"]) <= minor]
+        if defaults and not defaults[-1]:
+            disabled.add(gate["name"])
+    return frozenset(disabled)
 
 
 def _minor(version: str) -> int:
@@ -120,11 +131,12 @@ def facts(schemas: dict[str, Any], types: dict[str, list[Field]], off: frozenset
         properties = schema.get("properties", {})
         required = set(schema.get("required", ()))
         cells = []
-        for field in sorted(whole(definition, types), key=lambda f: f.name):
+        for field in sorted(all_fields(definition, types), key=lambda f: f.name):
             if field.name in properties:
-                dropped = not off.isdisjoint(_GATES_OF.get((definition, field.name), field.gates))
+                dropped = not off.isdisjoint(_GATE_OVERRIDES.get((definition, field.name), field.gates))
                 cell = f"{field.name}-" if dropped else _cell(field, properties[field.name], field.name in required)
-                cells += [cell] if cell != field.name else []
+                if cell != field.name:
+                    cells.append(cell)
         if cells:
             yield f"{definition}: {' '.join(cells)}"
 
@@ -132,7 +144,7 @@ def facts(schemas: dict[str, Any], types: dict[str, list[Field]], off: frozenset
 def unknown(schemas: dict[str, Any], types: dict[str, list[Field]]) -> Iterator[str]:
     """Yield the schema fields that have no matching Go field, so that their encoding and feature gate are unknown."""
     for definition in sorted(schemas.keys() & types.keys()):
-        known = {"apiVersion", "kind", *(field.name for field in whole(definition, types))}
+        known = {"apiVersion", "kind", *(field.name for field in all_fields(definition, types))}
         yield from (
             f"{definition.rpartition('.')[2]}.{name}"
             for name in schemas[definition].get("properties", ())
@@ -140,20 +152,26 @@ def unknown(schemas: dict[str, Any], types: dict[str, list[Field]]) -> Iterator[
         )
 
 
-def whole(definition: str, types: dict[str, list[Field]]) -> Iterator[Field]:
+def all_fields(definition: str, types: dict[str, list[Field]]) -> Iterator[Field]:
     """Yield a definition's fields, including those of inlined structs."""
     for field in types.get(definition, ()):
         if field.name:
             yield field
         else:
-            yield from whole(f"{definition.rpartition('.')[0]}.{field.type.rpartition('.')[2]}", types)
+            yield from all_fields(f"{definition.rpartition('.')[0]}.{field.type.rpartition('.')[2]}", types)
 
 
 def _cell(field: Field, schema: dict[str, Any], required: bool) -> str:
-    mark = "?" if required and field.omitted else "!" if not required and not field.omitted else ""
-    pointer = "*" if reference(schema) and not required and field.name != "metadata" else ""
-    guessed = field.type in (pointer + go_type(schema), f"*{go_type(schema)}" if pointer else go_type(schema))
-    return field.name + mark + ("" if guessed else f"={field.type}")
+    """Return a field's entry in ``go_types.txt``, which is only its name if the schema implies the rest."""
+    cell = field.name
+    if required and field.omitted:
+        cell += "?"
+    elif not required and not field.omitted:
+        cell += "!"
+
+    implies_pointer = reference(schema) and not required and field.name != "metadata"
+    implied_type = f"*{go_type(schema)}" if implies_pointer else go_type(schema)
+    return cell if field.type == implied_type else f"{cell}={field.type}"
 
 
 def main(gates: str, folders: Iterable[str]) -> int:
@@ -165,13 +183,13 @@ def main(gates: str, folders: Iterable[str]) -> int:
     served = generate.generate()["definitions"]
     schemas = {name: schema for name, schema in schemas.items() if name in served}
     _write(facts(schemas, types, off))
-    if lacking := list(unknown(schemas, types)):
-        print(f"Published, but not in these Go types, which may be of another version: {' '.join(lacking)}")
+    if unmatched := list(unknown(schemas, types)):
+        print(f"Published, but not in these Go types, which may be of another version: {' '.join(unmatched)}")
     return 0
 
 
 def _write(lines: Iterable[str]) -> None:
-    FACTS.write_text(_HEAD.format(minor=_minor(generate.VERSION)) + "".join(line + "\n" for line in lines))
+    FACTS.write_text(_HEADER.format(minor=_minor(generate.VERSION)) + "".join(line + "\n" for line in lines))
 
 
 if __name__ == "__main__":

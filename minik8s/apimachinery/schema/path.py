@@ -4,9 +4,9 @@ from collections.abc import Iterable, Iterator
 from itertools import islice
 
 #: Upstream's decoder reports at most this many unknown and duplicate fields.
-_MOST = 100
+_MAX_PATHS = 100
 #: The limit on their total length, in characters. The first is always reported.
-_LONGEST = 1 << 20
+_MAX_TOTAL_LENGTH = 1 << 20
 
 
 class _Key(str):
@@ -16,10 +16,10 @@ class _Key(str):
 class Path:
     """A field path such as ``spec.containers[0].image`` or ``spec.limits[cpu]``."""
 
-    __slots__ = ("_above", "_step")
+    __slots__ = ("_parent", "_step")
 
     def __init__(self, above: "Path | None" = None, step: str | int = "") -> None:
-        self._above = above
+        self._parent = above
         self._step = step
 
     def field(self, name: str) -> "Path":
@@ -33,10 +33,10 @@ class Path:
 
     def _steps(self) -> Iterator[str]:
         """Yield the formatted path elements from last to first."""
-        at: Path | None = self
-        while at is not None and at._above is not None:
-            yield f"[{at._step}]" if isinstance(at._step, int | _Key) else f".{at._step}"
-            at = at._above
+        current: Path | None = self
+        while current is not None and current._parent is not None:
+            yield f"[{current._step}]" if isinstance(current._step, int | _Key) else f".{current._step}"
+            current = current._parent
 
     def __str__(self) -> str:
         return "".join(reversed(list(self._steps()))).removeprefix(".")
@@ -44,11 +44,11 @@ class Path:
 
 def format_paths(paths: Iterable[Path]) -> list[str]:
     """Format field paths as strings, up to the limits on their number and total length."""
-    found: list[str] = []
+    formatted: list[str] = []
     size = 0
-    for path in islice(paths, _MOST):
-        if size > _LONGEST:
+    for path in islice(paths, _MAX_PATHS):
+        if size > _MAX_TOTAL_LENGTH:
             break
-        found.append(str(path))
-        size += len(found[-1])
-    return found
+        formatted.append(str(path))
+        size += len(formatted[-1])
+    return formatted

@@ -16,12 +16,12 @@ def parse_yaml(body: bytes) -> tuple[Any, list[str]]:
     try:
         document = reader.document(body, "", limits=LIMITS)
     except reader.ReadError as error:
-        raise _unreadable(error.detail) from None
+        raise _conversion_error(error.detail) from None
     if too_many(document.value):
-        raise _unreadable(f"{TOO_MANY} (the limit is {MAX_OBJECTS:,})")
-    twice = [f'line {line}: key "{key}" already set in map' for line, key, _ in document.duplicates]
-    return document.value, ["yaml: unmarshal errors:\n  " + "\n  ".join(twice)] if twice else []
+        raise _conversion_error(f"{TOO_MANY} (the limit is {MAX_OBJECTS:,})")
+    duplicates = [f'line {line}: key "{key}" already set in map' for line, key, _ in document.duplicates]
+    return document.value, ["yaml: unmarshal errors:\n  " + "\n  ".join(duplicates)] if duplicates else []
 
 
-def _unreadable(why: str) -> DecodeError:
-    return DecodeError(f"error converting YAML to JSON: yaml: {why}")
+def _conversion_error(reason: str) -> DecodeError:
+    return DecodeError(f"error converting YAML to JSON: yaml: {reason}")
