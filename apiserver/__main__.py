@@ -1,5 +1,4 @@
-"""The API server's entry point: ``python -m minik8s.apiserver --etcd-servers=... --client-ca-file=... --cert-dir=...``.
-"""
+"""The API server's entry point: ``python -m minik8s.apiserver --etcd-servers=... --cert-dir=...``."""
 
 import sys
 

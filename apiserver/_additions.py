@@ -15,10 +15,10 @@ from minik8s.apiserver.poststarthooks.rbac import binding_object, role_object
 
 
 def objects(default_class: str, dns_address: str = "") -> list[Object]:
-    found = bootstrap._default_classes(default_class, default_class)
+    defaults = bootstrap._default_classes(default_class, default_class)
     if dns_address:
-        found.append(bootstrap._dns_service_object(dns_address))
-    return [*found, *map(role_object, ROLES), *map(binding_object, BINDINGS)]
+        defaults.append(bootstrap._dns_service_object(dns_address))
+    return [*defaults, *map(role_object, ROLES), *map(binding_object, BINDINGS)]
 
 
 if __name__ == "__main__":

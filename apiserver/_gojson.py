@@ -1,7 +1,7 @@
-"""Go's spelling of JSON, for the fields that Go clients keep as bytes (``RawExtension``, a CRD's ``default``).
+"""Escapes JSON as Go does, for the fields that Go clients keep as bytes (``RawExtension``, a CRD's ``default``).
 
-Controllers compare those bytes with what they would write: upstream's DaemonSet controller takes a revision that is
-spelled otherwise for a hash collision.
+Controllers compare those bytes with what they would write: upstream's DaemonSet controller mistakes a revision that is
+encoded differently for a hash collision.
 """
 
 #: The kinds that have such fields, by API version and name.

@@ -9,11 +9,11 @@ from minik8s.apimachinery.errors import StatusError
 
 #: The resources whose objects hold credentials.
 CONFIDENTIAL = ("secrets", "tokenreviews")
-#: Upstream's words for a value that it does not show.
+#: Upstream's placeholder for a hidden value.
 _REDACTED = "<secret contents redacted>"
 #: The document that a refused patch quotes before its reason. Group 1 is kept.
 _PATCH = re.compile(r'(?s)((?: "" is invalid: patch: )?Invalid value: ")(?:[^"\\]|\\.)*')
-#: The words after which a decoder quotes its input. The last is before a body's first bytes, as JSON or in hex.
+#: The phrases after which a decoder quotes its input. The last one precedes a body's first bytes, as JSON or in hex.
 _BEFORE_QUOTATION = re.compile(
     r", got (?=&)|unknown anchor |cannot decode !!\w{1,9} |Object 'Kind' is missing in |map: (?=map\[)"
     r"|The order in patch list:\n| (?=\(\{|\([0-9a-f]{2,60}(?: \.\.\.)?\)\Z)"
@@ -21,7 +21,7 @@ _BEFORE_QUOTATION = re.compile(
 
 
 def redacted(error: StatusError) -> StatusError:
-    """Return the error for the client of a confidential resource: all that it says, less the input that it quotes."""
+    """Return the error to send to the client of a confidential resource, with any quoted input removed."""
     details = error.details
     if details and error.causes:
         causes = [_without_patch(cause) for cause in error.causes]
@@ -30,7 +30,7 @@ def redacted(error: StatusError) -> StatusError:
 
 
 def summary(error: StatusError) -> str:
-    """Return what may be recorded of a refused write to a confidential resource: the reason and the invalid fields.
+    """Return the loggable part of a rejected write to a confidential resource: the reason and the invalid fields.
 
     The message is left out, because webhooks and policies can put anything into it.
     """

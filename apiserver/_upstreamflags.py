@@ -1,7 +1,7 @@
-"""kube-apiserver's flags that envtest suites pass, and that change nothing here.
+"""kube-apiserver flags that envtest suites pass, and that have no effect here.
 
-A value that describes what this server does anyway is accepted. Any other is refused by name, so that no suite passes
-on a feature that it only believes it has switched on or off.
+A value that matches this server's behaviour is accepted. Any other is rejected with an error, so that a suite
+cannot pass while wrongly assuming that it has switched a feature on or off.
 """
 
 from collections.abc import Callable
@@ -13,8 +13,8 @@ from minik8s.componentbase.flags import boolean, flag, parts, period
 
 #: The feature gates whose features are always on.
 _ENABLED = """
-AdmissionWebhookMatchConditions AggregatedDiscoveryEndpoint APIListChunking APIPriorityAndFairness ConsistentListFromCache
-ContainerRestartRules CRDValidationRatcheting CronJobTimeZone CustomResourceFieldSelectors
+AdmissionWebhookMatchConditions AggregatedDiscoveryEndpoint APIListChunking APIPriorityAndFairness
+ConsistentListFromCache ContainerRestartRules CRDValidationRatcheting CronJobTimeZone CustomResourceFieldSelectors
 CustomResourceValidationExpressions DeploymentReplicaSetTerminatingReplicas DRAAdminAccess DRAPrioritizedList
 DRAResourceClaimDeviceStatus DynamicResourceAllocation ElasticIndexedJob EnvFiles EphemeralContainers HostnameOverride
 ImageVolume InPlacePodVerticalScaling JobBackoffLimitPerIndex JobManagedBy JobPodFailurePolicy JobPodReplacementPolicy
@@ -50,11 +50,11 @@ def _switches(check: Callable[[str, bool], bool]) -> Callable[[str], str]:
     return read
 
 
-def _is_gate_as_asked(name: str, enabled: bool) -> bool:
+def _gate_matches(name: str, enabled: bool) -> bool:
     return name in (_ENABLED if enabled else _DISABLED).split()
 
 
-def _is_api_as_asked(name: str, enabled: bool) -> bool:
+def _api_matches(name: str, enabled: bool) -> bool:
     if name in ("api/all", "api/ga"):
         return enabled
     served = any(name in (row.api_version, f"{row.api_version}/{row.plural}") for row in RESOURCES)
@@ -62,7 +62,7 @@ def _is_api_as_asked(name: str, enabled: bool) -> bool:
 
 
 def _fixed(value: str) -> Any:
-    """Declare a flag that takes only the value that says what this server does."""
+    """Declare a flag that accepts only ``value``, which is this server's fixed behaviour."""
 
     def read(text: str) -> str:
         if text.lower() != value:
@@ -74,13 +74,13 @@ def _fixed(value: str) -> Any:
 
 @dataclass(frozen=True, kw_only=True)
 class UpstreamFlags:
-    """Nothing reads these fields: parsing them is the whole check."""
+    """The ignored flags. Nothing reads these fields; parsing them validates them."""
 
     feature_gates: str = flag(
-        "", "NAME=true or NAME=false, accepted if that is so anyway", read=_switches(_is_gate_as_asked)
+        "", "NAME=true or NAME=false, accepted if that is so anyway", read=_switches(_gate_matches)
     )
     runtime_config: str = flag(
-        "", "api/all=true, or GROUP/VERSION=true or false if that is so anyway", read=_switches(_is_api_as_asked)
+        "", "api/all=true, or GROUP/VERSION=true or false if that is so anyway", read=_switches(_api_matches)
     )
     contention_profiling: str = _fixed("false")
     default_not_ready_toleration_seconds: str = _fixed("300")

@@ -44,18 +44,18 @@ _CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE
 async def run(context: Context) -> None:
     """Create the default objects, then maintain them until cancelled. Store errors are retried."""
     await context.cacher.ready.wait()
-    authority = _ClusterAuthenticationInfo(context)
+    authentication_info = _ClusterAuthenticationInfo(context)
     retries = RetryLog(log)
     while True:
         try:
-            await _classes(context)
-            await _namespaces(context)
+            await _ensure_default_classes(context)
+            await _ensure_namespaces(context)
             await asyncio.gather(
-                _roles(context),
-                _priority_classes(context),
-                _service(context),
-                _dns_service(context),
-                authority.publish(),
+                _ensure_roles(context),
+                _ensure_priority_classes(context),
+                _ensure_kubernetes_service(context),
+                _ensure_dns_service(context),
+                authentication_info.publish(),
             )
             break
         except (StatusError, EtcdError) as error:
@@ -68,7 +68,9 @@ async def run(context: Context) -> None:
     from minik8s.apiserver.poststarthooks import flowcontrol
 
     await asyncio.gather(
-        _LeaseEndpointReconciler(context, authority).keep(), registration.run(context), flowcontrol.run(context)
+        _LeaseEndpointReconciler(context, authentication_info).maintain(),
+        registration.run(context),
+        flowcontrol.run(context),
     )
 
 
@@ -78,7 +80,7 @@ def endpoint_of(context: Context, group: str, plural: str) -> Endpoint:
     return context.endpoints[row]
 
 
-async def _classes(context: Context) -> None:
+async def _ensure_default_classes(context: Context) -> None:
     """Create the default storage and ingress classes in a new cluster only, so that a deleted class stays deleted.
 
     Call before the namespaces are created: their absence is what marks a new cluster.
@@ -98,25 +100,25 @@ def _default_classes(storage_class: str, ingress_class: str) -> list[Object]:
         "allowVolumeExpansion": True,
     }
     ingress = {"spec": {"controller": "minik8s.io/ingress"}}
-    found: list[Object] = []
+    classes: list[Object] = []
     for group, kind, name, body in (
         ("storage.k8s.io", "StorageClass", storage_class, storage),
         ("networking.k8s.io", "IngressClass", ingress_class, ingress),
     ):
         if name:
             annotations = {f"{kind.lower()}.kubernetes.io/is-default-class": "true"}
-            head = {"apiVersion": f"{group}/v1", "kind": kind, "metadata": {"name": name, "annotations": annotations}}
-            found.append({**head, **body})
-    return found
+            header = {"apiVersion": f"{group}/v1", "kind": kind, "metadata": {"name": name, "annotations": annotations}}
+            classes.append({**header, **body})
+    return classes
 
 
-async def _namespaces(context: Context) -> None:
+async def _ensure_namespaces(context: Context) -> None:
     endpoint = endpoint_of(context, "", "namespaces")
     for name in NAMESPACES:
         await ensure(endpoint, {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
 
 
-async def _roles(context: Context) -> None:
+async def _ensure_roles(context: Context) -> None:
     if not context.authorizer.uses_roles:
         return
     from minik8s.apiserver.poststarthooks import rbac  # the role tables are large, and only RBAC needs them
@@ -124,21 +126,21 @@ async def _roles(context: Context) -> None:
     await rbac.run(context)
 
 
-async def _priority_classes(context: Context) -> None:
+async def _ensure_priority_classes(context: Context) -> None:
     endpoint = endpoint_of(context, "scheduling.k8s.io", "priorityclasses")
     for name, value in SYSTEM.items():
-        what = "for critical pods of a node" if "node" in name else "for critical pods of the cluster"
+        purpose = "for critical pods of a node" if "node" in name else "for critical pods of the cluster"
         obj = {
             "apiVersion": "scheduling.k8s.io/v1",
             "kind": "PriorityClass",
             "metadata": {"name": name},
             "value": value,
-            "description": f"Used {what}: they must run for the rest to work.",
+            "description": f"Used {purpose}: they must run for the rest to work.",
         }
         await ensure(endpoint, obj)
 
 
-async def _service(context: Context) -> None:
+async def _ensure_kubernetes_service(context: Context) -> None:
     options = context.options
     cidrs = [cidr.strip() for cidr in options.service_cluster_ip_range.split(",")]
     network = ipaddress.ip_network(cidrs[0])
@@ -178,7 +180,7 @@ async def _service(context: Context) -> None:
         await commit.update(endpoint, endpoint.key("", SERVICE), SERVICE, with_second_family)
 
 
-async def _dns_service(context: Context) -> None:
+async def _ensure_dns_service(context: Context) -> None:
     """Create the kube-dns Service, labelled so that proxies ignore it: every node answers at its address itself.
 
     To run another DNS server, give the Service a selector and remove the label.
@@ -214,17 +216,16 @@ def _dns_service_object(address: str) -> Object:
 
 
 class _ClusterAuthenticationInfo:
-    """Publishes the client CAs in ``extension-apiserver-authentication``, from which extension API servers read them.
-    """
+    """Publishes the client CAs in ``extension-apiserver-authentication``, for extension API servers."""
 
     def __init__(self, context: Context) -> None:
         self._endpoint = endpoint_of(context, "", "configmaps")
-        self._own = {"client-ca-file": Path(context.options.client_ca_file).read_text()}
+        self._own_data = {"client-ca-file": Path(context.options.client_ca_file).read_text()}
         if context.options.requestheader_client_ca_file:
             from minik8s.apiserver.authentication.requestheader import published
 
-            self._own |= published(context.options)
-        self._seen = 0
+            self._own_data |= published(context.options)
+        self._published_revision = 0
 
     async def publish(self) -> None:
         """Merge this server's CAs into the ConfigMap, recreating it if it was deleted."""
@@ -233,24 +234,25 @@ class _ClusterAuthenticationInfo:
         if entry is None:
             metadata = {"name": AUTHENTICATION, "namespace": "kube-system"}
             body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata}
-            await ensure(self._endpoint, body | {"data": dict(self._own)})
-        elif entry.revision != self._seen:
-            written = await commit.update(self._endpoint, key, AUTHENTICATION, self._with_ours)
-            self._seen = int(written["metadata"]["resourceVersion"])
+            await ensure(self._endpoint, body | {"data": dict(self._own_data)})
+        elif entry.revision != self._published_revision:
+            written = await commit.update(self._endpoint, key, AUTHENTICATION, self._merge_into)
+            self._published_revision = int(written["metadata"]["resourceVersion"])
 
-    async def _with_ours(self, current: Object) -> Object:
+    async def _merge_into(self, current: Object) -> Object:
         new = copy_of(current)
         data = new.setdefault("data", {})
-        for field, own in self._own.items():
-            data[field] = (authorities if field.endswith("-ca-file") else names)(data.get(field, ""), own)
+        for field, own in self._own_data.items():
+            merge = authorities if field.endswith("-ca-file") else names
+            data[field] = merge(data.get(field, ""), own)
         return new
 
 
 def authorities(published: str, own: str) -> str:
     """Merge two PEM bundles: the unexpired certificates that other servers published, followed by this server's own."""
     ours = _CERTIFICATE.findall(own)
-    others = [found for found in _CERTIFICATE.findall(published) if found not in ours]
-    return "".join([*filter(_is_valid, others), *ours]) if others else own
+    others = [certificate for certificate in _CERTIFICATE.findall(published) if certificate not in ours]
+    return "".join([*filter(_is_unexpired, others), *ours]) if others else own
 
 
 def names(published: str, own: str) -> str:
@@ -266,14 +268,12 @@ def names(published: str, own: str) -> str:
     return orjson.dumps([*theirs, *ours]).decode()
 
 
-def _is_valid(certificate: str) -> bool:
+def _is_unexpired(certificate: str) -> bool:
     from cryptography import x509  # only needed if API servers have different CAs
 
     try:
-        return (
-            x509.load_pem_x509_certificate(certificate.encode()).not_valid_after_utc.timestamp()
-            > current_world().time()
-        )
+        expiry = x509.load_pem_x509_certificate(certificate.encode()).not_valid_after_utc
+        return expiry.timestamp() > current_world().time()
     except ValueError:
         return False
 
@@ -281,13 +281,12 @@ def _is_valid(certificate: str) -> bool:
 class _LeaseEndpointReconciler:
     """Renews this server's lease, and sets the ``kubernetes`` Service's endpoints from all live leases."""
 
-    def __init__(self, context: Context, authority: _ClusterAuthenticationInfo) -> None:
+    def __init__(self, context: Context, authentication_info: _ClusterAuthenticationInfo) -> None:
         self._context = context
-        self._authority = authority
+        self._authentication_info = authentication_info
         self._lease = 0
-        self._published: list[str] = []
 
-    async def keep(self) -> None:
+    async def maintain(self) -> None:
         try:
             retries = RetryLog(log)
             while True:
@@ -295,7 +294,7 @@ class _LeaseEndpointReconciler:
                     if self._context.options.endpoint_reconciler_type == "lease":
                         await self._renew()
                         await self._publish()
-                    await self._authority.publish()
+                    await self._authentication_info.publish()
                 except (StatusError, EtcdError) as error:
                     retries.failed(
                         "cannot renew this server's endpoint in the kubernetes Service", error, logging.WARNING
@@ -304,7 +303,7 @@ class _LeaseEndpointReconciler:
                     continue
                 await asyncio.sleep(_RENEW_SECONDS)
         finally:
-            await self._leave()
+            await self._remove_endpoint()
 
     async def _renew(self) -> None:
         client = self._context.store.client
@@ -315,7 +314,7 @@ class _LeaseEndpointReconciler:
         address = self._context.options.advertise_address
         await client.put(store.full(LEASES + address), b"{}", lease=self._lease)
 
-    async def _leave(self) -> None:
+    async def _remove_endpoint(self) -> None:
         """Remove this server from the endpoints at shutdown, unless it is the last one."""
         if not self._lease:
             return
@@ -331,13 +330,13 @@ class _LeaseEndpointReconciler:
         addresses = sorted(item.key.removeprefix(LEASES) for item in page.items)
         if not addresses:
             return
-        await _set(self._context, "", "endpoints", self._endpoints(addresses))
-        await _set(self._context, "discovery.k8s.io", "endpointslices", self._slice(addresses))
+        await _create_or_update(self._context, "", "endpoints", self._endpoints(addresses))
+        await _create_or_update(self._context, "discovery.k8s.io", "endpointslices", self._slice(addresses))
 
     def _endpoints(self, addresses: list[str]) -> Object:
         port = self._context.options.secure_port
         subset = {
-            "addresses": [{"ip": a} for a in addresses],
+            "addresses": [{"ip": ip} for ip in addresses],
             "ports": [{"name": "https", "port": port, "protocol": "TCP"}],
         }
         labels = {"endpointslice.kubernetes.io/skip-mirror": "true"}
@@ -359,12 +358,12 @@ class _LeaseEndpointReconciler:
                 "labels": {"kubernetes.io/service-name": SERVICE},
             },
             "addressType": family_of(addresses[0]),
-            "endpoints": [{"addresses": [a], "conditions": {"ready": True}} for a in addresses],
+            "endpoints": [{"addresses": [ip], "conditions": {"ready": True}} for ip in addresses],
             "ports": [{"name": "https", "port": port, "protocol": "TCP"}],
         }
 
 
-async def _set(context: Context, group: str, plural: str, wanted: Object) -> None:
+async def _create_or_update(context: Context, group: str, plural: str, wanted: Object) -> None:
     """Create an object in the default namespace, or update its content to match ``wanted``."""
     endpoint = endpoint_of(context, group, plural)
     name = wanted["metadata"]["name"]

@@ -37,7 +37,7 @@ def build_context(options: Options) -> Context:
         cert=options.etcd_certfile or None,
         key=options.etcd_keyfile or None,
     )
-    store = _store(client, options)
+    store = _build_store(client, options)
     # Storage versions come first, so that the cache of a kind with several versions holds the stored one.
     stored = sorted((r for r in RESOURCES if r.stored), key=lambda r: r.stored_api_version != r.api_version)
     cacher = Cacher(store, [(r, STRATEGIES[r].selectable_fields) for r in stored])
@@ -58,7 +58,7 @@ def build_context(options: Options) -> Context:
         authenticator=Authenticator(
             options.token_auth_file, tokens, _front_proxy(options), optional_authenticators(options, cacher)
         ),
-        authorizer=Authorizer(options.authorization_modes, cacher, _webhook(options)),
+        authorizer=Authorizer(options.authorization_modes, cacher, _authorization_webhook(options)),
         flows=FlowControl(cacher, sum(limits) if all(limits) else 0, options.request_timeout),
         admission=Chain([]),
         kubelets=Kubelets(options),
@@ -67,16 +67,16 @@ def build_context(options: Options) -> Context:
         converter = CONVERSIONS.get(resource)
         context.endpoints[resource] = Endpoint(resource, STRATEGIES[resource], cacher, store, converter)
     context.admission = Chain(plugins(context))
-    _allocate(context)
-    _warn(context)
-    _extend(context)
-    _observe(context)
+    _add_service_allocator(context)
+    _add_unattended_warnings(context)
+    _add_extensions(context)
+    _add_metrics(context)
     checks.add(context)
-    _follow_keys(context)
+    _watch_encryption_config(context)
     return context
 
 
-def _store(client: EtcdClient, options: Options) -> Store:
+def _build_store(client: EtcdClient, options: Options) -> Store:
     if not options.encryption_provider_config:
         return Store(client, options.etcd_prefix)
     from minik8s.apiserver.encryption import configuration
@@ -85,7 +85,8 @@ def _store(client: EtcdClient, options: Options) -> Store:
     return EncryptedStore(client, options.etcd_prefix, configuration.read(options.encryption_provider_config))
 
 
-def _follow_keys(context: Context) -> None:
+def _watch_encryption_config(context: Context) -> None:
+    """Add the KMS health check, and reload the encryption configuration if the flags ask for it."""
     if not context.options.encryption_provider_config:
         return
     from minik8s.apiserver.encryption.store import EncryptedStore
@@ -99,7 +100,7 @@ def _follow_keys(context: Context) -> None:
         store.begin_to_follow(context.options.encryption_provider_config)
 
 
-def _warn(context: Context) -> None:
+def _add_unattended_warnings(context: Context) -> None:
     """Make the creation of an object return a warning if no controller in this cluster acts on its kind.
     ``unattended.TABLE`` lists those kinds.
     """
@@ -118,7 +119,7 @@ def _front_proxy(options: Options) -> "FrontProxy | None":
     return FrontProxy(options)
 
 
-def _webhook(options: Options) -> "AuthorizationWebhook | None":
+def _authorization_webhook(options: Options) -> "AuthorizationWebhook | None":
     if "Webhook" not in options.authorization_modes:
         return None
     from minik8s.apiserver.authorization.webhook import AuthorizationWebhook
@@ -126,7 +127,7 @@ def _webhook(options: Options) -> "AuthorizationWebhook | None":
     return AuthorizationWebhook(options)
 
 
-def _allocate(context: Context) -> None:
+def _add_service_allocator(context: Context) -> None:
     services = lookup("", "v1", "services")
     addresses = lookup("networking.k8s.io", "v1", "ipaddresses")
     assert services is not None, "services are a row of the resource table"
@@ -145,7 +146,7 @@ def _allocate(context: Context) -> None:
     endpoint.strategy = ServiceStrategy(services, allocator.families)
 
 
-def _extend(context: Context) -> None:
+def _add_extensions(context: Context) -> None:
     """Set up custom resources and API aggregation. The CRD code is imported when the first definition appears."""
     definitions = context.endpoint("apiextensions.k8s.io", "customresourcedefinitions").cache
 
@@ -161,13 +162,13 @@ def _extend(context: Context) -> None:
     context.aggregation = Aggregator(context)
 
 
-def _observe(context: Context) -> None:
+def _add_metrics(context: Context) -> None:
     cacher = context.cacher
     metrics = context.metrics
     metrics.collectors["flowcontrol"] = context.flows.collector
 
     def objects() -> list[tuple[str, int]]:
-        return [(c.resource.group_resource, len(c)) for c in cacher.caches.values()]
+        return [(cache.resource.group_resource, len(cache)) for cache in cacher.caches.values()]
 
     metrics.objects = objects
-    metrics.watchers = lambda: [(c.resource.group_resource, c.watchers) for c in cacher.caches.values()]
+    metrics.watchers = lambda: [(cache.resource.group_resource, cache.watchers) for cache in cacher.caches.values()]

@@ -10,21 +10,21 @@ import logging
 from minik8s.apimachinery.errors import StatusError
 from minik8s.apiserver.context import Context
 
-_CACHES_READ = (
+_HOOKS_AFTER_CACHE_SYNC = (
     "start-apiserver-admission-initializer", "generic-apiserver-start-informers", "max-in-flight-filter",
     "storage-object-count-tracker-hook", "start-apiextensions-informers", "start-apiextensions-controllers",
     "crd-informer-synced",
 )  # fmt: skip
-_CLUSTER_MADE = (
+_HOOKS_AFTER_BOOTSTRAP = (
     "start-system-namespaces-controller", "start-cluster-authentication-info-controller",
     "start-service-ip-repair-controllers", "rbac/bootstrap-roles", "scheduling/bootstrap-system-priority-classes",
     "bootstrap-controller", "start-kubernetes-service-cidr-controller",
 )  # fmt: skip
-_GROUPS_SERVED = (
+_AGGREGATOR_HOOKS = (
     "start-kube-aggregator-informers", "apiservice-status-local-available-controller",
     "apiservice-registration-controller", "apiservice-discovery-controller", "kube-apiserver-autoregistration",
 )  # fmt: skip
-_SCHEMAS_SERVED = ("apiservice-openapi-controller", "apiservice-openapiv3-controller")
+_OPENAPI_HOOKS = ("apiservice-openapi-controller", "apiservice-openapiv3-controller")
 
 
 def add(context: Context) -> None:
@@ -35,10 +35,10 @@ def add(context: Context) -> None:
     async def ping() -> str | None:
         return None
 
-    async def caches() -> str | None:
+    async def caches_synced() -> str | None:
         return cacher.behind
 
-    async def made() -> str | None:
+    async def bootstrapped() -> str | None:
         return None if context.informed.is_set() else "the default objects are still being created"
 
     async def etcd() -> str | None:
@@ -49,19 +49,23 @@ def add(context: Context) -> None:
         return None
 
     health.add("ping", ping)
-    health.add("log", _log)
+    health.add("log", _check_log)
     health.add("etcd", etcd)
     health.add("etcd-readiness", etcd, ready_only=True)
-    health.add("informer-sync", caches, ready_only=True)
-    for names, check in ((_CACHES_READ, caches), (_CLUSTER_MADE, made), (_GROUPS_SERVED, caches)):
+    health.add("informer-sync", caches_synced, ready_only=True)
+    for names, check in (
+        (_HOOKS_AFTER_CACHE_SYNC, caches_synced),
+        (_HOOKS_AFTER_BOOTSTRAP, bootstrapped),
+        (_AGGREGATOR_HOOKS, caches_synced),
+    ):
         for name in names:
             health.add(f"poststarthook/{name}", check)
-    health.add("autoregister-completion", caches)
-    for name in _SCHEMAS_SERVED:
-        health.add(f"poststarthook/{name}", caches)
+    health.add("autoregister-completion", caches_synced)
+    for name in _OPENAPI_HOOKS:
+        health.add(f"poststarthook/{name}", caches_synced)
 
 
-async def _log() -> str | None:
+async def _check_log() -> str | None:
     """Check that the log can be flushed; return the error if not."""
     try:
         for handler in logging.getLogger().handlers:

@@ -16,7 +16,7 @@ from minik8s.componentbase.world import MACHINE, World, enter
 
 log = logging.getLogger("apiserver")
 #: During shutdown, how often newly started watches are closed.
-_LOOK_SECONDS = 0.05
+_DRAIN_POLL_SECONDS = 0.05
 
 
 async def run(options: Options, world: World = MACHINE) -> int:
@@ -37,40 +37,42 @@ async def run(options: Options, world: World = MACHINE) -> int:
         authorities = (options.client_ca_file, options.requestheader_client_ca_file)
         server = build(_app(context), options.tls_cert_file, options.tls_private_key_file, *authorities)
         listeners = handed_over()
-        own = (options.bind_address, options.secure_port)
-        # else inherited from the previous process
-        if own not in [listener.getsockname()[:2] for listener in listeners]:
-            listeners.append(listen(*own))
+        address = (options.bind_address, options.secure_port)
+        # Listen unless the previous process has handed this socket over.
+        if address not in [listener.getsockname()[:2] for listener in listeners]:
+            listeners.append(listen(*address))
     except ValueError as error:
         log.error("%s", error)
         return 1
-    cache = asyncio.create_task(context.cacher.run(), name="cacher")
-    owned = asyncio.create_task(bootstrap.run(context), name="bootstrap")
-    compactor = asyncio.create_task(Compactor(context.store).run(), name="compactor")
+
+    caching = asyncio.create_task(context.cacher.run(), name="cacher")
+    bootstrapping = asyncio.create_task(bootstrap.run(context), name="bootstrap")
+    compacting = asyncio.create_task(Compactor(context.store).run(), name="compactor")
     serving = asyncio.create_task(server.serve(sockets=listeners), name="server")
     log.info("serving on https://%s:%d", options.bind_address, options.secure_port)
     try:
-        done, _ = await asyncio.wait((cache, owned, compactor, serving), return_when=asyncio.FIRST_COMPLETED)
+        done, _ = await asyncio.wait((caching, bootstrapping, compacting, serving), return_when=asyncio.FIRST_COMPLETED)
         for task in done:
             task.result()
         raise RuntimeError(f"{next(iter(done)).get_name()} ended unexpectedly")
     finally:
-        owned.cancel()
-        await asyncio.gather(owned, return_exceptions=True)
+        bootstrapping.cancel()
+        await asyncio.gather(bootstrapping, return_exceptions=True)
         server.stop()
         while not serving.done():  # the last requests may start new watches
             for resource_cache in context.cacher.caches.values():
                 resource_cache.close_watchers()
-            await asyncio.wait([serving], timeout=_LOOK_SECONDS)
-        for task in (cache, compactor):
+            await asyncio.wait([serving], timeout=_DRAIN_POLL_SECONDS)
+        for task in (caching, compacting):
             task.cancel()
-        await asyncio.gather(cache, compactor, return_exceptions=True)
+        await asyncio.gather(caching, compacting, return_exceptions=True)
         await context.store.client.close()
 
 
 def _app(context: Context) -> App:
     options = context.options
-    if not (options.audit_policy_file and (options.audit_log_path or options.audit_webhook_config_file)):
+    has_audit_backend = options.audit_log_path or options.audit_webhook_config_file
+    if not (options.audit_policy_file and has_audit_backend):
         return App(context)
     from minik8s.apiserver.audit import auditor
 

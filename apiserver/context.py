@@ -86,15 +86,15 @@ class Context:
         Call when the first lookup failed: the CRD may just have been created through another API server.
         """
         await self.cacher.consistent()
-        before = request.info
-        now = RequestInfo(request.method, request.info.path)
-        if self.custom is not None and now.resource is None:
-            await self.custom.settled(f"{before.plural}.{before.group}")
-            now = RequestInfo(request.method, before.path)
-        if now.resource is not None:
-            now.verb = before.verb
-            request.info = now
-        return now.resource
+        stale = request.info
+        fresh = RequestInfo(request.method, request.info.path)
+        if self.custom is not None and fresh.resource is None:
+            await self.custom.settled(f"{stale.plural}.{stale.group}")
+            fresh = RequestInfo(request.method, stale.path)
+        if fresh.resource is not None:
+            fresh.verb = stale.verb
+            request.info = fresh
+        return fresh.resource
 
     def endpoint(self, group: str, plural: str, version: str = "v1") -> Endpoint:
         """Return the ``Endpoint`` of a built-in resource, which bundles its strategy, watch cache and store."""

@@ -52,39 +52,40 @@ class PlainForm:
         self.key: object = resource.api_version
         kind = resource.kind.encode()
         version = resource.api_version.encode()
-        many = resource.list_kind.encode()
-        self._object = b'{"kind":"%s","apiVersion":"%s",' % (kind, version)
-        self._list = b'{"kind":"%s","apiVersion":"%s","metadata":' % (many, version)
+        list_kind = resource.list_kind.encode()
+        self._object_prefix = b'{"kind":"%s","apiVersion":"%s",' % (kind, version)
+        self._list_prefix = b'{"kind":"%s","apiVersion":"%s","metadata":' % (list_kind, version)
         # As upstream, the items of a list name their kind and version only if the kind is a custom one.
-        self._item = b"{" if resource.definition is None else self._object
-        self._bookmark = b'{"type":"BOOKMARK","object":%s"metadata":' % self._object
-        self._events = {
-            name: b'{"type":"%s","object":%s' % (name.encode(), self._object)
+        self._item_prefix = b"{" if resource.definition is None else self._object_prefix
+        self._bookmark_prefix = b'{"type":"BOOKMARK","object":%s"metadata":' % self._object_prefix
+        self._event_prefixes = {
+            name: b'{"type":"%s","object":%s' % (name.encode(), self._object_prefix)
             for name in ("ADDED", "MODIFIED", "DELETED")
         }
 
     @property
     def following(self) -> "PlainForm":
+        """The serializer for a watch's events after the first."""
         return self
 
     def object(self, body: bytes) -> bytes:
-        return b"%b%b\n" % (self._object, self._served(body))
+        return b"%b%b\n" % (self._object_prefix, self._to_served(body))
 
     def list(self, bodies: Sequence[bytes], metadata: Object) -> bytes | Pieces:
         if self.converter is not None:
-            bodies = [self._served(body) for body in bodies]
-        start = self._list + orjson.dumps(metadata)
+            bodies = [self._to_served(body) for body in bodies]
+        start = self._list_prefix + orjson.dumps(metadata)
         if not bodies:
             return start + b',"items":[]}\n'
-        return Pieces(start + b',"items":[' + self._item, b"," + self._item, bodies, b"]}\n")
+        return Pieces(start + b',"items":[' + self._item_prefix, b"," + self._item_prefix, bodies, b"]}\n")
 
     def event(self, event_type: str, body: bytes) -> bytes:
-        return b"%b%b}\n" % (self._events[event_type], self._served(body))
+        return b"%b%b}\n" % (self._event_prefixes[event_type], self._to_served(body))
 
     def bookmark(self, revision: int, initial_events_end: bool) -> bytes:
-        return self._bookmark + orjson.dumps(bookmark_metadata(revision, initial_events_end)) + b"}}\n"
+        return self._bookmark_prefix + orjson.dumps(bookmark_metadata(revision, initial_events_end)) + b"}}\n"
 
-    def _served(self, body: bytes) -> bytes:
+    def _to_served(self, body: bytes) -> bytes:
         if self.converter is None:
             return body
         obj = self.converter.to_served(self.codec.decode_body(body))
@@ -110,12 +111,15 @@ class _DecodedForm:
         return self.codec.decode_body(body)
 
     def shaped(self, bodies: Sequence[bytes], metadata: Object) -> Object:
+        """Convert cached objects to a list in this form."""
         raise NotImplementedError
 
     def single(self, body: bytes) -> Object:
+        """Convert one cached object to this form."""
         raise NotImplementedError
 
     def empty(self, metadata: Object) -> Object:
+        """Return an object with only this metadata, for a bookmark."""
         raise NotImplementedError
 
     def object(self, body: bytes) -> bytes:
@@ -215,13 +219,13 @@ class TableForm(_DecodedForm):
         if self._include == "Object":
             obj |= {"kind": self._strategy.resource.kind, "apiVersion": self._strategy.resource.api_version}
         columns: Sequence[Column] = self._strategy.columns
-        empty: list[Any] = ["" if c.type == "string" else 0 for c in columns]
+        empty: list[Any] = ["" if column.type == "string" else 0 for column in columns]
         return self._table([Row(empty, obj)], {"resourceVersion": metadata["resourceVersion"]})
 
     def _table(self, rows: list[Row], metadata: Object) -> Object:
-        built = build_table(self._strategy.columns, rows, metadata, with_columns=self._with_columns)
-        built["apiVersion"] = f"{_META}/{self._version}"
-        return built
+        table = build_table(self._strategy.columns, rows, metadata, with_columns=self._with_columns)
+        table["apiVersion"] = f"{_META}/{self._version}"
+        return table
 
 
 AnyForm = PlainForm | PartialForm | TableForm

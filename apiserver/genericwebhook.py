@@ -22,9 +22,9 @@ log = logging.getLogger(__name__)
 #: The largest response accepted, in bytes.
 MAX_ANSWER = 3 * 1024 * 1024
 #: Upstream's retry policy for these webhooks.
-_TRIES = 5
+_ATTEMPTS = 5
 _BACKOFF = Backoff(0.5, factor=1.5, jitter=0.2)
-_SECONDS = 30.0
+_TIMEOUT_SECONDS = 30.0
 
 
 class WebhookError(Exception):
@@ -43,16 +43,16 @@ async def fetch(client: Any, method: str, url: str, **kwargs: Any) -> bytes:
     import httpx
 
     try:
-        async with client.stream(method, url, **kwargs) as answer:
+        async with client.stream(method, url, **kwargs) as response:
             body = bytearray()
-            async for piece in answer.aiter_bytes():
-                body += piece
+            async for chunk in response.aiter_bytes():
+                body += chunk
                 if len(body) > MAX_ANSWER:
                     raise WebhookError(f"{method} {quote(url)}: the response is longer than {MAX_ANSWER} bytes")
     except (httpx.HTTPError, httpx.InvalidURL) as error:
         raise WebhookError(f"{method} {quote(url)}: {error or type(error).__name__}") from None
-    if not answer.is_success:
-        raise WebhookError(f"{method} {quote(url)}: status {answer.status_code}")
+    if not response.is_success:
+        raise WebhookError(f"{method} {quote(url)}: status {response.status_code}")
     return bytes(body)
 
 
@@ -79,7 +79,7 @@ class GenericWebhook:
         def connect(context: ssl.SSLContext | None) -> httpx.AsyncClient:
             proxy = config.proxy_url or None
             return httpx.AsyncClient(
-                verify=context or False, headers=headers, timeout=_SECONDS, proxy=proxy, trust_env=False
+                verify=context or False, headers=headers, timeout=_TIMEOUT_SECONDS, proxy=proxy, trust_env=False
             )
 
         #: A new client after each certificate renewal; requests in flight finish on the old one.
@@ -87,16 +87,16 @@ class GenericWebhook:
 
     async def post(self, question: Object) -> Object:
         """POST an object and return the decoded response, retrying with back-off. Raises WebhookError."""
-        for retries in range(_TRIES):
+        for retries in range(_ATTEMPTS):
             try:
                 client = self._connect(self._tls() if self._tls else None)
                 body = await fetch(client, "POST", self._url, content=orjson.dumps(question))
-                answer = orjson.loads(body or b"{}")
-                return answer if isinstance(answer, dict) else {}
+                response = orjson.loads(body or b"{}")
+                return response if isinstance(response, dict) else {}
             except orjson.JSONDecodeError:
                 raise WebhookError(f"POST {quote(self._url)}: the response is not JSON") from None
             except WebhookError as error:
-                if retries == _TRIES - 1:
+                if retries == _ATTEMPTS - 1:
                     raise
                 log.info("%s; retrying", error)
             await asyncio.sleep(_BACKOFF.delay(retries))

@@ -29,17 +29,19 @@ class Health:
             self._checks[kind][name] = check
 
     async def answer(self, request: Request) -> Response:
-        kind, _, single = request.info.path[1:].partition("/")
+        kind, _, check_name = request.info.path[1:].partition("/")
         checks = self._checks.get(kind)
-        if checks is None or (single and single not in checks):
+        if checks is None or (check_name and check_name not in checks):
             return page_not_found()
-        if single:
-            wrong = await checks[single]()
-            return text_response("ok") if wrong is None else text_response(f"internal server error: {wrong}\n", 500)
-        return await _all(kind, checks, set(request.query_all("exclude")), "verbose" in request.query, self.slis)
+        if check_name:
+            problem = await checks[check_name]()
+            return text_response("ok") if problem is None else text_response(f"internal server error: {problem}\n", 500)
+        return await _run_checks(kind, checks, set(request.query_all("exclude")), "verbose" in request.query, self.slis)
 
 
-async def _all(kind: str, checks: dict[str, Check], excluded: set[str], verbose: bool, slis: HealthMetrics) -> Response:
+async def _run_checks(
+    kind: str, checks: dict[str, Check], excluded: set[str], verbose: bool, slis: HealthMetrics
+) -> Response:
     """Run all checks except the ``excluded`` ones, and build the response for ``/healthz``, ``/livez`` or ``/readyz``
     (``kind``).
 
@@ -48,16 +50,17 @@ async def _all(kind: str, checks: dict[str, Check], excluded: set[str], verbose:
     """
     lines = []
     failed = False
-    found: dict[Check, str | None] = {}  # several names may share one check
+    problems: dict[Check, str | None] = {}  # several names may share one check
     for name, check in checks.items():
         if name in excluded:
             lines.append(f"[+]{name} excluded: ok")
             continue
-        if check not in found:
-            found[check] = await check()
-        slis.observe(name, kind, healthy=found[check] is None)
-        failed = failed or found[check] is not None
-        lines.append(f"[+]{name} ok" if found[check] is None else f"[-]{name} failed: reason withheld")
+        if check not in problems:
+            problems[check] = await check()
+        healthy = problems[check] is None
+        slis.observe(name, kind, healthy=healthy)
+        failed = failed or not healthy
+        lines.append(f"[+]{name} ok" if healthy else f"[-]{name} failed: reason withheld")
     if unknown := sorted(excluded - checks.keys()):
         names = ",".join(map(quote, unknown))
         lines.append(f"warn: some health checks cannot be excluded: no matches for {names}")

@@ -13,6 +13,7 @@ from minik8s.componentbase.net.httpstream import HttpError, Location, StreamedRe
 
 _ADDRESS_TYPES = ("InternalIP", "ExternalIP", "Hostname", "InternalDNS", "ExternalDNS")
 _MAX_ERROR_BODY = 50 * 1024
+_DEFAULT_PORT = 10250
 
 
 class Kubelets:
@@ -63,18 +64,18 @@ async def raise_for_status(answer: StreamedResponse) -> None:
     """Raise the API error for a kubelet's non-2xx response, with the response body as its message."""
     if 200 <= answer.status < 300:
         return
-    text = b""
+    body = b""
     async for chunk in answer.body():
-        text += chunk
-        if len(text) >= _MAX_ERROR_BODY:
+        body += chunk
+        if len(body) >= _MAX_ERROR_BODY:
             break
-    message = text.decode("utf-8", "replace").strip()
+    message = body.decode("utf-8", "replace").strip()
     if answer.status == 400:
         raise errors.bad_request(message)
     if answer.status == 404:
         details = {"causes": [{"reason": "UnexpectedServerResponse", "message": message}]}
-        text_ = "the server could not find the requested resource"
-        raise StatusError(404, "NotFound", f"{text_} {message}".strip(), details)
+        prefix = "the server could not find the requested resource"
+        raise StatusError(404, "NotFound", f"{prefix} {message}".strip(), details)
     if answer.status == 403:
         raise StatusError(403, "Forbidden", message or "the kubelet refuses", {})
     raise errors.internal(message or f"the kubelet answered {answer.status}")
@@ -82,8 +83,9 @@ async def raise_for_status(answer: StreamedResponse) -> None:
 
 def _address(node: Object) -> tuple[str, int]:
     status = node.get("status") or {}
-    by_type = {a["type"]: a["address"] for a in reversed(status.get("addresses") or [])}
-    port = (((status.get("daemonEndpoints") or {}).get("kubeletEndpoint")) or {}).get("Port") or 10250
+    by_type = {entry["type"]: entry["address"] for entry in reversed(status.get("addresses") or [])}
+    endpoint = (status.get("daemonEndpoints") or {}).get("kubeletEndpoint") or {}
+    port = endpoint.get("Port") or _DEFAULT_PORT
     for kind in _ADDRESS_TYPES:
         if by_type.get(kind):
             return by_type[kind], port

@@ -88,27 +88,28 @@ class Metrics:
 
     def forget(self, group: str, plural: str) -> None:
         """Drop the series of a resource that is no longer served, so that deleted CRDs do not leak memory."""
-        for counts, at in ((self.requests, 1), (self.durations, 0)):
-            for key in [key for key in counts if key[at : at + 2] == (group, plural)]:
+        for counts, group_index in ((self.requests, 1), (self.durations, 0)):
+            for key in [key for key in counts if key[group_index : group_index + 2] == (group, plural)]:
                 del counts[key]
 
     def render(self) -> str:
         """Return all metrics in Prometheus' text format."""
-        out: list[str] = []
+        lines: list[str] = []
         for collector in (self, *self.collectors.values()):
-            out += exposition(collector)
-        for part in self.more.values():
-            part.render(out)
-        return "\n".join(out) + "\n"
+            lines += exposition(collector)
+        for source in self.more.values():
+            source.render(lines)
+        return "\n".join(lines) + "\n"
 
     def collect(self) -> Iterator[Family]:
         """Yield the request, storage and process metrics."""
         yield counter("apiserver_request_total", "Requests served.", _REQUEST_LABELS, self.requests)
         yield histogram("apiserver_request_duration_seconds", "Request latency.", _DURATION_LABELS, self.durations)
+        watched = [(resource, count) for resource, count in self.watchers() if count]
         for name, help, label, values in (
             ("current_inflight_requests", "Requests being served.", "request_kind", self.inflight.items()),
             ("storage_objects", "Stored objects by resource.", "resource", self.objects()),
-            ("registered_watchers", "Watches by resource.", "resource", [w for w in self.watchers() if w[1]]),
+            ("registered_watchers", "Watches by resource.", "resource", watched),
         ):
             yield gauge(f"apiserver_{name}", help, (label,), {(key,): value for key, value in values})
         usage = rlimits.getrusage(rlimits.RUSAGE_SELF)

@@ -15,5 +15,5 @@ def parse(model: type[_Model], body: bytes) -> _Model:
         return model.model_validate_json(body)
     except ValidationError as error:
         first = error.errors(include_url=False)[0]
-        where = ".".join(map(str, first["loc"]))[:200] or "body"
-        raise bad_request(f"{where}: {first['msg']}") from None
+        location = ".".join(map(str, first["loc"]))[:200] or "body"
+        raise bad_request(f"{location}: {first['msg']}") from None

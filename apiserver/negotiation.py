@@ -16,7 +16,7 @@ from minik8s.apimachinery.resources import Resource
 JSON_TYPE = "application/json"
 YAML_TYPE = "application/yaml"
 PROTOBUF_TYPE = "application/vnd.kubernetes.protobuf"
-_MEDIA = (JSON_TYPE, YAML_TYPE, "application/*", "*/*")
+_TEXT_MEDIA = (JSON_TYPE, YAML_TYPE, "application/*", "*/*")
 _META_VERSIONS = ("v1", "v1beta1")
 _AS_OBJECT = ("Table", "PartialObjectMetadata")
 _AS_LIST = ("Table", "PartialObjectMetadataList")
@@ -55,7 +55,8 @@ def negotiate(
         protobuf = media == PROTOBUF_TYPE
         if protobuf and not _has_protobuf(parameters, resource):
             continue
-        if not (protobuf or media in _MEDIA) or (stream and media == YAML_TYPE):
+        is_served = protobuf or media in _TEXT_MEDIA
+        if not is_served or (stream and media == YAML_TYPE):
             continue
         as_kind = parameters.get("as", "")
         if not as_kind:
@@ -64,9 +65,9 @@ def negotiate(
             continue
         if as_kind in kinds and (table or as_kind != "Table"):
             return Form(as_kind, parameters["v"], protobuf)
-        if as_kind in _AS_OBJECT[1:] + _AS_LIST[1:] and not stream:
+        if as_kind in ("PartialObjectMetadata", "PartialObjectMetadataList") and not stream:
             # Upstream commits to this form before checking it, even if the client accepts others.
-            raise _no_such_shape(as_kind, collection, resource)
+            raise _shape_mismatch(as_kind, collection, resource)
     raise errors.not_acceptable((f"{JSON_TYPE};stream=watch",) if stream else (JSON_TYPE, YAML_TYPE))
 
 
@@ -80,25 +81,25 @@ def _has_protobuf(parameters: dict[str, str], resource: Resource | None) -> bool
     return as_kind == "PartialObjectMetadata"
 
 
-def _no_such_shape(as_kind: str, collection: bool, resource: Resource | None) -> StatusError:
-    what = f"you requested {as_kind}, but the requested object is {'a' if collection else 'not a'} list"
+def _shape_mismatch(as_kind: str, collection: bool, resource: Resource | None) -> StatusError:
+    message = f"you requested {as_kind}, but the requested object is {'a' if collection else 'not a'} list"
     if resource is not None:
         package = resource.group.partition(".")[0] or "core"
-        what += f" (*{package}.{resource.kind}{'List' if collection else ''})"
-    return StatusError(406, "NotAcceptable", what)
+        message += f" (*{package}.{resource.kind}{'List' if collection else ''})"
+    return StatusError(406, "NotAcceptable", message)
 
 
 def prefers_yaml(accept: str) -> bool:
     """Return whether YAML is the client's most preferred encoding among those served."""
     if YAML_TYPE not in accept:
         return False
-    return next((media for media, _ in _by_quality(accept) if media in _MEDIA), "") == YAML_TYPE
+    return next((media for media, _ in _by_quality(accept) if media in _TEXT_MEDIA), "") == YAML_TYPE
 
 
 def prefers_protobuf(accept: str, as_kind: str = "") -> bool:
     """Return whether protobuf is the client's preferred encoding for plain objects, or for the form ``as_kind``."""
     for media, parameters in _by_quality(accept):
-        if parameters.get("as", "") == as_kind and (media == PROTOBUF_TYPE or media in _MEDIA):
+        if parameters.get("as", "") == as_kind and (media == PROTOBUF_TYPE or media in _TEXT_MEDIA):
             return media == PROTOBUF_TYPE and _has_protobuf(parameters, None)
     return only_protobuf(accept)
 
@@ -107,7 +108,7 @@ def only_protobuf(accept: str) -> bool:
     """Return whether protobuf is the only served encoding that the client accepts."""
     if PROTOBUF_TYPE not in accept or JSON_TYPE in accept:
         return False
-    return not any(media in _MEDIA for media, _ in _by_quality(accept))
+    return not any(media in _TEXT_MEDIA for media, _ in _by_quality(accept))
 
 
 def _by_quality(accept: str) -> list[tuple[str, dict[str, str]]]:

@@ -37,8 +37,8 @@ class Pieces:
         step = max(PIECE_BYTES * len(parts) // self._length, 1)
         yield self._start
         for first in range(0, len(parts), step):
-            lead = separator if first else b""
-            yield lead + separator.join(parts[first : first + step])
+            prefix = separator if first else b""
+            yield prefix + separator.join(parts[first : first + step])
         yield self._end
 
 

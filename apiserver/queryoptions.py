@@ -25,9 +25,9 @@ def _checked_time(text: str) -> str:
         if text:
             meta.parse_time(text)
     except ValueError:
-        given = errors.quote(text)
-        form = errors.quote("2006-01-02T15:04:05Z07:00")
-        raise errors.bad_request(f'parsing time {given} as {form}: cannot parse {given} as "2006"') from None
+        quoted = errors.quote(text)
+        layout = errors.quote("2006-01-02T15:04:05Z07:00")
+        raise errors.bad_request(f'parsing time {quoted} as {layout}: cannot parse {quoted} as "2006"') from None
     return text
 
 
@@ -145,4 +145,4 @@ class PodStreamOptions(QueryOptions):
     @property
     def each_port(self) -> list[str]:
         """Return the ports one by one: each ``ports`` parameter is a comma-separated list."""
-        return [port for several in self.ports for port in several.split(",")]
+        return [port for port_list in self.ports for port in port_list.split(",")]

@@ -18,6 +18,7 @@ JSON = b"application/json"
 PROTOBUF = PROTOBUF_TYPE.encode()
 #: Responses of at least this size are gzipped, at the fastest level, if the client accepts it (upstream's threshold).
 GZIP_FROM = 128 * 1024
+_GZIP_WBITS = zlib.MAX_WBITS | 16
 _NO_CACHE = (b"cache-control", b"no-cache, private")
 Headers = Iterable[tuple[bytes, bytes]]
 _GROUPS = frozenset(r.group for r in RESOURCES) - {""}
@@ -62,11 +63,13 @@ class Response:
         if not self.content_type:
             del headers[1]
         if request.warnings:
-            headers += map(_warning, _limited(request.warnings))
+            headers += map(_warning_header, _limit_warnings(request.warnings))
         if len(body) >= GZIP_FROM and "gzip" in map(str.strip, request.header(b"accept-encoding").split(",")):
             body = await _gzip(body)
             headers += [(b"content-encoding", b"gzip"), (b"vary", b"Accept-Encoding")]
         headers.append((b"content-length", b"%d" % len(body)))
+
+        # Write directly to the connection, unless a filter has wrapped uvicorn's ``send``.
         connection = request.scope.get("connection")
         cycle = getattr(request.send, "__self__", None)
         if connection is not None and cycle is not None:
@@ -91,7 +94,7 @@ class Stream:
 
     def head(self, request: Request) -> list[tuple[bytes, bytes]]:
         headers = [_NO_CACHE, (b"content-type", self.content_type), *request.flow_headers, *self.headers]
-        return headers + list(map(_warning, _limited(request.warnings)))
+        return headers + list(map(_warning_header, _limit_warnings(request.warnings)))
 
     async def send(self, request: Request) -> None:
         await request.send({"type": "http.response.start", "status": self.status, "headers": self.head(request)})
@@ -121,10 +124,10 @@ def wants_pretty(request: Request) -> bool:
 
 
 def error_response(error: StatusError, request: Request | None = None) -> Response:
-    answer = json_response(error.status(), request, error.code)
+    response = json_response(error.status(), request, error.code)
     if error.retry_after_seconds:
-        answer.headers = [(b"retry-after", str(error.retry_after_seconds).encode())]
-    return answer
+        response.headers = [(b"retry-after", str(error.retry_after_seconds).encode())]
+    return response
 
 
 def text_response(text: str, status: int = 200) -> Response:
@@ -152,26 +155,26 @@ def not_found_response(request: Request) -> Response:
 
 
 #: Upstream's limits in characters: for all warnings of a response, and for each one once that total is exceeded.
-_WARNINGS = 4096
-_WARNING = 256
+_MAX_WARNINGS_LENGTH = 4096
+_MAX_WARNING_LENGTH = 256
 
 
-def _limited(warnings: list[str]) -> list[str]:
+def _limit_warnings(warnings: list[str]) -> list[str]:
     """Deduplicate warnings. If they exceed the total limit, truncate each and keep only the first ones."""
     texts = list(filter(None, dict.fromkeys(warnings)))
-    if sum(map(len, texts)) <= _WARNINGS:
+    if sum(map(len, texts)) <= _MAX_WARNINGS_LENGTH:
         return texts
-    kept: list[str] = []
+    truncated: list[str] = []
     size = 0
     for text in texts:
-        if size >= _WARNINGS:
+        if size >= _MAX_WARNINGS_LENGTH:
             break
-        kept.append(text[:_WARNING])
-        size += len(kept[-1])
-    return kept
+        truncated.append(text[:_MAX_WARNING_LENGTH])
+        size += len(truncated[-1])
+    return truncated
 
 
-def _warning(text: str) -> tuple[bytes, bytes]:
+def _warning_header(text: str) -> tuple[bytes, bytes]:
     """Format a ``Warning`` header (RFC 7234), replacing the control characters that would break it."""
     cleaned = "".join(c if c.isprintable() else " " for c in text)
     cleaned = cleaned.replace("\\", "\\\\").replace('"', '\\"')
@@ -180,7 +183,7 @@ def _warning(text: str) -> tuple[bytes, bytes]:
 
 async def _gzip(body: bytes | Pieces) -> Pieces:
     """Compress a body piece by piece, letting other requests run in between."""
-    compressor = zlib.compressobj(1, zlib.DEFLATED, 31)
+    compressor = zlib.compressobj(zlib.Z_BEST_SPEED, zlib.DEFLATED, _GZIP_WBITS)
     parts = []
     for piece in (body,) if isinstance(body, bytes) else body:
         parts.append(compressor.compress(piece))

@@ -116,5 +116,8 @@ def _record_head(audit: AuditRecorder, response: Response | Stream) -> None:
 def _labels(info: RequestInfo) -> Labels:
     if info.resource is None:
         return ("", "", "", "", info.verb.upper(), "")
-    scope = "resource" if info.name else "namespace" if info.namespace else "cluster"
+    if info.name:
+        scope = "resource"
+    else:
+        scope = "namespace" if info.namespace else "cluster"
     return (info.group, info.plural, scope, info.subresource, info.verb.upper(), info.version)

@@ -20,7 +20,7 @@ from minik8s.apiserver.registry import Strategy
 from minik8s.apiserver.request import Request
 
 #: The most terms of a selector that are looked up in indexes.
-_TERMS = 4
+_MAX_INDEX_TERMS = 4
 
 
 class Selection:
@@ -42,17 +42,16 @@ class Selection:
 
     def entries(self, cache: ResourceCache) -> list[Entry]:
         """Return the selected cache entries in key order."""
-        found = cache.entries(self.scope, self.index)
+        candidates = cache.entries(self.scope, self.index)
         if self.matches is None:
-            return found
+            return candidates
         matches = self.matches
         attributes = cache.attributes
-        return [entry for entry in found if matches(attributes(entry))]
+        return [entry for entry in candidates if matches(attributes(entry))]
 
 
 def select(request: Request, strategy: Strategy) -> Selection:
-    """Build the selection from a request's path and query. Raises 400 for an invalid selector or an unsupported field.
-    """
+    """Build the selection from a request's path and query. Raises 400 for an invalid selector or field."""
     info = request.info
     options = SelectorOptions.of(request)
     scope = f"{info.namespace}/" if info.namespace and strategy.resource.namespaced else ""
@@ -77,40 +76,38 @@ def select(request: Request, strategy: Strategy) -> Selection:
         return Selection(scope, None)
     terms = _terms(labels, fields)
     if fields.empty:
-        return Selection(scope, lambda a: labels.matches(a.labels), *terms)
+        return Selection(scope, lambda attributes: labels.matches(attributes.labels), *terms)
     if labels.empty:
-        return Selection(scope, lambda a: fields.matches(a.fields), *terms)
+        return Selection(scope, lambda attributes: fields.matches(attributes.fields), *terms)
 
-    def both(attributes: Attributes) -> bool:
+    def matches_both(attributes: Attributes) -> bool:
         return fields.matches(attributes.fields) and labels.matches(attributes.labels)
 
-    return Selection(scope, both, *terms)
+    return Selection(scope, matches_both, *terms)
 
 
 def _terms(labels: Selector, fields: FieldSelector) -> list[Term]:
     """Return the equalities that the selectors require: of the node name, then of labels, then of other fields."""
-    of_fields = [(term.field, term.value) for term in fields.terms if term.equal]
+    field_terms = [(term.field, term.value) for term in fields.terms if term.equal]
     exact = (r for r in labels.requirements if r.operator in (EQUALS, IN) and len(r.values) == 1)
-    terms = [(LABELS, f"{r.key}={r.values[0]}") for r in exact] + of_fields
-    return sorted(terms, key=lambda term: term[0] != NODE_NAME)[:_TERMS]
+    terms = [(LABELS, f"{r.key}={r.values[0]}") for r in exact] + field_terms
+    return sorted(terms, key=lambda term: term[0] != NODE_NAME)[:_MAX_INDEX_TERMS]
 
 
 def _narrow(scope: str, fields: FieldSelector, strategy: Strategy) -> tuple[str, FieldSelector]:
     """Turn a field selector's ``metadata.namespace`` and ``metadata.name`` equality terms into a narrower cache key
     prefix than ``scope``. Return the new scope, and a selector with the remaining terms.
     """
-    left: list[FieldTerm] = []
+    namespaced = strategy.resource.namespaced
+    remaining: list[FieldTerm] = []
     for term in sorted(fields.terms, key=lambda t: t.field != "metadata.namespace"):
-        plain = term.equal and term.value and "/" not in term.value
-        if plain and term.field == "metadata.namespace" and not scope and strategy.resource.namespaced:
+        is_key_part = term.equal and term.value and "/" not in term.value
+        lacks_namespace = namespaced and not scope
+        lacks_only_name = scope.endswith("/") if namespaced else not scope
+        if is_key_part and term.field == "metadata.namespace" and lacks_namespace:
             scope = f"{term.value}/"
-        elif (
-            plain
-            and term.field == "metadata.name"
-            and scope.endswith("/") is strategy.resource.namespaced
-            and (scope.endswith("/") or not scope)
-        ):
+        elif is_key_part and term.field == "metadata.name" and lacks_only_name:
             scope += term.value
         else:
-            left.append(term)
-    return scope, FieldSelector(tuple(left))
+            remaining.append(term)
+    return scope, FieldSelector(tuple(remaining))

@@ -32,7 +32,7 @@ LOOK_SECONDS = 8.0
 _GOODBYE_SECONDS = 0.25
 _GRACE_SECONDS = 5.0
 _LAST_WRITE_SECONDS = 0.05
-_PIECES_A_TURN = 8
+_PIECES_PER_YIELD = 8
 _NOT_READ = object()
 
 
@@ -42,9 +42,10 @@ class Protocol(connection.Protocol):
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self._user: Any = _NOT_READ
-        self._lost: list[Callable[[], None]] = []
-        self._head: tuple[Any, float] | None = None
-        self._writable: Callable[[], None] | None = None
+        self._lost_callbacks: list[Callable[[], None]] = []
+        #: The scope of the request whose head is awaited, and when that was first noticed.
+        self._pending_head: tuple[Any, float] | None = None
+        self._writable_callback: Callable[[], None] | None = None
 
     # --- responses
 
@@ -76,7 +77,7 @@ class Protocol(connection.Protocol):
             cycle.response_started = True
             self.transport.write(b"".join(parts))
             for number, piece in enumerate(body, 1):
-                if not number % _PIECES_A_TURN:
+                if not number % _PIECES_PER_YIELD:
                     await asyncio.sleep(0)  # a fast reader never makes this wait
                 if self.flow.write_paused and not cycle.disconnected:
                     await self.flow.drain()
@@ -101,12 +102,12 @@ class Protocol(connection.Protocol):
 
     def on_writable(self, callback: Callable[[], None] | None) -> None:
         """Register a callback to run whenever back-pressure ends."""
-        self._writable = callback
+        self._writable_callback = callback
 
     def resume_writing(self) -> None:
         super().resume_writing()
-        if self._writable is not None:
-            self._writable()
+        if self._writable_callback is not None:
+            self._writable_callback()
 
     # --- requests
 
@@ -116,27 +117,27 @@ class Protocol(connection.Protocol):
         """
         if self._user is _NOT_READ:
             self._user = read(self.transport.get_extra_info("ssl_object"))
-        found: User | None = self._user
-        return found
+        peer: User | None = self._user
+        return peer
 
     def on_lost(self, callback: Callable[[], None]) -> None:
         """Register a callback to run if the connection is lost during the current request."""
         if self.transport.is_closing():
             callback()
         else:
-            self._lost.append(callback)
+            self._lost_callbacks.append(callback)
 
     def connection_lost(self, exc: Exception | None) -> None:
         super().connection_lost(exc)
-        lost = self._lost
-        self._lost = []
-        self._head = None
-        for callback in lost:
+        callbacks = self._lost_callbacks
+        self._lost_callbacks = []
+        self._pending_head = None
+        for callback in callbacks:
             callback()
 
     def on_message_begin(self) -> None:
         super().on_message_begin()
-        self._lost = []
+        self._lost_callbacks = []
 
     def overdue(self, now: float) -> bool:
         """Return whether the client has taken more than ``HEAD_SECONDS`` to send the headers of its current request, or
@@ -148,9 +149,9 @@ class Protocol(connection.Protocol):
         scope = self.scope
         if scope is not None and "method" in scope:
             return False
-        if self._head is None or self._head[0] is not scope:
-            self._head = (scope, now)
-        return now - self._head[1] >= HEAD_SECONDS
+        if self._pending_head is None or self._pending_head[0] is not scope:
+            self._pending_head = (scope, now)
+        return now - self._pending_head[1] >= HEAD_SECONDS
 
 
 class Server(connection.Server):
@@ -160,11 +161,11 @@ class Server(connection.Server):
         """Refresh the Date header and drop slow clients until stopped. Wakes once a second, where uvicorn wakes ten
         times.
         """
-        look_at = 0.0
+        next_check = 0.0
         while not self._stop.is_set():
-            if current_world().monotonic() >= look_at:
+            if current_world().monotonic() >= next_check:
                 self._drop_overdue()
-                look_at = current_world().monotonic() + LOOK_SECONDS
+                next_check = current_world().monotonic() + LOOK_SECONDS
             self.server_state.default_headers = [(b"date", formatdate(current_world().time(), usegmt=True).encode())]
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(1.0):
@@ -174,9 +175,9 @@ class Server(connection.Server):
         """Abort connections whose request head is overdue, so that slow clients cannot hold them forever."""
         now = current_world().monotonic()
         connections: list[Any] = list(self.server_state.connections)
-        for open_one in connections:
-            if open_one.overdue(now):
-                open_one.transport.abort()
+        for client in connections:
+            if client.overdue(now):
+                client.transport.abort()
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
         """Finish in-flight requests, then abort the connections: an idle client never completes a TLS shutdown."""
@@ -190,16 +191,16 @@ class Server(connection.Server):
             # response.
             state.default_headers = [*state.default_headers, (b"connection", b"close")]
             await asyncio.sleep(_GOODBYE_SECONDS)
-        for open_one in list(state.connections):
-            open_one.shutdown()
+        for client in list(state.connections):
+            client.shutdown()
         if state.tasks:
             await asyncio.wait(state.tasks, timeout=_GRACE_SECONDS)
         for task in state.tasks:
             task.cancel()
         # Let the event loop flush the last writes.
         await asyncio.sleep(_LAST_WRITE_SECONDS)
-        for open_one in list(state.connections):
-            open_one.transport.abort()
+        for client in list(state.connections):
+            client.transport.abort()
 
 
 def build(app: Any, cert_file: str, key_file: str, client_ca_file: str, proxy_ca_file: str = "") -> Server:

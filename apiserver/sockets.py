@@ -14,7 +14,7 @@ from minik8s.componentbase.net.httpstream import HttpError, until_one_ends
 from minik8s.componentbase.net.websocket import BINARY, TEXT, WebSocket, WebSocketError, handshake
 
 #: The limit for client messages, in bytes; only a close frame is expected.
-_MOST_RECEIVED = 4096
+_MAX_CLIENT_MESSAGE = 4096
 #: The subprotocols for logs. Without one, the bytes are sent raw.
 _BASE64 = "base64.binary.k8s.io"
 _PROTOCOLS = ("binary.k8s.io", "base64.binary.k8s.io")
@@ -34,12 +34,12 @@ def events(request: Request, chunks: AsyncIterator[bytes]) -> Stream:
             for line in chunk.splitlines(keepends=True):
                 yield line
 
-    return _SocketStream(request, lines(), TEXT, next(iter(_offered(request)), ""))
+    return _SocketStream(request, lines(), TEXT, next(iter(_offered_protocols(request)), ""))
 
 
 def log(request: Request, chunks: AsyncIterator[bytes]) -> Stream:
     """Return a WebSocket stream of a log. Raises 403, as upstream does, if no offered subprotocol is supported."""
-    offered = _offered(request)
+    offered = _offered_protocols(request)
     protocol = next((p for p in offered if p in _PROTOCOLS), "")
     if offered and not protocol:
         raise StatusError(
@@ -54,7 +54,7 @@ def log(request: Request, chunks: AsyncIterator[bytes]) -> Stream:
     return _SocketStream(request, pieces(), TEXT if protocol == _BASE64 else BINARY, protocol)
 
 
-def _offered(request: Request) -> list[str]:
+def _offered_protocols(request: Request) -> list[str]:
     return list(filter(None, without_token(request.header(b"sec-websocket-protocol")).split(", ")))
 
 
@@ -71,7 +71,7 @@ class _SocketStream(Stream):
     async def send(self, request: Request) -> None:
         reader, writer = request.scope["connection"].take_over()
         writer.write(handshake(request.header(b"sec-websocket-key"), self._protocol))
-        socket = WebSocket(reader, writer, _MOST_RECEIVED)
+        socket = WebSocket(reader, writer, _MAX_CLIENT_MESSAGE)
         try:
             await until_one_ends(self._write(socket), _until_closed(socket))
         finally:

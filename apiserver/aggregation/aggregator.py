@@ -17,10 +17,11 @@ from minik8s.apiserver.response import Response, Stream
 from minik8s.apiserver.usage.api import ResourceMetricsApi
 
 if TYPE_CHECKING:
+    from minik8s.apiserver.aggregation.openapi import MergedSpecCache
     from minik8s.apiserver.aggregation.provider import Provider
 
 #: APIs that this server implements itself unless an APIService of that name points to a Service.
-_OWN = {f"{ResourceMetricsApi.version}.{ResourceMetricsApi.group}": ResourceMetricsApi}
+_BUILT_IN_PROVIDERS = {f"{ResourceMetricsApi.version}.{ResourceMetricsApi.group}": ResourceMetricsApi}
 
 
 class Aggregator:
@@ -33,17 +34,18 @@ class Aggregator:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._apiservices = context.endpoint("apiregistration.k8s.io", "apiservices")
-        self._own = _OWN if context.options.enable_resource_metrics else {}
+        self._built_in = _BUILT_IN_PROVIDERS if context.options.enable_resource_metrics else {}
         self._providers: dict[str, Provider | ResourceMetricsApi] = {}
-        self._providers.update((name, make(context)) for name, make in self._own.items())
+        self._providers.update((name, factory(context)) for name, factory in self._built_in.items())
         self._roots = self._path_prefixes()
         self._priorities: dict[str, Priority] = {}
-        self._merged: Any = None
+        self._merged: MergedSpecCache | None = None
         self._apiservices.cache.listeners.append(self.changed)
         for plural in ("services", "endpoints"):
             context.endpoint("", plural).cache.listeners.append(self._service_changed)
 
     def changed(self, change: Change | None) -> None:
+        """Update the priority and the provider of a changed APIService, or of all of them after a relist."""
         cache = self._apiservices.cache
         names = [change.key] if change is not None else [*self._priorities, *(e.key for e in cache.entries())]
         for name in dict.fromkeys(names):
@@ -54,24 +56,26 @@ class Aggregator:
                 self._priorities.pop(name, None)
             else:
                 self._priorities[name] = Priority(obj["spec"]["groupPriorityMinimum"], obj["spec"]["versionPriority"])
-            others = None if isinstance(provider, ResourceMetricsApi) else provider
-            if obj is not None and obj["spec"].get("service") is not None:
-                if others is None:
-                    self._replace(name, self._new(obj))
-                else:
-                    others.renew(obj)
-            elif others is not None:
-                self._replace(name, self._own[name](self._context) if name in self._own else None)
 
-    def _new(self, apiservice: Object) -> "Provider":
+            extension = None if isinstance(provider, ResourceMetricsApi) else provider
+            if obj is not None and obj["spec"].get("service") is not None:
+                if extension is None:
+                    self._replace(name, self._new_provider(obj))
+                else:
+                    extension.renew(obj)
+            elif extension is not None:
+                fallback = self._built_in.get(name)
+                self._replace(name, fallback(self._context) if fallback else None)
+
+    def _new_provider(self, apiservice: Object) -> "Provider":
         from minik8s.apiserver.aggregation.provider import Provider
 
         return Provider(self._context, apiservice)
 
     def _replace(self, name: str, provider: "Provider | ResourceMetricsApi | None") -> None:
-        before = self._providers.pop(name, None)
-        if before is not None:
-            before.close()
+        previous = self._providers.pop(name, None)
+        if previous is not None:
+            previous.close()
         if provider is not None:
             self._providers[name] = provider
         self._roots = self._path_prefixes()
@@ -83,7 +87,7 @@ class Aggregator:
     def _service_changed(self, change: Change | None) -> None:
         for provider in self._providers.values():
             if change is None or provider.place == change.key:
-                provider.look()
+                provider.recheck()
 
     # --- requests
 
@@ -113,11 +117,11 @@ class Aggregator:
 
     def _versions(self) -> dict[str, list[str]]:
         """Return all groups, the core group included, with their versions in priority order."""
-        own = {(row.group, row.version) for row in served()}
-        others = {(provider.group, provider.version) for provider in self._providers.values()}
+        local = {(row.group, row.version) for row in served()}
+        extensions = {(provider.group, provider.version) for provider in self._providers.values()}
         return priorities.ordered(
             (group, version, self._priorities.get(f"{version}.{group}") or priorities.own(group, version))
-            for group, version in own | others
+            for group, version in local | extensions
         )
 
     def groups(self) -> list[str]:
@@ -127,10 +131,11 @@ class Aggregator:
         return documents.group_of(group, self._versions()[group])
 
     def api_group_list(self) -> Object:
-        found = [documents.group_of(group, versions) for group, versions in self._versions().items() if group]
-        return {"kind": "APIGroupList", "apiVersion": "v1", "groups": found}
+        groups = [documents.group_of(group, versions) for group, versions in self._versions().items() if group]
+        return {"kind": "APIGroupList", "apiVersion": "v1", "groups": groups}
 
     def aggregated(self, group_names: list[str], version: str) -> Object:
+        """Return the aggregated discovery document of these groups, in the discovery API's ``version``."""
         versions = self._versions()
         items = [
             documents.discovered_group(group, [self._discovered(group, v) for v in versions[group]])
@@ -142,10 +147,10 @@ class Aggregator:
         provider = self._providers.get(f"{version}.{group}")
         if provider is None:
             return documents.discovered_version(group, version)
-        found: dict[str, Any] = {"version": version}
+        entry: dict[str, Any] = {"version": version}
         if provider.resources:
-            found["resources"] = provider.resources
-        return {**found, "freshness": "Current" if provider.fresh else "Stale"}
+            entry["resources"] = provider.resources
+        return {**entry, "freshness": "Current" if provider.fresh else "Stale"}
 
     def documents(self) -> list[tuple[str, bytes]]:
         """Return each extension server's root path and OpenAPI v2 document."""

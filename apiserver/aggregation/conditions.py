@@ -19,13 +19,13 @@ def unreachable(reference: Object, service: Object | None, endpoints: Object | N
         return _condition("False", "ServiceNotFound", f"{name} is not present")
     if service["spec"].get("type") != "ClusterIP":
         return None
-    found = [p.get("name", "") for p in service["spec"].get("ports") or () if p["port"] == port]
-    if not found:
+    port_names = [p.get("name", "") for p in service["spec"].get("ports") or () if p["port"] == port]
+    if not port_names:
         return _condition("False", "ServicePortError", f"{name} is not listening on port {port}")
     if endpoints is None:
         return _condition("False", "EndpointsNotFound", f"cannot find endpoints for {name}")
-    if not any(_has_ready_port(subset, found[0]) for subset in endpoints.get("subsets") or ()):
-        text = f"endpoints for {name} have no addresses with port name {quote(found[0])}"
+    if not any(_has_ready_port(subset, port_names[0]) for subset in endpoints.get("subsets") or ()):
+        text = f"endpoints for {name} have no addresses with port name {quote(port_names[0])}"
         return _condition("False", "MissingEndpoints", text)
     return None
 

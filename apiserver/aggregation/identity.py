@@ -7,19 +7,20 @@ from minik8s.componentbase.net.httpstream import HttpError
 
 #: The user of the aggregator's own requests, such as discovery checks.
 AGGREGATOR = User("system:kube-aggregator", (MASTERS_GROUP,))
-_KEY = frozenset("!#$&'*+-.^_`|~0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ")
+_CONTROL_CHARACTERS = frozenset(map(chr, (*range(0x20), 0x7F))) - {"\t"}
+_UNESCAPED_IN_KEY = frozenset("!#$&'*+-.^_`|~0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ")
 
 
 def headers_of(user: User) -> list[tuple[str, str]]:
     """Return the ``X-Remote-*`` headers for a user. Raises HttpError for a value that a header cannot carry
     unchanged.
     """
-    found = [("X-Remote-User", user.name)]
+    headers = [("X-Remote-User", user.name)]
     if user.uid:
-        found.append(("X-Remote-Uid", user.uid))
-    found += [("X-Remote-Group", group) for group in user.groups]
-    found += [(f"X-Remote-Extra-{_escaped(key)}", value) for key, values in user.extra.items() for value in values]
-    return [(name, _encode_header_value(name, value)) for name, value in found]
+        headers.append(("X-Remote-Uid", user.uid))
+    headers += [("X-Remote-Group", group) for group in user.groups]
+    headers += [(f"X-Remote-Extra-{_escape_key(key)}", value) for key, values in user.extra.items() for value in values]
+    return [(name, _encode_header_value(name, value)) for name, value in headers]
 
 
 def is_identity(name: str) -> bool:
@@ -29,14 +30,14 @@ def is_identity(name: str) -> bool:
     return name.lower().replace("_", "-").startswith("x-remote-")
 
 
-def _escaped(key: str) -> str:
-    return "".join(chr(byte) if chr(byte) in _KEY else f"%{byte:02X}" for byte in key.encode())
+def _escape_key(key: str) -> str:
+    return "".join(chr(byte) if chr(byte) in _UNESCAPED_IN_KEY else f"%{byte:02X}" for byte in key.encode())
 
 
 def _encode_header_value(name: str, value: str) -> str:
     """Encode a header value as UTF-8. Rejects outer whitespace and control characters, which could change the identity
     in transit.
     """
-    if value != value.strip(" \t") or any((c < " " and c != "\t") or c == "\x7f" for c in value):
+    if value != value.strip(" \t") or not _CONTROL_CHARACTERS.isdisjoint(value):
         raise HttpError(f'net/http: invalid header field value for "{name}"')
     return value.encode("utf-8", "surrogateescape").decode("latin-1")

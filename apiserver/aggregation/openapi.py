@@ -20,15 +20,16 @@ import minik8s
 from minik8s.apimachinery.meta import Object
 
 log = logging.getLogger(__name__)
-_SECONDS = 30.0
+_TIMEOUT_SECONDS = 30.0
 _PREFIX = "#/definitions/"
+_LENGTH_BYTES = 4
 
 
 class MergedSpecCache:
     """Caches the latest merged document in each encoding."""
 
     def __init__(self) -> None:
-        self._known: dict[bool, tuple[bytes, bytes]] = {}
+        self._cached: dict[bool, tuple[bytes, bytes]] = {}
         self._lock = asyncio.Lock()
 
     async def get(self, own: bytes, others: list[tuple[str, bytes]], *, protobuf: bool) -> bytes:
@@ -38,20 +39,25 @@ class MergedSpecCache:
         parts = [own, *(part for root, document in others for part in (root.encode(), document))]
         key = hashlib.sha256(b"".join(hashlib.sha256(part).digest() for part in parts)).digest()
         async with self._lock:
-            if self._known.get(protobuf, (b"",))[0] != key:
-                self._known[protobuf] = key, await _run_child("protobuf" if protobuf else "json", parts)
-        return self._known[protobuf][1]
+            cached_key, merged = self._cached.get(protobuf, (b"", b""))
+            if cached_key != key:
+                merged = await _run_child("protobuf" if protobuf else "json", parts)
+                self._cached[protobuf] = key, merged
+        return merged
 
 
-async def _run_child(form: str, parts: list[bytes]) -> bytes:
-    home = str(Path(minik8s.__file__).parent.parent)  # the child may not inherit our import path
-    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(filter(None, (home, os.environ.get("PYTHONPATH"))))}
+async def _run_child(encoding: str, parts: list[bytes]) -> bytes:
+    import_root = str(Path(minik8s.__file__).parent.parent)  # the child may not inherit our import path
+    environment = {
+        **os.environ,
+        "PYTHONPATH": os.pathsep.join(filter(None, (import_root, os.environ.get("PYTHONPATH")))),
+    }
     child = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", __name__, form, env=environment, stdin=PIPE, stdout=PIPE
+        sys.executable, "-m", __name__, encoding, env=environment, stdin=PIPE, stdout=PIPE
     )
     try:
-        async with asyncio.timeout(_SECONDS):
-            merged, _ = await child.communicate(b"".join(len(part).to_bytes(4) + part for part in parts))
+        async with asyncio.timeout(_TIMEOUT_SECONDS):
+            merged, _ = await child.communicate(b"".join(len(part).to_bytes(_LENGTH_BYTES) + part for part in parts))
     except BaseException:
         child.kill()
         raise
@@ -68,28 +74,30 @@ def merge(own: Object, root: str, other: Any) -> Object:
     """
     paths = {path: item for path, item in other["paths"].items() if path.startswith(f"{root}/")}
     definitions = other.get("definitions") or {}
-    reached = {}
-    todo = _references(paths)
-    while todo:
-        name = todo.pop()
-        if name not in reached:
-            reached[name] = definitions[name]
-            todo += _references(definitions[name])
-    names = {name: _free(name, schema, own["definitions"]) for name, schema in reached.items()}
-    added = {names[name]: _renamed(schema, names) for name, schema in reached.items()}
+    referenced = {}
+    pending = _references(paths)
+    while pending:
+        name = pending.pop()
+        if name not in referenced:
+            referenced[name] = definitions[name]
+            pending += _references(definitions[name])
+    names = {name: _unique_name(name, schema, own["definitions"]) for name, schema in referenced.items()}
+    added = {names[name]: _renamed(schema, names) for name, schema in referenced.items()}
     return {**own, "paths": own["paths"] | _renamed(paths, names), "definitions": own["definitions"] | added}
 
 
-def _free(name: str, schema: Any, taken: Object) -> str:
-    found = name
+def _unique_name(name: str, schema: Any, taken: Object) -> str:
+    """Return ``name``, or ``name_v2`` and so on if it is taken by a different schema."""
+    candidate = name
     number = 1
-    while found in taken and taken[found] != schema:
+    while candidate in taken and taken[candidate] != schema:
         number += 1
-        found = f"{name}_v{number}"
-    return found
+        candidate = f"{name}_v{number}"
+    return candidate
 
 
 def _references(node: Any) -> list[str]:
+    """Return the names of all definitions that a JSON value refers to."""
     if isinstance(node, list):
         return [name for item in node for name in _references(item)]
     if not isinstance(node, dict):
@@ -99,14 +107,15 @@ def _references(node: Any) -> list[str]:
 
 
 def _renamed(node: Any, names: dict[str, str]) -> Any:
+    """Return a copy of a JSON value whose references are mapped through ``names``."""
     if isinstance(node, list):
         return [_renamed(item, names) for item in node]
     if not isinstance(node, dict):
         return node
-    out = {key: _renamed(value, names) for key, value in node.items()}
+    renamed = {key: _renamed(value, names) for key, value in node.items()}
     if isinstance(node.get("$ref"), str):
-        out["$ref"] = _PREFIX + names[node["$ref"].removeprefix(_PREFIX)]
-    return out
+        renamed["$ref"] = _PREFIX + names[node["$ref"].removeprefix(_PREFIX)]
+    return renamed
 
 
 def main() -> int:
@@ -120,14 +129,15 @@ def main() -> int:
 
     encode = v2_protobuf.encode if sys.argv[1] == "protobuf" else orjson.dumps
     parts = []
-    while size := sys.stdin.buffer.read(4):
+    while size := sys.stdin.buffer.read(_LENGTH_BYTES):
         parts.append(sys.stdin.buffer.read(int.from_bytes(size)))
     document: Object = orjson.loads(gzip.decompress(parts[0]))
     for root, other in zip(parts[1::2], parts[2::2], strict=True):
         try:
-            theirs = orjson.loads(other)
-            encode(merge({**document, "paths": {}, "definitions": {}}, root.decode(), theirs))
-            document = merge(document, root.decode(), theirs)
+            extension = orjson.loads(other)
+            # Check that the new part can be encoded before accepting it.
+            encode(merge({**document, "paths": {}, "definitions": {}}, root.decode(), extension))
+            document = merge(document, root.decode(), extension)
         except Exception as error:  # one bad document must not block the others
             print(f"no schemas from {root.decode()}: {type(error).__name__}: {error}"[:500], file=sys.stderr)
     sys.stdout.buffer.write(gzip.compress(encode(document), 6, mtime=0))

@@ -31,11 +31,11 @@ from minik8s.componentbase.net.httpstream import HttpError, Location
 log = logging.getLogger(__name__)
 MANAGER = "kube-apiserver"
 _CHECK_SECONDS = 30.0
-_ANSWER_SECONDS = 5.0
+_TIMEOUT_SECONDS = 5.0
 _RETRY = Backoff(0.1, cap=_CHECK_SECONDS)
 #: Size limits in bytes: for discovery and the OpenAPI v3 index, and for an OpenAPI v2 document.
-_LONGEST = 1 << 20
-_LONGEST_DOCUMENT = 4 << 20
+_MAX_DISCOVERY_BYTES = 1 << 20
+_MAX_DOCUMENT_BYTES = 4 << 20
 #: One attempt first; if it fails, enough concurrent ones to match upstream's total.
 _ATTEMPTS = (1, 4)
 
@@ -59,12 +59,12 @@ class Provider:
         """The hash of its OpenAPI v3 document; empty if it has none."""
         self.document = b""
         """Its raw OpenAPI v2 document; empty if it has none."""
-        self._described: object = None
+        self._document_version: object = None
         self._spec: Object = {}
         self._tls: ssl.SSLContext | None = None
         self._recheck = asyncio.Event()
         self.renew(obj)
-        self._task = asyncio.create_task(self._follow(), name=f"apiservice {self.name}")
+        self._task = asyncio.create_task(self._monitor(), name=f"apiservice {self.name}")
 
     def renew(self, obj: Object) -> None:
         """Apply an update of the APIService, and recheck the server if the spec changed."""
@@ -72,9 +72,9 @@ class Provider:
         if obj["spec"] != self._spec:
             self._spec = obj["spec"]
             self._tls = None
-            self.look()
+            self.recheck()
 
-    def look(self) -> None:
+    def recheck(self) -> None:
         """Schedule an immediate availability check."""
         self._recheck.set()
 
@@ -97,10 +97,10 @@ class Provider:
         service = self._spec["service"]
         host, port = resolve(self._context, service["namespace"], service["name"], service["port"])
         if self._tls is None:
-            self._tls = self._trust()
+            self._tls = self._tls_context()
         return Location(host, port, self._tls, f"{service['name']}.{service['namespace']}.svc")
 
-    def _trust(self) -> ssl.SSLContext:
+    def _tls_context(self) -> ssl.SSLContext:
         options = self._context.options
         if self._spec.get("insecureSkipTLSVerify"):
             tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -117,7 +117,7 @@ class Provider:
 
     # --- availability
 
-    async def _follow(self) -> None:
+    async def _monitor(self) -> None:
         await self._context.informed.wait()
         failures = 0
         while True:
@@ -140,24 +140,26 @@ class Provider:
 
     async def _availability(self) -> Object:
         reference = self._spec["service"]
-        place = (reference["namespace"], reference["name"])
-        service, endpoints = (find(self._context, plural, *place) for plural in ("services", "endpoints"))
+        service = find(self._context, "services", reference["namespace"], reference["name"])
+        endpoints = find(self._context, "endpoints", reference["namespace"], reference["name"])
         condition = conditions.unreachable(reference, service, endpoints)
         if condition is None:
-            complaint = ""
-            for attempts in _ATTEMPTS:
-                complaints = await asyncio.gather(*(self._check() for _ in range(attempts)))
-                complaint = "" if "" in complaints else complaints[-1]
-                if not complaint:
-                    break
-            condition = conditions.after_discovery_check(complaint)
+            condition = conditions.after_discovery_check(await self._check_discovery_with_retries())
         if condition["status"] == "True":
             await self._fetch_openapi()
         else:
             self.fresh = False
         return condition
 
-    async def _check(self) -> str:
+    async def _check_discovery_with_retries(self) -> str:
+        """Return the last error message if every discovery check fails, else an empty string."""
+        for attempts in _ATTEMPTS:
+            errors = await asyncio.gather(*(self._check_discovery() for _ in range(attempts)))
+            if "" in errors:
+                return ""
+        return errors[-1]
+
+    async def _check_discovery(self) -> str:
         """Fetch the server's discovery document; return the error message, or an empty string on success."""
         try:
             url = self.location().url(self.root)
@@ -170,7 +172,7 @@ class Provider:
         if not 200 <= status < 300:
             return f"failing or missing response from {url}: bad status from {url}: {status}"
         try:
-            self.resources = conversion.to_aggregated(_parsed(body))
+            self.resources = conversion.to_aggregated(_parse_body(body))
             self.fresh = True
         except ValueError as error:
             log.info("invalid discovery document from APIService %s: %s", self.name, error)
@@ -180,32 +182,34 @@ class Provider:
     async def _fetch_openapi(self) -> None:
         try:
             status, body = await self._get("/openapi/v3")
-            paths = _parsed(body).get("paths") if status == 200 else None
+            paths = _parse_body(body).get("paths") if status == 200 else None
             entry = paths.get(self.root[1:]) if isinstance(paths, dict) else None
         except (HttpError, StatusError, CallFailed, ValueError, AttributeError) as error:
             log.info("no schemas from APIService %s: %s", self.name, error)
             return
         self.schema = hashlib.sha256(repr(entry).encode()).hexdigest().upper() if entry else ""
-        if self._described != (described := (self.schema, self.resources)):
+        # Fetch the large v2 document only if the API seems to have changed.
+        api_state = (self.schema, self.resources)
+        if api_state != self._document_version:
             with suppress(HttpError, StatusError, CallFailed):
-                status, body = await self._get("/openapi/v2", _LONGEST_DOCUMENT)
+                status, body = await self._get("/openapi/v2", _MAX_DOCUMENT_BYTES)
                 self.document = body if status == 200 else b""
-                self._described = described
+                self._document_version = api_state
 
-    async def _get(self, path: str, most: int = _LONGEST) -> tuple[int, bytes]:
+    async def _get(self, path: str, max_bytes: int = _MAX_DISCOVERY_BYTES) -> tuple[int, bytes]:
         """GET a path from the server and return the status and body. Raises HttpError on failure or timeout."""
         location = self.location()
         headers = [("Host", location.authority), ("Accept", "application/json"), *headers_of(AGGREGATOR)]
         try:
-            async with asyncio.timeout(_ANSWER_SECONDS):
-                answer = await httpstream.send(location, "GET", path, [*headers, ("Connection", "close")])
+            async with asyncio.timeout(_TIMEOUT_SECONDS):
+                response = await httpstream.send(location, "GET", path, [*headers, ("Connection", "close")])
                 try:
-                    return answer.status, await read(answer, most)
+                    return response.status, await read(response, max_bytes)
                 finally:
-                    answer.close()
+                    response.close()
         except TimeoutError:
-            why = "context deadline exceeded (Client.Timeout exceeded while awaiting headers)"
-            raise HttpError(why) from None
+            reason = "context deadline exceeded (Client.Timeout exceeded while awaiting headers)"
+            raise HttpError(reason) from None
 
     async def _update_condition(self, condition: Object) -> None:
         """Update the APIService's Available condition if it has changed."""
@@ -229,11 +233,11 @@ class Provider:
 
 
 def _differs(obj: Object, condition: Object) -> bool:
-    found = meta.get_condition(obj, AVAILABLE) or {}
-    return any(found.get(field) != value for field, value in condition.items())
+    existing = meta.get_condition(obj, AVAILABLE) or {}
+    return any(existing.get(field) != value for field, value in condition.items())
 
 
-def _parsed(body: bytes) -> Any:
+def _parse_body(body: bytes) -> Any:
     """Parse a JSON body. Raises ValueError if it is invalid."""
     try:
         return parse_json(body)[0]

@@ -22,7 +22,7 @@ from minik8s.componentbase.net.httpstream import HttpError, Location
 #: The timeout for discovery and OpenAPI requests.
 _DISCOVERY_SECONDS = 5.0
 #: The most proxy hops allowed, since an APIService may point back to this server.
-_MOST_PROXIES = 8
+_MAX_PROXY_HOPS = 8
 _REDIRECT = "the backend attempted to redirect this request, which is not permitted"
 
 
@@ -41,7 +41,7 @@ async def proxy_request(request: Request, provider: Provider, own_names: frozens
     segments = path.split("/")
     if "." in segments or ".." in segments or "" in segments[1:-1]:
         return page_not_found()  # the backend might resolve it to a path other than the authorized one
-    if request.header(b"x-forwarded-for").count(",") >= _MOST_PROXIES:
+    if request.header(b"x-forwarded-for").count(",") >= _MAX_PROXY_HOPS:
         return plain_error(508, "the request came through too many proxies")
     if not provider.available:
         return plain_error(503, "service unavailable")
@@ -54,15 +54,15 @@ async def proxy_request(request: Request, provider: Provider, own_names: frozens
     upgrade = proxy.upgrading(request)
     try:
         if request.info.is_resource:
-            return await _exchange(request, location, own_names, upgrade)
+            return await _forward(request, location, own_names, upgrade)
         async with asyncio.timeout(_DISCOVERY_SECONDS):
-            return await _exchange(request, location, own_names, upgrade)
+            return await _forward(request, location, own_names, upgrade)
     except (HttpError, TimeoutError) as error:
-        why = "error dialing backend" if upgrade else "error trying to reach service"
-        return plain_error(503, f"{why}: {str(error) or 'context deadline exceeded'}")
+        prefix = "error dialing backend" if upgrade else "error trying to reach service"
+        return plain_error(503, f"{prefix}: {str(error) or 'context deadline exceeded'}")
 
 
-async def _exchange(
+async def _forward(
     request: Request, location: Location, own_names: frozenset[str], upgrade: bool
 ) -> Response | Stream | None:
     path = request.info.path
@@ -72,17 +72,20 @@ async def _exchange(
         target += f"?{query}"
     headers = [("Host", location.authority), *headers_of(request.user)]
     for name, value in proxy.headers_for(request, path):
-        if name != "host" and not is_identity(name) and not name.startswith(tuple(own_names)):
+        names_user = is_identity(name) or name.startswith(tuple(own_names))
+        if name != "host" and not names_user:
             headers.append((name, value))
     body = b"" if upgrade else proxy.body_of(request)
-    answer = await httpstream.send(location, request.method, target, headers, body)
-    if 300 <= answer.status < 400 and "location" in answer.headers and not upgrade:
-        answer.close()
+    response = await httpstream.send(location, request.method, target, headers, body)
+
+    is_redirect = 300 <= response.status < 400 and "location" in response.headers
+    if is_redirect and not upgrade:
+        response.close()
         return plain_error(502, _REDIRECT)
-    if not upgrade or answer.status >= 400:
-        return await proxy.passed(request, answer, Links("", location.authority, request.header(b"host")))
-    if answer.status != 101:
-        answer.close()
-        return plain_error(503, f"invalid upgrade response: status code {answer.status}")
-    await httpstream.splice(answer, *request.scope["connection"].take_over())
+    if not upgrade or response.status >= 400:
+        return await proxy.passed(request, response, Links("", location.authority, request.header(b"host")))
+    if response.status != 101:
+        response.close()
+        return plain_error(503, f"invalid upgrade response: status code {response.status}")
+    await httpstream.splice(response, *request.scope["connection"].take_over())
     return None

@@ -27,10 +27,11 @@ MANAGED = "kube-aggregator.kubernetes.io/automanaged"
 LATER_SECONDS = 2.0
 _RETRY_SECONDS = 1.0
 #: Served locally whenever no extension server is registered for it.
-_USAGE = ("metrics.k8s.io", "v1beta1")
+_METRICS_API = ("metrics.k8s.io", "v1beta1")
 
 
 def apiservice(group: str, version: str, managed: str) -> Object:
+    """Build a local APIService. ``managed`` is the value of its ``automanaged`` label."""
     priority = priorities.own(group, version)
     spec: Object = {"groupPriorityMinimum": priority.group, "version": version, "versionPriority": priority.version}
     return {
@@ -59,7 +60,7 @@ async def run(context: Context) -> None:
             for group, version in sorted(missing):
                 await ensure(apiservices, apiservice(group, version, "onstart"))
             missing = set()
-            await _follow(context, apiservices)
+            await _sync_custom(context, apiservices)
         except RevisionConflict:  # another API server wrote first, which wakes this loop again
             pass
         except (StatusError, EtcdError) as error:
@@ -69,14 +70,14 @@ async def run(context: Context) -> None:
         await changed.wait()
 
 
-async def _follow(context: Context, apiservices: Endpoint) -> None:
+async def _sync_custom(context: Context, apiservices: Endpoint) -> None:
     """Create the APIServices for the metrics API and for each custom group version, and delete obsolete ones."""
     if context.custom is not None:
         await context.custom.settled()
     built_in = {(row.group, row.version) for row in RESOURCES}
     wanted = {(row.group, row.version) for row in served() if row.definition is not None} - built_in
     if context.options.enable_resource_metrics:
-        wanted.add(_USAGE)
+        wanted.add(_METRICS_API)
     for group, version in sorted(wanted):
         await ensure(apiservices, apiservice(group, version, "true"))
     names = {f"{version}.{group}" for group, version in wanted}
@@ -86,6 +87,5 @@ async def _follow(context: Context, apiservices: Endpoint) -> None:
 
 
 def _is_managed(obj: Object) -> bool:
-    """Return whether we made an APIService. One that a user has applied over ours keeps the label, but has a Service.
-    """
+    """Return whether we created an APIService. One that a user applied over ours has the label, but a Service."""
     return meta.labels(obj).get(MANAGED) == "true" and obj["spec"].get("service") is None

@@ -1,5 +1,4 @@
-"""ClusterIP ranges. Each address in use has one ``IPAddress`` object (networking.k8s.io/v1), as upstream since v1.33.
-"""
+"""ClusterIP ranges. Each address in use has one ``IPAddress`` object, as upstream since v1.33."""
 
 import ipaddress
 from collections.abc import Callable
@@ -8,7 +7,7 @@ from minik8s.apimachinery import meta
 from minik8s.apimachinery.meta import Object
 from minik8s.componentbase.world import current_world
 
-_TRIES = 64
+_RANDOM_ATTEMPTS = 64
 
 
 class NotInRange(Exception):
@@ -22,19 +21,18 @@ def canonical(address: str) -> str:
 
 def ranges(cidrs: str) -> "dict[str, AddressRange]":
     """Parse ``--service-cluster-ip-range`` into one range per IP family, the primary first. Raise ValueError."""
-    found = [AddressRange(cidr.strip()) for cidr in cidrs.split(",")]
-    if len(found) > 2:
+    parsed = [AddressRange(cidr.strip()) for cidr in cidrs.split(",")]
+    if len(parsed) > 2:
         raise ValueError("--service-cluster-ip-range must not contain more than two entries")
-    if len(found) > len({each.family for each in found}):
+    if len(parsed) > len({address_range.family for address_range in parsed}):
         raise ValueError(
             "--service-cluster-ip-range[0] and --service-cluster-ip-range[1] must be of different IP family"
         )
-    return {each.family: each for each in found}
+    return {address_range.family: address_range for address_range in parsed}
 
 
 class AddressRange:
-    """One Service CIDR. Random allocation uses the upper part, leaving the lower part for addresses that users choose.
-    """
+    """One Service CIDR. Random allocation prefers the upper part, leaving the lower part to users' choices."""
 
     def __init__(self, cidr: str) -> None:
         self.network = ipaddress.ip_network(cidr)
@@ -44,7 +42,7 @@ class AddressRange:
             raise ValueError(f"--service-cluster-ip-range: {cidr} is too small")
         # Upstream's formula for the size of the band reserved for static allocation.
         offset = min(max(16, self.network.num_addresses // 16), 256)
-        self._dynamic = self._first + offset if offset < self._last else self._first
+        self._first_dynamic = self._first + offset if offset < self._last else self._first
 
     @property
     def family(self) -> str:
@@ -63,11 +61,11 @@ class AddressRange:
         """Pick a free address at random, or return None if the range is full. ``taken`` tells whether an address is in
         use; its answer may be slightly stale.
         """
-        for _ in range(_TRIES):
-            address = str(self.network[current_world().random.randint(self._dynamic, self._last)])
+        for _ in range(_RANDOM_ATTEMPTS):
+            address = str(self.network[current_world().random.randint(self._first_dynamic, self._last)])
             if not taken(address):
                 return address
-        for number in (*range(self._dynamic, self._last + 1), *range(self._first, self._dynamic)):
+        for number in (*range(self._first_dynamic, self._last + 1), *range(self._first, self._first_dynamic)):
             address = str(self.network[number])
             if not taken(address):
                 return address

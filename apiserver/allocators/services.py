@@ -19,7 +19,7 @@ from minik8s.apiserver.storage.store import ExtraKeys
 from minik8s.componentbase.world import current_world
 
 PORTS = "ranges/servicenodeports/"
-_TRIES = 64
+_RANDOM_ATTEMPTS = 64
 
 
 class ServiceAllocator:
@@ -42,20 +42,20 @@ class ServiceAllocator:
         """Fill in the Service's unset addresses and ports, and return the keys to create and delete with the write.
         Raise 422.
         """
-        had_addresses = _addresses_of(old["spec"]) if old is not None else []
-        had_ports = _ports_of(old["spec"]) if old is not None else set()
-        found: list[FieldError] = []
-        also = ExtraKeys()
-        await self._take_addresses(new, had_addresses, also, found)
-        if not found:
-            await self._take_ports(new, had_ports, also, found)
-        if found:
-            raise errors.invalid(self._service, new["metadata"]["name"], found)
-        keeps_addresses = _addresses_of(new["spec"])
-        keeps_ports = _ports_of(new["spec"])
-        also.free += [self._address_key(a) for a in had_addresses if a not in keeps_addresses]
-        also.free += [f"{PORTS}{p}" for p in sorted(had_ports - keeps_ports)]
-        return also
+        old_addresses = _addresses_of(old["spec"]) if old is not None else []
+        old_ports = _ports_of(old["spec"]) if old is not None else set()
+        field_errors: list[FieldError] = []
+        extra_keys = ExtraKeys()
+        await self._allocate_addresses(new, old_addresses, extra_keys, field_errors)
+        if not field_errors:
+            await self._allocate_ports(new, old_ports, extra_keys, field_errors)
+        if field_errors:
+            raise errors.invalid(self._service, new["metadata"]["name"], field_errors)
+        new_addresses = _addresses_of(new["spec"])
+        new_ports = _ports_of(new["spec"])
+        extra_keys.free += [self._address_key(a) for a in old_addresses if a not in new_addresses]
+        extra_keys.free += [f"{PORTS}{p}" for p in sorted(old_ports - new_ports)]
+        return extra_keys
 
     def release(self, obj: Object) -> list[str]:
         """Return the allocation keys to delete together with the Service."""
@@ -67,33 +67,36 @@ class ServiceAllocator:
     def _address_key(self, address: str) -> str:
         return self._addresses.prefix + canonical(address)
 
-    async def _take_addresses(self, new: Object, had: list[str], also: ExtraKeys, found: list[FieldError]) -> None:
+    async def _allocate_addresses(
+        self, new: Object, held: list[str], extra_keys: ExtraKeys, field_errors: list[FieldError]
+    ) -> None:
+        """Validate the requested ClusterIPs and choose the rest. ``held`` are those of the old Service."""
         spec = new["spec"]
         metadata = new["metadata"]
         if not wants_cluster_ip(spec):
             if spec.get("clusterIP") == "None":
                 spec["clusterIPs"] = ["None"]
             return
-        wanted = list(spec.get("clusterIPs") or ())
-        for family, address in zip(spec["ipFamilies"], wanted, strict=False):
-            problem = None if address in had else await self._problem(family, address)
+        cluster_ips = list(spec.get("clusterIPs") or ())
+        for family, address in zip(spec["ipFamilies"], cluster_ips, strict=False):
+            problem = None if address in held else await self._address_problem(family, address)
             if problem:
                 detail = f"failed to allocate IP {address}: {problem}"
-                found.append(errors.invalid_value("spec.clusterIPs", wanted, detail))
-        for family in spec["ipFamilies"][len(wanted) :]:
+                field_errors.append(errors.invalid_value("spec.clusterIPs", cluster_ips, detail))
+        for family in spec["ipFamilies"][len(cluster_ips) :]:
             chosen = self._ranges[family].choose(lambda a: self._addresses.get(a) is not None)
             if chosen is None:
                 raise errors.internal("failed to allocate a serviceIP: range is full")
-            wanted.append(chosen)
-        spec["clusterIP"] = wanted[0]
-        spec["clusterIPs"] = wanted
+            cluster_ips.append(chosen)
+        spec["clusterIP"] = cluster_ips[0]
+        spec["clusterIPs"] = cluster_ips
         codec = Codec(self._addresses.resource)
-        for family, address in zip(spec["ipFamilies"], wanted, strict=True):
-            if address not in had:
+        for family, address in zip(spec["ipFamilies"], cluster_ips, strict=True):
+            if address not in held:
                 record = self._ranges[family].record(canonical(address), metadata["namespace"], metadata["name"])
-                also.take[self._address_key(address)] = codec.encode(record)
+                extra_keys.take[self._address_key(address)] = codec.encode(record)
 
-    async def _problem(self, family: str, address: str) -> str | None:
+    async def _address_problem(self, family: str, address: str) -> str | None:
         """Return why a requested ClusterIP cannot be allocated, or None if it can."""
         try:
             self._ranges[family].check(address)
@@ -105,46 +108,50 @@ class ServiceAllocator:
 
     # --- ports
 
-    async def _take_ports(self, new: Object, had: set[int], also: ExtraKeys, found: list[FieldError]) -> None:
+    async def _allocate_ports(
+        self, new: Object, held: set[int], extra_keys: ExtraKeys, field_errors: list[FieldError]
+    ) -> None:
+        """Validate the requested ports and choose the rest. ``held`` are those of the old Service."""
         spec = new["spec"]
         metadata = new["metadata"]
         owner = orjson.dumps({"namespace": metadata["namespace"], "name": metadata["name"]})
-        asked = _ports_of(spec)
-        for i, port in enumerate(spec.get("ports") or ()):
+        requested = _ports_of(spec)
+        for index, port in enumerate(spec.get("ports") or ()):
             number = port.get("nodePort")
-            if number and number not in had:
+            if number and number not in held:
                 problem = await self._port_problem(number)
                 if problem:
-                    found.append(errors.invalid_value(f"spec.ports[{i}].nodePort", number, problem))
+                    field_errors.append(errors.invalid_value(f"spec.ports[{index}].nodePort", number, problem))
         if wants_node_ports(spec):
-            await self._fill_ports(spec, asked | had)
+            await self._fill_ports(spec, requested | held)
         if wants_health_check_port(spec):
             number = spec.get("healthCheckNodePort")
             if not number:
-                spec["healthCheckNodePort"] = await self._free_port(_ports_of(spec) | had)
-            elif number not in had and (problem := await self._port_problem(number)):
-                found.append(errors.invalid_value("spec.healthCheckNodePort", number, problem))
-        for number in sorted(_ports_of(spec) - had):
-            also.take[f"{PORTS}{number}"] = owner
+                spec["healthCheckNodePort"] = await self._free_port(_ports_of(spec) | held)
+            elif number not in held and (problem := await self._port_problem(number)):
+                field_errors.append(errors.invalid_value("spec.healthCheckNodePort", number, problem))
+        for number in sorted(_ports_of(spec) - held):
+            extra_keys.take[f"{PORTS}{number}"] = owner
 
     async def _fill_ports(self, spec: Object, used: set[int]) -> None:
         """Allocate the missing NodePorts. Entries with the same port and different protocols share one, as DNS on TCP
         and UDP does.
         """
         by_port: dict[int, int] = {p["port"]: p["nodePort"] for p in spec.get("ports") or () if p.get("nodePort")}
-        pairs = {(p.get("protocol"), p.get("nodePort")) for p in spec.get("ports") or () if p.get("nodePort")}
+        bound = {(p.get("protocol"), p.get("nodePort")) for p in spec.get("ports") or () if p.get("nodePort")}
         for port in spec.get("ports") or ():
             if port.get("nodePort"):
                 continue
-            shared = by_port.get(port["port"])
-            if shared is None or (port.get("protocol"), shared) in pairs:
-                shared = await self._free_port(used)
-                used.add(shared)
-                by_port[port["port"]] = shared
-            port["nodePort"] = shared
-            pairs.add((port.get("protocol"), shared))
+            node_port = by_port.get(port["port"])
+            if node_port is None or (port.get("protocol"), node_port) in bound:
+                node_port = await self._free_port(used)
+                used.add(node_port)
+                by_port[port["port"]] = node_port
+            port["nodePort"] = node_port
+            bound.add((port.get("protocol"), node_port))
 
     async def _port_problem(self, number: int) -> str | None:
+        """Return why a requested NodePort cannot be allocated, or None if it can."""
         low, high = self._ports
         if not low <= number <= high:
             return f"provided port is not in the valid range. The range of valid ports is {low}-{high}"
@@ -153,10 +160,11 @@ class ServiceAllocator:
         return None
 
     async def _free_port(self, used: set[int]) -> int:
+        """Pick a random port that is neither allocated nor in ``used``. Raises 500 if there is none."""
         low, high = self._ports
         page = await self._store.range(PORTS)
         taken = used | {int(item.key.removeprefix(PORTS)) for item in page.items}
-        for _ in range(_TRIES):
+        for _ in range(_RANDOM_ATTEMPTS):
             number = current_world().random.randint(low, high)
             if number not in taken:
                 return number

@@ -34,9 +34,9 @@ def from_options(options: Options) -> PolicyAuditor:
     rules = policy.read(options.audit_policy_file)
     backends: list[Backend] = [_log_file(options)] if options.audit_log_path else []
     if options.audit_webhook_config_file:
-        server = GenericWebhook("--audit-webhook-config-file", options.audit_webhook_config_file)
-        seconds = options.audit_webhook_batch_max_wait
-        backends.append(BatchingWebhookBackend(server, options.audit_webhook_batch_max_size, seconds))
+        webhook = GenericWebhook("--audit-webhook-config-file", options.audit_webhook_config_file)
+        max_wait = options.audit_webhook_batch_max_wait
+        backends.append(BatchingWebhookBackend(webhook, options.audit_webhook_batch_max_size, max_wait))
     return PolicyAuditor(rules, backends)
 
 

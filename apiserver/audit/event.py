@@ -19,7 +19,7 @@ from minik8s.componentbase.world import current_world
 
 log = logging.getLogger(__name__)
 #: The most characters kept of a client's ``Audit-ID``, which correlates the logs of several servers.
-_ID = 64
+_MAX_ID_LENGTH = 64
 _ANNOTATION = "authorization.k8s.io/"
 _OMITTED = "audit.minik8s.io/omitted"
 #: The prefix of the annotations that record mutating webhooks' patches.
@@ -48,10 +48,10 @@ class AuditContext:
         self._backends = backends
         self.decision = decision
         self.received = received
-        self.id = request.header(b"audit-id")[:_ID] or new_uid()
+        self.id = request.header(b"audit-id")[:_MAX_ID_LENGTH] or new_uid()
         self.status = 0
-        self.sent = b""
-        self.answered = b""
+        self.request_body = b""
+        self.response_body = b""
         self.annotations: dict[str, str] = {}
         self._request = request
         self._user = user
@@ -64,17 +64,16 @@ class AuditContext:
         if self._verb not in ("create", "update", "patch") or self._request.info.subresource == "proxy":
             return receive
 
-        async def recording() -> Any:
+        async def receive_and_record() -> Any:
             message = await receive()
-            self.sent += message.get("body", b"")  # bounded by the request size limit
+            self.request_body += message.get("body", b"")  # bounded by the request size limit
             return message
 
-        return recording
+        return receive_and_record
 
     @property
     def wants_response(self) -> bool:
-        """Return whether the event needs the response body: at the RequestResponse level, or for an error's ``Status``.
-        """
+        """Whether the event needs the response body: at the RequestResponse level, or for an error."""
         return self.decision.level >= REQUEST_RESPONSE or self.status >= 400
 
     def record_decision(self, allowed: bool, reason: str) -> None:
@@ -84,7 +83,7 @@ class AuditContext:
     def record_response(self, body: bytes | Pieces) -> None:
         """Keep a JSON response body if the event needs it. Set ``status`` first."""
         if self.wants_response:
-            self.answered = whole(body)
+            self.response_body = whole(body)
 
     def emit(self, stage: str) -> None:
         """Write the event of a stage to every backend, unless the policy omits that stage."""
@@ -112,14 +111,14 @@ class AuditContext:
         }
         if request.user is not self._user:
             event["impersonatedUser"] = request.user.info()
-        event["sourceIPs"] = _addresses(request)
+        event["sourceIPs"] = _source_ips(request)
         if agent := request.header(b"user-agent"):
             event["userAgent"] = agent
-        sent = self._object()
+        request_object = self._request_object()
         if request.info.is_resource:
-            event["objectRef"] = _reference(request, sent)
+            event["objectRef"] = _object_reference(request, request_object)
         if stage != "RequestReceived":
-            self._add_response(event, sent)
+            self._add_response(event, request_object)
         event["requestReceivedTimestamp"] = format_micro(self.received)
         event["stageTimestamp"] = format_micro(self.received if stage == "RequestReceived" else current_world().time())
         annotations = {**self.annotations, **self._admission_annotations()}
@@ -127,19 +126,19 @@ class AuditContext:
             event["annotations"] = annotations
         return orjson.dumps(event) + b"\n"
 
-    def _add_response(self, event: Object, sent: Any) -> None:
-        answered = _parsed(self.answered)
-        if isinstance(answered, dict) and answered.get("kind") == "Status":
+    def _add_response(self, event: Object, request_object: Any) -> None:
+        response_object = _parse_json(self.response_body)
+        if isinstance(response_object, dict) and response_object.get("kind") == "Status":
             if self._may_quote_credentials():
-                error = StatusError.from_status(answered)
-                answered = StatusError(error.code, error.reason, _redaction.summary(error)).status()
-            event["responseStatus"] = {k: v for k, v in answered.items() if k not in ("kind", "apiVersion")}
+                error = StatusError.from_status(response_object)
+                response_object = StatusError(error.code, error.reason, _redaction.summary(error)).status()
+            event["responseStatus"] = {k: v for k, v in response_object.items() if k not in ("kind", "apiVersion")}
         else:
             event["responseStatus"] = {"metadata": {}, "code": self.status}
         if self.decision.level >= REQUEST:
-            self._add_object(event, "requestObject", sent)
+            self._add_object(event, "requestObject", request_object)
         if self.decision.level >= REQUEST_RESPONSE:
-            self._add_object(event, "responseObject", answered)
+            self._add_object(event, "responseObject", response_object)
 
     def _may_quote_credentials(self) -> bool:
         """Return whether this is a refused write to a Secret or a token review, and the policy records no bodies."""
@@ -161,17 +160,17 @@ class AuditContext:
         """Return admission's annotations. Webhook patches are left out at the Metadata level, since they may contain
         object data.
         """
-        noted = self._request.annotations
+        recorded = self._request.annotations
         if self.decision.level >= REQUEST:
-            return noted
-        return {key: value for key, value in noted.items() if not key.startswith(PATCHES)}
+            return recorded
+        return {key: value for key, value in recorded.items() if not key.startswith(PATCHES)}
 
-    def _object(self) -> Any:
+    def _request_object(self) -> Any:
         """Decode the recorded request body without validating it; return None if it cannot be parsed."""
         if media_type(self._request) != PROTOBUF:
-            return _parsed(self.sent)
+            return _parse_json(self.request_body)
         try:
-            return from_protobuf(self.sent) if self.sent else None
+            return from_protobuf(self.request_body) if self.request_body else None
         except StatusError:
             return None
 
@@ -180,13 +179,13 @@ class AuditContext:
         if not self.decision.without_owners or not isinstance(obj, dict):
             return obj
         items = obj.get("items")
-        for one in (obj, *(items if isinstance(items, list) else ())):
-            if isinstance(one, dict) and isinstance(one.get("metadata"), dict):
-                one["metadata"].pop("managedFields", None)
+        for item in (obj, *(items if isinstance(items, list) else ())):
+            if isinstance(item, dict) and isinstance(item.get("metadata"), dict):
+                item["metadata"].pop("managedFields", None)
         return obj
 
 
-def _parsed(body: bytes) -> Any:
+def _parse_json(body: bytes) -> Any:
     """Parse a JSON body; return None if it is empty or invalid."""
     try:
         return orjson.loads(body) if body else None
@@ -197,20 +196,20 @@ def _parsed(body: bytes) -> Any:
 def _uri(request: Request) -> str:
     query = request.scope["query_string"]
     path = request.scope.get("raw_path") or request.scope["path"].encode()
-    whole: bytes = path + b"?" + query if query else path
-    return whole.decode("latin-1")
+    uri: bytes = path + b"?" + query if query else path
+    return uri.decode("latin-1")
 
 
-def _addresses(request: Request) -> list[str]:
+def _source_ips(request: Request) -> list[str]:
     """Return the source IPs: the ``X-Forwarded-For`` chain, then the connection's peer."""
-    told = [part.strip() for part in request.header(b"x-forwarded-for").split(",") if part.strip()]
+    forwarded = [part.strip() for part in request.header(b"x-forwarded-for").split(",") if part.strip()]
     client = request.scope.get("client")
-    return told + ([client[0]] if client and client[0] not in told else [])
+    return forwarded + ([client[0]] if client and client[0] not in forwarded else [])
 
 
-def _reference(request: Request, sent: Any) -> Object:
+def _object_reference(request: Request, request_body: Any) -> Object:
     info = request.info
-    metadata = sent.get("metadata") if isinstance(sent, dict) else None
+    metadata = request_body.get("metadata") if isinstance(request_body, dict) else None
     metadata = metadata if isinstance(metadata, dict) else {}
     reference = {
         "resource": info.plural,

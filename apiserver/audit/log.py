@@ -28,7 +28,8 @@ class LogFile:
 
     def write(self, line: bytes) -> None:
         """Append one event and flush it, so that it survives if the process is killed."""
-        if self._file is not sys.stdout.buffer and self._size and self._size + len(line) > self._limit:
+        is_full = self._size and self._size + len(line) > self._limit
+        if is_full and self._file is not sys.stdout.buffer:
             self._rotate()
         self._file.write(line)
         self._file.flush()
@@ -48,14 +49,17 @@ class LogFile:
     def _rotate(self) -> None:
         self._file.close()
         now = current_world().time()
-        moment = time.strftime("%Y-%m-%dT%H-%M-%S", time.gmtime(now)) + f".{int(now * 1000) % 1000:03d}"
-        self._path.rename(self._path.with_name(f"{self._path.stem}-{moment}{self._path.suffix}"))
+        timestamp = time.strftime("%Y-%m-%dT%H-%M-%S", time.gmtime(now)) + f".{int(now * 1000) % 1000:03d}"
+        self._path.rename(self._path.with_name(f"{self._path.stem}-{timestamp}{self._path.suffix}"))
         self._file = self._open()
-        self._clean(now)
+        self._remove_old_backups(now)
 
-    def _clean(self, now: float) -> None:
-        older = sorted(self._path.parent.glob(f"{self._path.stem}-????-??-??T*{self._path.suffix}"), reverse=True)
-        for index, path in enumerate(older):
-            late = self._days and path.stat().st_mtime < now - self._days * _DAY
-            if late or (self._backups and index >= self._backups):
+    def _remove_old_backups(self, now: float) -> None:
+        newest_first = sorted(
+            self._path.parent.glob(f"{self._path.stem}-????-??-??T*{self._path.suffix}"), reverse=True
+        )
+        for index, path in enumerate(newest_first):
+            is_expired = self._days and path.stat().st_mtime < now - self._days * _DAY
+            is_surplus = self._backups and index >= self._backups
+            if is_expired or is_surplus:
                 path.unlink(missing_ok=True)

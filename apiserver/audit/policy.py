@@ -14,7 +14,7 @@ from minik8s.componentbase.formats.shapes import mismatch
 NONE, METADATA, REQUEST, REQUEST_RESPONSE = range(4)
 LEVELS = ("None", "Metadata", "Request", "RequestResponse")
 STAGES = ("RequestReceived", "ResponseStarted", "ResponseComplete", "Panic")
-_LISTS = ("users", "userGroups", "verbs", "namespaces", "nonResourceURLs", "omitStages")
+_STRING_LIST_FIELDS = ("users", "userGroups", "verbs", "namespaces", "nonResourceURLs", "omitStages")
 
 
 class Decision(NamedTuple):
@@ -29,22 +29,19 @@ class Policy:
     """An audit policy, built from a document that has passed ``check``."""
 
     def __init__(self, document: Object) -> None:
-        everywhere = frozenset(document.get("omitStages") or ())
-        bare = bool(document.get("omitManagedFields"))
-        self._rules = [
-            (
-                rule,
-                Decision(
-                    LEVELS.index(rule["level"]),
-                    everywhere | frozenset(rule.get("omitStages") or ()),
-                    bare if rule.get("omitManagedFields") is None else rule["omitManagedFields"],
-                ),
-            )
-            for rule in document["rules"]
-        ]
+        self._rules = [(rule, _decision_of(rule, document)) for rule in document["rules"]]
 
     def decide(self, user: User, action: Action) -> Decision:
         return next((decision for rule, decision in self._rules if _matches(rule, user, action)), Decision(NONE))
+
+
+def _decision_of(rule: Object, policy: Object) -> Decision:
+    """Combine a rule's settings with the policy's defaults."""
+    omitted_stages = frozenset((*(policy.get("omitStages") or ()), *(rule.get("omitStages") or ())))
+    omit_managed_fields = rule.get("omitManagedFields")
+    if omit_managed_fields is None:
+        omit_managed_fields = bool(policy.get("omitManagedFields"))
+    return Decision(LEVELS.index(rule["level"]), omitted_stages, omit_managed_fields)
 
 
 def read(path: str) -> Policy:
@@ -57,11 +54,11 @@ def read(path: str) -> Policy:
         raise ValueError(f"--audit-policy-file: {path} is not an audit.k8s.io/v1 Policy")
     if document.get("apiVersion") != "audit.k8s.io/v1":
         raise ValueError(f"--audit-policy-file: {path}: apiVersion must be audit.k8s.io/v1")
-    if wrong := mismatch(document, {"omitStages": [str]}):
-        raise ValueError(f"--audit-policy-file: {path}: {wrong}")
-    found = check(document)
-    if found:
-        raise ValueError(f"--audit-policy-file: {path}: {errors.explained(found)[0]}")
+    if problem := mismatch(document, {"omitStages": [str]}):
+        raise ValueError(f"--audit-policy-file: {path}: {problem}")
+    field_errors = check(document)
+    if field_errors:
+        raise ValueError(f"--audit-policy-file: {path}: {errors.explained(field_errors)[0]}")
     return Policy(document)
 
 
@@ -73,74 +70,78 @@ def check(document: Object) -> list[FieldError]:
     rules = document.get("rules")
     if not isinstance(rules, list) or not rules:
         return [errors.required("rules", "a policy without rules writes nothing")]
-    found = []
+    field_errors = []
     for index, rule in enumerate(rules):
         path = f"rules[{index}]"
-        found += _typed(rule, path) or _rule(rule, path)
-    return found
+        field_errors += _validate_types(rule, path) or _validate_rule(rule, path)
+    return field_errors
 
 
-def _typed(rule: Any, path: str) -> list[FieldError]:
+def _validate_types(rule: Any, path: str) -> list[FieldError]:
     """Return the type errors in a rule's fields."""
     if not isinstance(rule, dict):
         return [errors.invalid_value(path, rule, "must be an object")]
-    found = [
+    field_errors = [
         errors.invalid_value(f"{path}.{field}", rule[field], "must be a list of strings")
-        for field in _LISTS
-        if not _strings(rule.get(field))
+        for field in _STRING_LIST_FIELDS
+        if not _is_string_list(rule.get(field))
     ]
     resources = rule.get("resources") or []
     if not isinstance(resources, list) or not all(map(_is_group, resources)):
-        found.append(errors.invalid_value(f"{path}.resources", resources, "must be a list of groups and resources"))
-    return found
+        field_errors.append(
+            errors.invalid_value(f"{path}.resources", resources, "must be a list of groups and resources")
+        )
+    return field_errors
 
 
-def _strings(value: Any) -> bool:
+def _is_string_list(value: Any) -> bool:
     return value is None or (isinstance(value, list) and all(isinstance(item, str) for item in value))
 
 
 def _is_group(value: Any) -> bool:
     if not isinstance(value, dict) or not isinstance(value.get("group") or "", str):
         return False
-    return _strings(value.get("resources")) and _strings(value.get("resourceNames"))
+    return _is_string_list(value.get("resources")) and _is_string_list(value.get("resourceNames"))
 
 
-def _rule(rule: Object, path: str) -> list[FieldError]:
-    found = []
+def _validate_rule(rule: Object, path: str) -> list[FieldError]:
+    field_errors = []
     level = rule.get("level") or ""
     urls = rule.get("nonResourceURLs") or []
     if not level:
-        found.append(errors.required(f"{path}.level"))
+        field_errors.append(errors.required(f"{path}.level"))
     elif level not in LEVELS:
-        found.append(errors.not_supported(f"{path}.level", level, LEVELS))
+        field_errors.append(errors.not_supported(f"{path}.level", level, LEVELS))
     for index, url in enumerate(urls):
-        where = f"{path}.nonResourceURLs[{index}]"
+        url_path = f"{path}.nonResourceURLs[{index}]"
         if url != "*" and not url.startswith("/"):
-            found.append(errors.invalid_value(where, url, "non-resource URL rules must begin with a '/' character"))
+            field_errors.append(
+                errors.invalid_value(url_path, url, "non-resource URL rules must begin with a '/' character")
+            )
         if "*" in url[:-1]:
-            why = "non-resource URL wildcards '*' must be the final character of the rule"
-            found.append(errors.invalid_value(where, url, why))
+            detail = "non-resource URL wildcards '*' must be the final character of the rule"
+            field_errors.append(errors.invalid_value(url_path, url, detail))
     for group in rule.get("resources") or ():
-        found += _group(group, f"{path}.resources")
+        field_errors += _validate_group(group, f"{path}.resources")
     for index, stage in enumerate(rule.get("omitStages") or ()):
         if stage not in STAGES:
-            why = f"allowed stages are {','.join(STAGES)}"
-            found.append(errors.invalid_value(f"{path}.omitStages[{index}]", stage, why))
+            detail = f"allowed stages are {','.join(STAGES)}"
+            field_errors.append(errors.invalid_value(f"{path}.omitStages[{index}]", stage, detail))
     if urls and (rule.get("resources") or rule.get("namespaces")):
-        why = "rules cannot apply to both regular resources and non-resource URLs"
-        found.append(errors.invalid_value(f"{path}.nonResourceURLs", urls, why))
-    return found
+        detail = "rules cannot apply to both regular resources and non-resource URLs"
+        field_errors.append(errors.invalid_value(f"{path}.nonResourceURLs", urls, detail))
+    return field_errors
 
 
-def _group(group: Object, path: str) -> list[FieldError]:
-    found = []
+def _validate_group(group: Object, path: str) -> list[FieldError]:
+    field_errors = []
     name = group.get("group") or ""
-    if name and (wrong := names.dns1123_subdomain(name)):
-        found.append(errors.invalid_value(f"{path}.group", name, ",".join(wrong)))
+    if name and (problem := names.dns1123_subdomain(name)):
+        field_errors.append(errors.invalid_value(f"{path}.group", name, ",".join(problem)))
     if group.get("resourceNames") and not group.get("resources"):
-        why = "using resourceNames requires at least one resource"
-        found.append(errors.invalid_value(f"{path}.resourceNames", group["resourceNames"], why))
-    return found
+        detail = "using resourceNames requires at least one resource"
+        field_errors.append(errors.invalid_value(f"{path}.resourceNames", group["resourceNames"], detail))
+    return field_errors
 
 
 # --- matching
@@ -154,19 +155,19 @@ def _matches(rule: Object, user: User, action: Action) -> bool:
     if rule.get("verbs") and action.verb not in rule["verbs"]:
         return False
     if rule.get("namespaces") or rule.get("resources"):
-        return not action.path and _is_about(rule, action)
+        return not action.path and _matches_resource(rule, action)
     urls = rule.get("nonResourceURLs")
     return not urls or (bool(action.path) and any(_url_matches(url, action.path) for url in urls))
 
 
-def _is_about(rule: Object, action: Action) -> bool:
+def _matches_resource(rule: Object, action: Action) -> bool:
     if rule.get("namespaces") and action.namespace not in rule["namespaces"]:
         return False
     groups: Sequence[Object] = rule.get("resources") or ()
-    return not groups or any(_has(group, action) for group in groups)
+    return not groups or any(_group_matches(group, action) for group in groups)
 
 
-def _has(group: Object, action: Action) -> bool:
+def _group_matches(group: Object, action: Action) -> bool:
     """Return whether a rule's group entry matches the action, with the patterns ``pods/log``, ``pods/*``, ``*/log`` and
     ``*``.
 
@@ -179,12 +180,12 @@ def _has(group: Object, action: Action) -> bool:
         return True
     if group.get("resourceNames") and action.name not in group["resourceNames"]:
         return False
-    plain = action.resource
-    part = action.subresource
-    wanted = {"*", f"{plain}/*", f"{plain}/{part}" if part else plain}
-    if part:
-        wanted.add(f"*/{part}")
-    return not wanted.isdisjoint(resources)
+    resource = action.resource
+    subresource = action.subresource
+    patterns = {"*", f"{resource}/*", f"{resource}/{subresource}" if subresource else resource}
+    if subresource:
+        patterns.add(f"*/{subresource}")
+    return not patterns.isdisjoint(resources)
 
 
 def _url_matches(url: str, path: str) -> bool:

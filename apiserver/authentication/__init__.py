@@ -1,2 +1,1 @@
-"""Authentication by client certificate, front proxy or bearer token. Upstream: ``k8s.io/apiserver/pkg/authentication``.
-"""
+"""Authentication by client certificate, front proxy or bearer token. Upstream: ``pkg/authentication``."""

@@ -20,22 +20,27 @@ class BootstrapTokens:
         self._secrets = secrets
 
     async def identify(self, token: str, audiences: Sequence[str]) -> Identity | None:
-        found = tokens.FORM.fullmatch(token)
-        entry = self._secrets.get(f"{tokens.NAMESPACE}/{tokens.PREFIX}{found[1]}") if found else None
-        if found is None or entry is None:
+        match = tokens.FORM.fullmatch(token)
+        if match is None:
             return None
+        token_id, token_secret = match.groups()
+        entry = self._secrets.get(f"{tokens.NAMESPACE}/{tokens.PREFIX}{token_id}")
+        if entry is None:
+            return None
+
         secret = self._secrets.codec.decode_body(entry.body)
         data = tokens.data(secret)
         if secret.get("type") != tokens.TYPE or "deletionTimestamp" in secret["metadata"]:
             return None
-        if data.get("token-id") != found[1] or not hmac.compare_digest(data.get("token-secret", ""), found[2]):
+        if data.get("token-id") != token_id or not hmac.compare_digest(data.get("token-secret", ""), token_secret):
             return None
         if data.get("usage-bootstrap-authentication") != "true":
             return None
         if not tokens.time_left(data.get("expiration", ""), current_world().time()):
             return None
-        extra = [group for group in data.get("auth-extra-groups", "").split(",") if group]
-        if not all(map(tokens.GROUP_FORM.fullmatch, extra)):
+
+        extra_groups = [group for group in data.get("auth-extra-groups", "").split(",") if group]
+        if not all(map(tokens.GROUP_FORM.fullmatch, extra_groups)):
             return None
-        groups = sorted({_BOOTSTRAPPERS, *extra})
-        return User(f"system:bootstrap:{found[1]}", (*groups, AUTHENTICATED_GROUP)), ()
+        groups = sorted({_BOOTSTRAPPERS, *extra_groups})
+        return User(f"system:bootstrap:{token_id}", (*groups, AUTHENTICATED_GROUP)), ()

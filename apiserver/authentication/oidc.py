@@ -24,7 +24,7 @@ from minik8s.componentbase.world import current_world
 
 ALGORITHMS = ("ES256", "ES384", "ES512", "PS256", "PS384", "PS512", "RS256", "RS384", "RS512")
 #: The minimum time between fetches of the provider's keys.
-_ASK_AGAIN_SECONDS = 10.0
+_REFETCH_SECONDS = 10.0
 _TIMEOUT_SECONDS = 30.0
 
 
@@ -34,7 +34,7 @@ class OpenIdTokens:
     def __init__(self, options: IdentityOptions) -> None:
         import httpx
 
-        _check(options)
+        _validate_options(options)
         try:
             trust = _trust(options.oidc_ca_file)
         except OSError as error:
@@ -43,48 +43,48 @@ class OpenIdTokens:
         self._issuer = options.oidc_issuer_url
         self._client = httpx.AsyncClient(verify=trust, timeout=_TIMEOUT_SECONDS, trust_env=False)
         self._keys: dict[str, Any] = {}
-        self._asked = -_ASK_AGAIN_SECONDS
-        self._asking = asyncio.Lock()
+        self._fetched_at = -_REFETCH_SECONDS
+        self._fetch_lock = asyncio.Lock()
 
     async def identify(self, token: str, audiences: Sequence[str]) -> Identity | None:
         if _issuer_of(token) != self._issuer:
             return None
-        claims = await self._claims(token)
+        claims = await self._verify(token)
         options = self._options
         name = _username(claims, options.oidc_username_claim)
         groups = _groups(claims, options.oidc_groups_claim) if options.oidc_groups_claim else []
         for pair in options.oidc_required_claims:
-            claim, _, wanted = pair.partition("=")
+            claim, _, required_value = pair.partition("=")
             if claim not in claims:
                 raise InvalidToken(f"oidc: required claim {claim} not present in ID token")
-            if claims[claim] != wanted:
-                text = f"Got = {claims[claim]}, want = {wanted}"
+            if claims[claim] != required_value:
+                text = f"Got = {claims[claim]}, want = {required_value}"
                 raise InvalidToken(f"oidc: required claim {claim} value does not match. {text}")
         extra = {}
         if isinstance(claims.get("jti"), str):
             extra["authentication.kubernetes.io/credential-id"] = [f"JTI={claims['jti']}"]
         all_groups = [*(options.oidc_groups_prefix + group for group in groups), AUTHENTICATED_GROUP]
-        return User(self._prefix() + name, all_groups, "", extra), ()
+        return User(self._username_prefix() + name, all_groups, "", extra), ()
 
-    def _prefix(self) -> str:
+    def _username_prefix(self) -> str:
         """Return the prefix for user names, which keeps users of different providers apart."""
-        given = self._options.oidc_username_prefix
+        configured = self._options.oidc_username_prefix
         claim = self._options.oidc_username_claim
-        if given == "-" or (not given and claim == "email"):
+        if configured == "-" or (not configured and claim == "email"):
             return ""
-        return given or f"{self._issuer}#"
+        return configured or f"{self._issuer}#"
 
-    async def _claims(self, token: str) -> Object:
+    async def _verify(self, token: str) -> Object:
+        """Verify a token and return its claims. Raises InvalidToken."""
         import jwt
 
         try:
-            named = jwt.get_unverified_header(token).get("kid", "")
-            if named not in self._keys:
-                await self._fetch_keys(named)
-            candidates = [self._keys[named]] if named in self._keys else [] if named else list(self._keys.values())
-            for key in candidates:
+            key_id = jwt.get_unverified_header(token).get("kid", "")
+            if key_id not in self._keys:
+                await self._fetch_keys(key_id)
+            for key in self._candidate_keys(key_id):
                 try:
-                    found: Object = jwt.decode(
+                    claims: Object = jwt.decode(
                         token,
                         key,
                         algorithms=list(self._options.oidc_signing_algs),
@@ -92,7 +92,7 @@ class OpenIdTokens:
                         issuer=self._issuer,
                         options={"require": ["exp"], "verify_iat": False, "verify_sub": False},
                     )
-                    return found
+                    return claims
                 except jwt.InvalidSignatureError:
                     continue
         except WebhookError as error:
@@ -101,30 +101,37 @@ class OpenIdTokens:
             raise InvalidToken(f"oidc: verify token: {error}") from None
         raise InvalidToken("oidc: verify token: failed to verify signature: failed to verify id token signature")
 
-    async def _fetch_keys(self, named: str) -> None:
+    def _candidate_keys(self, key_id: str) -> list[Any]:
+        """Return the key with this id, if it is known. A token that names no key may be signed with any."""
+        if key_id in self._keys:
+            return [self._keys[key_id]]
+        return [] if key_id else list(self._keys.values())
+
+    async def _fetch_keys(self, key_id: str) -> None:
         """Refetch the provider's keys, unless the key ``named`` is known or they were fetched recently."""
         import jwt
 
-        async with self._asking:
-            if named in self._keys or current_world().monotonic() < self._asked + _ASK_AGAIN_SECONDS:
+        async with self._fetch_lock:
+            if key_id in self._keys or current_world().monotonic() < self._fetched_at + _REFETCH_SECONDS:
                 return
-            self._asked = current_world().monotonic()
+            self._fetched_at = current_world().monotonic()
             url = f"{self._issuer.rstrip('/')}/.well-known/openid-configuration"
-            document = _object(await fetch(self._client, "GET", url), url)
+            document = _parse_object(await fetch(self._client, "GET", url), url)
             if document.get("issuer") != self._issuer:
-                given = quote(str(document.get("issuer")))
+                actual = quote(str(document.get("issuer")))
                 raise WebhookError(
-                    f"oidc: issuer did not match the issuer returned by provider, expected {quote(self._issuer)} got {given}"
+                    "oidc: issuer did not match the issuer returned by provider, "
+                    f"expected {quote(self._issuer)} got {actual}"
                 )
-            address = str(document.get("jwks_uri", ""))
-            keys = _object(await fetch(self._client, "GET", address), address).get("keys")
-            found = {}
+            jwks_uri = str(document.get("jwks_uri", ""))
+            keys = _parse_object(await fetch(self._client, "GET", jwks_uri), jwks_uri).get("keys")
+            keys_by_id = {}
             for index, key in enumerate(keys if isinstance(keys, list) else ()):
                 try:
-                    found[str(key.get("kid") or index)] = jwt.PyJWK(key)
+                    keys_by_id[str(key.get("kid") or index)] = jwt.PyJWK(key)
                 except (jwt.PyJWTError, AttributeError):
                     continue  # an unsupported key type
-            self._keys = found
+            self._keys = keys_by_id
 
 
 def _trust(ca_file: str) -> ssl.SSLContext:
@@ -135,7 +142,7 @@ def _trust(ca_file: str) -> ssl.SSLContext:
     return context
 
 
-def _check(options: IdentityOptions) -> None:
+def _validate_options(options: IdentityOptions) -> None:
     if not options.oidc_issuer_url.startswith("https://"):
         raise ValueError("--oidc-issuer-url: URL scheme must be https")
     if not options.oidc_client_id:
@@ -177,11 +184,11 @@ def _groups(claims: Object, claim: str) -> list[str]:
     return groups
 
 
-def _object(body: bytes, url: str) -> Object:
+def _parse_object(body: bytes, url: str) -> Object:
     try:
-        found = orjson.loads(body)
+        parsed = orjson.loads(body)
     except orjson.JSONDecodeError:
-        found = None
-    if not isinstance(found, dict):
+        parsed = None
+    if not isinstance(parsed, dict):
         raise WebhookError(f"GET {quote(url)}: the response is not a JSON object")
-    return found
+    return parsed

@@ -10,23 +10,23 @@ _WEBHOOK = "--authentication-token-webhook-config-file"
 
 def optional_authenticators(options: Options, cacher: Cacher) -> list[TokenAuthenticator]:
     """Return the token authenticators that the flags enable. Raises ValueError for invalid options."""
-    found: list[TokenAuthenticator] = []
+    authenticators: list[TokenAuthenticator] = []
     if options.enable_bootstrap_token_auth:
         from minik8s.apiserver.authentication.bootstraptoken import BootstrapTokens
 
         secrets = lookup("", "v1", "secrets")
         assert secrets is not None, "secrets are a row of the resource table"
-        found.append(BootstrapTokens(cacher.cache(secrets)))
+        authenticators.append(BootstrapTokens(cacher.cache(secrets)))
     if options.oidc_issuer_url:
         from minik8s.apiserver.authentication.oidc import OpenIdTokens
 
-        found.append(OpenIdTokens(options))
+        authenticators.append(OpenIdTokens(options))
     if options.authentication_token_webhook_config_file:
         from minik8s.apiserver.authentication.tokenwebhook import TokenWebhook
         from minik8s.apiserver.genericwebhook import GenericWebhook
 
-        server = GenericWebhook(_WEBHOOK, options.authentication_token_webhook_config_file)
+        webhook = GenericWebhook(_WEBHOOK, options.authentication_token_webhook_config_file)
         version = options.authentication_token_webhook_version
-        seconds = options.authentication_token_webhook_cache_ttl
-        found.append(TokenWebhook(server, version, seconds))
-    return found
+        cache_ttl = options.authentication_token_webhook_cache_ttl
+        authenticators.append(TokenWebhook(webhook, version, cache_ttl))
+    return authenticators

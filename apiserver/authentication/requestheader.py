@@ -21,17 +21,17 @@ from minik8s.apiserver.request import Request
 from minik8s.apiserver.user import AUTHENTICATED_GROUP, User
 from minik8s.componentbase.auth.tlsfiles import TlsFiles
 
+#: ``_ssl.ENCODING_DER``
 _DER = 2
 
 
 class FrontProxy:
-    """Authenticates both front proxies and ordinary client certificates. Raises ValueError if a CA file cannot be read.
-    """
+    """Authenticates front proxies and ordinary client certificates. Raises ValueError for an unreadable CA file."""
 
     def __init__(self, options: Options) -> None:
         self._options = options
-        self._proxies = _authorities(options.requestheader_client_ca_file)
-        self._clients = _authorities(options.client_ca_file)
+        self._proxy_cas = _load_cas(options.requestheader_client_ca_file)
+        self._client_cas = _load_cas(options.client_ca_file)
 
     def authenticate(self, connection: Any, request: Request) -> User | None:
         """Return the user of a client certificate, or the user that a trusted proxy's headers name.
@@ -39,29 +39,31 @@ class FrontProxy:
         Return None if there is no certificate, or if a proxy names no user but passes a token. Raises 401 for a
         certificate that is valid for neither role.
         """
-        user: User | None = connection.user(self._certified)
-        if not isinstance(user, _Certified):
+        user: User | None = connection.user(self._certificate_roles)
+        if not isinstance(user, _CertificateRoles):
             return user
-        if user.proxies and (asking := self._named(request)) is not None:
-            return asking
-        if user.own is None and not request.header(b"authorization"):
+        if user.is_proxy and (named_user := self._user_from_headers(request)) is not None:
+            return named_user
+        if user.client_user is None and not request.header(b"authorization"):
             raise errors.unauthorized()
-        return user.own
+        return user.client_user
 
-    def _certified(self, tls: Any) -> User | None:
+    def _certificate_roles(self, tls: Any) -> User | None:
+        """Work out whether the connection's certificate belongs to a client, a front proxy, or both."""
         user = x509.user_of(tls)
         certificate = tls.getpeercert() if tls is not None else None
         if not certificate:
             return None
-        root = _root(tls)
+        root = _root_certificate(tls)
         names = [value for part in certificate["subject"] for attribute, value in part if attribute == "commonName"]
         allowed = self._options.requestheader_allowed_names
-        proxies = _is_trusted_root(self._proxies, root) and (not allowed or any(name in allowed for name in names))
-        return _Certified(user if _is_trusted_root(self._clients, root) else None, proxies=proxies)
+        has_allowed_name = not allowed or any(name in allowed for name in names)
+        is_proxy = _is_trusted_root(self._proxy_cas, root) and has_allowed_name
+        return _CertificateRoles(user if _is_trusted_root(self._client_cas, root) else None, is_proxy=is_proxy)
 
-    def _named(self, request: Request) -> User | None:
+    def _user_from_headers(self, request: Request) -> User | None:
         options = self._options
-        name = next(_values(request, options.requestheader_username_headers), "")
+        name = next(_header_values(request, options.requestheader_username_headers), "")
         if not name:
             return None
         extra: dict[str, list[str]] = {}
@@ -69,33 +71,35 @@ class FrontProxy:
             for raw, value in request.scope["headers"]:
                 header = raw.decode("latin-1")
                 if header.startswith(prefix):
-                    extra.setdefault(unquote(header[len(prefix) :]), []).append(_text(value))
-        groups = dict.fromkeys([*_values(request, options.requestheader_group_headers), AUTHENTICATED_GROUP])
-        return User(name, [*groups], next(_values(request, options.requestheader_uid_headers), ""), extra)
+                    extra.setdefault(unquote(header[len(prefix) :]), []).append(_decode(value))
+        groups = dict.fromkeys([*_header_values(request, options.requestheader_group_headers), AUTHENTICATED_GROUP])
+        return User(name, [*groups], next(_header_values(request, options.requestheader_uid_headers), ""), extra)
 
 
-class _Certified(User):
+class _CertificateRoles(User):
     """What a connection's client certificate is trusted for.
 
-    ``own`` is the user that it authenticates, or None if it is not a valid client certificate. ``proxies`` is true
-    if it belongs to a front proxy, which may name other users in headers.
+    ``client_user`` is the user that it authenticates, or None if it is not a valid client certificate. ``is_proxy`` is
+    true if it belongs to a front proxy, which may name other users in headers.
     """
 
-    __slots__ = ("own", "proxies")
+    __slots__ = ("client_user", "is_proxy")
 
-    def __init__(self, own: User | None, *, proxies: bool) -> None:
+    def __init__(self, client_user: User | None, *, is_proxy: bool) -> None:
         super().__init__("")
-        self.own = own
-        self.proxies = proxies
+        self.client_user = client_user
+        self.is_proxy = is_proxy
 
 
 def names_of(options: Options) -> list[str]:
     """Return the lower-case names and prefixes of the headers in which a front proxy identifies the user."""
-    given = (
-        options.requestheader_username_headers, options.requestheader_uid_headers, options.requestheader_group_headers,
+    header_lists = (
+        options.requestheader_username_headers,
+        options.requestheader_uid_headers,
+        options.requestheader_group_headers,
         options.requestheader_extra_headers_prefix,
-    )  # fmt: skip
-    return [name.lower() for names in given for name in names]
+    )
+    return [name.lower() for names in header_lists for name in names]
 
 
 def published(options: Options) -> dict[str, str]:
@@ -113,17 +117,17 @@ def published(options: Options) -> dict[str, str]:
     return data | {f"requestheader-{name}": orjson.dumps(values).decode() for name, values in lists.items()}
 
 
-def _values(request: Request, names: tuple[str, ...]) -> Iterator[str]:
+def _header_values(request: Request, names: tuple[str, ...]) -> Iterator[str]:
     for name in names:
-        wanted = name.lower().encode()
-        yield from (_text(value) for key, value in request.scope["headers"] if key == wanted and value)
+        raw_name = name.lower().encode()
+        yield from (_decode(value) for key, value in request.scope["headers"] if key == raw_name and value)
 
 
-def _text(value: bytes) -> str:
+def _decode(value: bytes) -> str:
     return value.decode("utf-8", "surrogateescape")
 
 
-def _authorities(file: str) -> TlsFiles:
+def _load_cas(file: str) -> TlsFiles:
     def read() -> ssl.SSLContext:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_verify_locations(file)
@@ -139,7 +143,7 @@ def _is_trusted_root(authorities: TlsFiles, root: bytes) -> bool:
     return root in authorities.context().get_ca_certs(binary_form=True)
 
 
-def _root(tls: Any) -> bytes:
+def _root_certificate(tls: Any) -> bytes:
     """Return the root certificate of the verified chain in DER. A resumed session has none, and yields an empty,
     untrusted value.
     """

@@ -23,7 +23,7 @@ _LEGACY = "kubernetes.io/serviceaccount/"
 _INVALID_SINCE = "kubernetes.io/legacy-token-invalid-since"
 #: Upstream's allowance for clock skew, applied to a token's times and to deletion timestamps.
 _LEEWAY_SECONDS = 60
-_KNOWN_AT_MOST = 2048
+_CACHE_SIZE = 2048
 #: A pod's projected token asks for the first lifetime but gets a year, so that clients that never reload it keep
 #: working.
 WARN_AFTER_SECONDS = 3607
@@ -93,13 +93,13 @@ class ServiceAccountTokens:
             private[bound["kind"].lower()] = {"name": bound["metadata"]["name"], "uid": bound["metadata"]["uid"]}
         if node is not None:
             private["node"] = {key: node["metadata"][key] for key in ("name", "uid") if key in node["metadata"]}
-        life = seconds
-        if self._extends(audiences, seconds, bound):
+        lifetime = seconds
+        if self._should_extend(audiences, seconds, bound):
             private["warnafter"] = now + seconds
-            life = EXTENDED_SECONDS
+            lifetime = EXTENDED_SECONDS
         claims = {
             "aud": list(audiences),
-            "exp": now + life,
+            "exp": now + lifetime,
             "iat": now,
             "iss": self.issuer,
             "jti": str(uuid.uuid4()),
@@ -112,9 +112,11 @@ class ServiceAccountTokens:
             raise InvalidToken("no --service-account-signing-key-file was given")
         return key.sign(claims), now + seconds
 
-    def _extends(self, audiences: Sequence[str], seconds: int, bound: Object | None) -> bool:
-        is_pods = bound is not None and bound["kind"] == "Pod"
-        return self.extend and is_pods and seconds == WARN_AFTER_SECONDS and set(audiences) <= set(self.audiences)
+    def _should_extend(self, audiences: Sequence[str], seconds: int, bound: Object | None) -> bool:
+        is_bound_to_pod = bound is not None and bound["kind"] == "Pod"
+        return (
+            self.extend and is_bound_to_pod and seconds == WARN_AFTER_SECONDS and set(audiences) <= set(self.audiences)
+        )
 
     # --- verifying
 
@@ -123,23 +125,22 @@ class ServiceAccountTokens:
         ``InvalidToken``.
         """
         claims = self._claims(token)
-        wanted = audiences or self.audiences
+        target_audiences = audiences or self.audiences
         legacy = claims["iss"] == _LEGACY_ISSUER
-        given = self.audiences if legacy else _list(claims.get("aud"))
-        meant = tuple(audience for audience in wanted if audience in given)
-        if not meant:
-            shown = (
-                f"[{' '.join(map(quote, given))}] is invalid for the target audiences [{' '.join(map(quote, wanted))}]"
-            )
-            raise InvalidToken(f"token audiences {shown}")
+        token_audiences = self.audiences if legacy else _as_list(claims.get("aud"))
+        matched = tuple(audience for audience in target_audiences if audience in token_audiences)
+        if not matched:
+            actual = " ".join(map(quote, token_audiences))
+            expected = " ".join(map(quote, target_audiences))
+            raise InvalidToken(f"token audiences [{actual}] is invalid for the target audiences [{expected}]")
         if legacy:
-            return await self._legacy_user(claims, token), meant
+            return await self._legacy_user(claims, token), matched
         now = current_world().time()
         if claims["exp"] + _LEEWAY_SECONDS <= now:
             raise InvalidToken("service account token has expired")
         if claims.get("nbf", 0) > now + _LEEWAY_SECONDS:
             raise InvalidToken("service account token is not valid yet")
-        return await self._user(claims), meant
+        return await self._user(claims), matched
 
     def _claims(self, token: str) -> Object:
         """Verify a token's signature and return its claims. They are cached, because verifying costs more than the rest
@@ -154,12 +155,13 @@ class ServiceAccountTokens:
         issuer = claims.get("iss")
         if issuer != _LEGACY_ISSUER and (issuer not in self._issuers or not isinstance(claims.get("exp"), int)):
             raise InvalidToken
-        if len(self._verified) >= _KNOWN_AT_MOST:
+        if len(self._verified) >= _CACHE_SIZE:
             self._verified.clear()
         self._verified[token] = claims
         return claims
 
     async def _user(self, claims: Object) -> User:
+        """Return the user of a bound token, after checking that its account and bound object still exist."""
         private = claims.get("kubernetes.io") or {}
         namespace = private.get("namespace", "")
         account = private.get("serviceaccount") or {}
@@ -167,7 +169,7 @@ class ServiceAccountTokens:
         uid = account.get("uid", "")
         if claims.get("sub") != user_name(namespace, name):
             raise InvalidToken("sub claim is invalid")
-        await self._account(namespace, name, uid)
+        await self._require_account(namespace, name, uid)
         extra: dict[str, list[str]] = {}
         if claims.get("jti"):
             extra["authentication.kubernetes.io/credential-id"] = [f"JTI={claims['jti']}"]
@@ -175,20 +177,21 @@ class ServiceAccountTokens:
         pod = private.get("pod")
         node = private.get("node")
         if secret:
-            await self._require("secrets", f"{namespace}/{secret.get('name')}", secret.get("uid", ""))
+            await self._require_bound_object("secrets", f"{namespace}/{secret.get('name')}", secret.get("uid", ""))
         if pod:
-            await self._require("pods", f"{namespace}/{pod.get('name')}", pod.get("uid", ""))
+            await self._require_bound_object("pods", f"{namespace}/{pod.get('name')}", pod.get("uid", ""))
             extra["authentication.kubernetes.io/pod-name"] = [pod["name"]]
             extra["authentication.kubernetes.io/pod-uid"] = [pod["uid"]]
         if node:
             if not pod:  # in a pod's token, the node is only informational
-                await self._require("nodes", node.get("name", ""), node.get("uid", ""))
+                await self._require_bound_object("nodes", node.get("name", ""), node.get("uid", ""))
             extra["authentication.kubernetes.io/node-name"] = [node["name"]]
             if node.get("uid"):
                 extra["authentication.kubernetes.io/node-uid"] = [node["uid"]]
         return User(claims["sub"], _groups(namespace), uid, extra)
 
     async def _legacy_user(self, claims: Object, token: str) -> User:
+        """Return the user of a legacy token, after checking it against the Secret that stores it."""
         namespace = claims.get(f"{_LEGACY}namespace", "")
         name = claims.get(f"{_LEGACY}service-account.name", "")
         uid = claims.get(f"{_LEGACY}service-account.uid", "")
@@ -198,29 +201,29 @@ class ServiceAccountTokens:
         secret = await self._find("secrets", f"{namespace}/{secret_name}")
         if secret is None or "deletionTimestamp" in secret["metadata"]:
             raise InvalidToken(_INVALIDATED)
-        held = base64.b64decode((secret.get("data") or {}).get("token") or "")
-        if not hmac.compare_digest(held, token.encode()):
+        stored_token = base64.b64decode((secret.get("data") or {}).get("token") or "")
+        if not hmac.compare_digest(stored_token, token.encode()):
             raise InvalidToken("service account token does not match server's copy")
         if _INVALID_SINCE in (secret["metadata"].get("labels") or {}):
-            held_by = f"secret {namespace}/{secret_name} for service account {namespace}/{name}"
-            raise InvalidToken(f"the token in {held_by} has been marked invalid")
-        await self._account(namespace, name, uid)
+            location = f"secret {namespace}/{secret_name} for service account {namespace}/{name}"
+            raise InvalidToken(f"the token in {location} has been marked invalid")
+        await self._require_account(namespace, name, uid)
         return User(claims["sub"], _groups(namespace), uid)
 
-    async def _account(self, namespace: str, name: str, uid: str) -> None:
+    async def _require_account(self, namespace: str, name: str, uid: str) -> None:
         account = await self._find("serviceaccounts", f"{namespace}/{name}")
         if account is None:
             raise InvalidToken(f"serviceaccounts {quote(name)} not found")
-        if _is_gone(account):
+        if _is_deleted(account):
             raise InvalidToken(f"service account {namespace}/{name} has been deleted")
         if account["metadata"].get("uid") != uid:
-            found = account["metadata"].get("uid")
-            raise InvalidToken(f"service account UID ({found}) does not match claim ({uid})")
+            actual_uid = account["metadata"].get("uid")
+            raise InvalidToken(f"service account UID ({actual_uid}) does not match claim ({uid})")
 
-    async def _require(self, prefix: str, key: str, uid: str) -> None:
+    async def _require_bound_object(self, plural: str, key: str, uid: str) -> None:
         """Raise ``InvalidToken`` unless the object that a token is bound to still exists with the same UID."""
-        obj = await self._find(prefix, key)
-        if obj is None or _is_gone(obj) or obj["metadata"].get("uid") != uid:
+        obj = await self._find(plural, key)
+        if obj is None or _is_deleted(obj) or obj["metadata"].get("uid") != uid:
             raise InvalidToken(_INVALIDATED)
 
     async def _find(self, plural: str, key: str) -> Object | None:
@@ -237,10 +240,10 @@ def _groups(namespace: str) -> tuple[str, ...]:
     return ("system:serviceaccounts", f"system:serviceaccounts:{namespace}", AUTHENTICATED_GROUP)
 
 
-def _list(value: Any) -> list[str]:
+def _as_list(value: Any) -> list[str]:
     return [value] if isinstance(value, str) else list(value or ())
 
 
-def _is_gone(obj: Object) -> bool:
+def _is_deleted(obj: Object) -> bool:
     deleted = obj["metadata"].get("deletionTimestamp")
     return deleted is not None and parse_time(deleted) < current_world().time() - _LEEWAY_SECONDS

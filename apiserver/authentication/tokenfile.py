@@ -21,6 +21,6 @@ def read(path: str) -> dict[bytes, User]:
             if not token:
                 log.warning("%s:%d: empty token, line ignored", path, number)
                 continue
-            groups = [g.strip() for g in row[3].split(",")] if len(row) > 3 and row[3] else []
+            groups = [group.strip() for group in row[3].split(",")] if len(row) > 3 and row[3] else []
             users[token.encode()] = User(name, [*groups, AUTHENTICATED_GROUP], uid)
     return users

@@ -13,7 +13,7 @@ from minik8s.apiserver.user import AUTHENTICATED_GROUP, Identity, User
 from minik8s.componentbase.world import current_world
 
 log = logging.getLogger(__name__)
-_KNOWN_AT_MOST = 4096
+_CACHE_SIZE = 4096
 VERSIONS = ("v1beta1", "v1")
 
 
@@ -25,24 +25,24 @@ class TokenWebhook:
             raise ValueError(f"--authentication-token-webhook-version: {version!r} is not one of {', '.join(VERSIONS)}")
         self._server = server
         self._version = version
-        self._seconds = seconds
-        self._known: dict[bytes, tuple[float, Object]] = {}
+        self._cache_ttl = seconds
+        self._cache: dict[bytes, tuple[float, Object]] = {}
 
     async def identify(self, token: str, audiences: Sequence[str]) -> Identity | None:
-        status = await self._status(token, audiences)
+        status = await self._review_status(token, audiences)
         if not status.get("authenticated"):
             if status.get("error"):
                 raise InvalidToken(str(status["error"]))
             return None
-        user = status.get("user") or {}
-        groups = [*(user.get("groups") or ()), AUTHENTICATED_GROUP]
-        who = User(user.get("username", ""), tuple(dict.fromkeys(groups)), user.get("uid", ""), user.get("extra"))
-        return who, tuple(status.get("audiences") or ())
+        info = status.get("user") or {}
+        groups = [*(info.get("groups") or ()), AUTHENTICATED_GROUP]
+        user = User(info.get("username", ""), tuple(dict.fromkeys(groups)), info.get("uid", ""), info.get("extra"))
+        return user, tuple(status.get("audiences") or ())
 
-    async def _status(self, token: str, audiences: Sequence[str]) -> Object:
+    async def _review_status(self, token: str, audiences: Sequence[str]) -> Object:
         key = hashlib.sha256("\0".join((token, *audiences)).encode("utf-8", "surrogateescape")).digest()
-        until, status = self._known.get(key, (0.0, {}))
-        if until > current_world().monotonic():
+        expires, status = self._cache.get(key, (0.0, {}))
+        if expires > current_world().monotonic():
             return status
         spec: Object = {"token": token}
         if audiences:
@@ -53,7 +53,7 @@ class TokenWebhook:
         except WebhookError as error:
             log.error("Failed to make webhook authenticator request: %s", error)
             raise InvalidToken(str(error)) from None
-        if len(self._known) >= _KNOWN_AT_MOST:
-            self._known.clear()
-        self._known[key] = (current_world().monotonic() + self._seconds, status)
+        if len(self._cache) >= _CACHE_SIZE:
+            self._cache.clear()
+        self._cache[key] = (current_world().monotonic() + self._cache_ttl, status)
         return status

@@ -21,8 +21,7 @@ DENIED: Decision = (False, "")
 
 @dataclass(frozen=True, slots=True)
 class Action:
-    """What is being authorized: a verb on a resource, with the request's field selector, or on a non-resource ``path``.
-    """
+    """What is being authorized: a verb on a resource, with any field selector, or on a non-resource ``path``."""
 
     verb: str
     group: str = ""
@@ -65,27 +64,29 @@ def action_of(request: Request) -> Action:
     if selector and not name and verb != "deletecollection":
         name = action.selects("metadata.name") or ""
         if is_path_segment(name):
-            return Action(verb, info.group, info.plural, info.subresource, info.namespace, name, "", selector)
+            return Action(
+                verb, info.group, info.plural, info.subresource, info.namespace, name, field_selector=selector
+            )
     return action
 
 
 def forbidden(user: User, action: Action, reason: str = "") -> StatusError:
     """Build upstream's 403, which names the user, the verb, the resource and its scope."""
-    why = f": {reason}" if reason else ""
+    suffix = f": {reason}" if reason else ""
     if action.path:
-        text = f"forbidden: User {quote(user.name)} cannot {action.verb} path {quote(action.path)}{why}"
-        return StatusError(403, "Forbidden", text, {})
-    what = f"{action.resource}/{action.subresource}" if action.subresource else action.resource
-    where = f" in the namespace {quote(action.namespace)}" if action.namespace else " at the cluster scope"
+        message = f"forbidden: User {quote(user.name)} cannot {action.verb} path {quote(action.path)}{suffix}"
+        return StatusError(403, "Forbidden", message, {})
+    resource = f"{action.resource}/{action.subresource}" if action.subresource else action.resource
+    scope = f" in the namespace {quote(action.namespace)}" if action.namespace else " at the cluster scope"
     qualified = f"{action.resource}.{action.group}" if action.group else action.resource
     subject = f"{qualified} {quote(action.name)}" if action.name else qualified
-    text = (
-        f"{subject} is forbidden: User {quote(user.name)} cannot {action.verb} resource {quote(what)} "
-        f"in API group {quote(action.group)}{where}{why}"
+    message = (
+        f"{subject} is forbidden: User {quote(user.name)} cannot {action.verb} resource {quote(resource)} "
+        f"in API group {quote(action.group)}{scope}{suffix}"
     )
     details: dict[str, object] = {"kind": action.resource}
     if action.name:
         details["name"] = action.name
     if action.group:
         details["group"] = action.group
-    return StatusError(403, "Forbidden", text, details)
+    return StatusError(403, "Forbidden", message, details)

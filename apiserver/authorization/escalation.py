@@ -6,7 +6,7 @@ a binding's role.
 Upstream: the ``policybased`` storage in ``pkg/registry/rbac``.
 """
 
-from typing import Any
+from collections.abc import Iterable
 
 from minik8s.apimachinery import errors
 from minik8s.apimachinery.errors import quote
@@ -24,7 +24,7 @@ _EVERYTHING = (Rule(("*",), ("*",), ("*",)), Rule(("*",), urls=("*",)))
 _ROLES = ("roles", "clusterroles")
 _BINDINGS = ("rolebindings", "clusterrolebindings")
 #: Metadata that the garbage collector may change without an escalation check.
-_COLLECTED = ("ownerReferences", "finalizers", "managedFields", "resourceVersion", "generation", "uid")
+_GC_METADATA = ("ownerReferences", "finalizers", "managedFields", "resourceVersion", "generation", "uid")
 
 
 class Escalation(Plugin):
@@ -39,7 +39,7 @@ class Escalation(Plugin):
         old = attributes.old
         if resource.group != GROUP or obj is None or MASTERS_GROUP in attributes.user.groups:
             return
-        if old is not None and _without_collected(obj) == _without_collected(old):
+        if old is not None and _without_gc_metadata(obj) == _without_gc_metadata(old):
             return
         if resource.plural in _ROLES:
             await self._check_role(attributes, obj, old)
@@ -55,9 +55,9 @@ class Escalation(Plugin):
             return
         aggregates = obj.get("aggregationRule") or (old or {}).get("aggregationRule")
         if aggregates and self._missing_rights(user, "", _EVERYTHING):
-            why = "must have cluster-admin privileges to use the aggregationRule"
-            raise errors.forbidden(attributes.resource, name, why)
-        self._confirm(attributes, name, [Rule.of(r) for r in obj.get("rules") or ()])
+            reason = "must have cluster-admin privileges to use the aggregationRule"
+            raise errors.forbidden(attributes.resource, name, reason)
+        self._require_held(attributes, name, [Rule.of(r) for r in obj.get("rules") or ()])
 
     async def _check_binding(self, attributes: Attributes, obj: Object) -> None:
         reference = obj.get("roleRef") or {}
@@ -66,34 +66,35 @@ class Escalation(Plugin):
         if kind not in ("Role", "ClusterRole"):
             return  # validation will reject it
         plural = kind.lower() + "s"
-        wanted = Action("bind", reference.get("apiGroup", ""), plural, "", attributes.namespace, name)
-        if await self._authorizer.permits(attributes.user, wanted):
+        bind = Action("bind", reference.get("apiGroup", ""), plural, "", attributes.namespace, name)
+        if await self._authorizer.permits(attributes.user, bind):
             return
         rules = self._authorizer.rbac.role(binding_of(obj).role)
         if rules is None:
             resource = lookup(GROUP, "v1", plural)
             assert resource is not None, f"{plural} is a row of the resource table"
             raise errors.not_found(resource, name)
-        self._confirm(attributes, obj["metadata"].get("name", ""), rules)
+        self._require_held(attributes, obj["metadata"].get("name", ""), rules)
 
-    def _confirm(self, attributes: Attributes, name: str, rules: Any) -> None:
+    def _require_held(self, attributes: Attributes, name: str, rules: Iterable[Rule]) -> None:
+        """Raise 403 unless the requesting user already holds every one of ``rules``."""
         lacking = self._missing_rights(attributes.user, attributes.namespace, rules)
         if lacking:
             raise errors.forbidden(attributes.resource, name, escalation_message(attributes.user, lacking))
 
-    def _missing_rights(self, user: User, namespace: str, rules: Any) -> list[Rule]:
+    def _missing_rights(self, user: User, namespace: str, rules: Iterable[Rule]) -> list[Rule]:
         return missing(self._authorizer.rbac.rules_for(user, namespace), rules)
 
 
 def escalation_message(user: User, lacking: list[Rule]) -> str:
     """Format upstream's escalation error, with one line per missing permission."""
     lines = "\n".join(sorted({describe(rule) for rule in compact(lacking)}))
-    who = f"user {quote(user.name)} (groups={quoted(user.groups)})"
-    return f"{who} is attempting to grant RBAC permissions not currently held:\n{lines}"
+    subject = f"user {quote(user.name)} (groups={quoted(user.groups)})"
+    return f"{subject} is attempting to grant RBAC permissions not currently held:\n{lines}"
 
 
-def _without_collected(obj: Object) -> Object:
-    bare: Object = copy_of(obj)
-    for field in _COLLECTED:
-        bare["metadata"].pop(field, None)
-    return bare
+def _without_gc_metadata(obj: Object) -> Object:
+    stripped: Object = copy_of(obj)
+    for field in _GC_METADATA:
+        stripped["metadata"].pop(field, None)
+    return stripped

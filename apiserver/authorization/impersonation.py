@@ -42,48 +42,53 @@ def requested(request: Request) -> tuple[User, list[Action]]:
     if not name:
         if not (uid or groups or extra):
             return request.user, []
-        asked = [
-            *([f"UID  {uid}"] if uid else []),
-            *(f"Group  {g}" for g in groups),
-            *(f"UserExtra  {e}" for e in extra),
-        ]
-        shown = " ".join(f"{{{what}    }}" for what in asked)
-        text = f"Internal Server Error: {quote(request.info.path)}: requested [{shown}] without impersonating a user"
-        raise StatusError(500, "InternalError", text)
+        raise _missing_user_error(request.info.path, uid, groups, extra)
     return User(name, _groups(name, groups), uid, extra), _actions(name, uid, groups, extra)
+
+
+def _missing_user_error(path: str, uid: str, groups: list[str], extra: dict[str, list[str]]) -> StatusError:
+    """Build upstream's error, which prints each attribute as a Go struct with mostly empty fields."""
+    attributes = [f"UID  {uid}"] if uid else []
+    attributes += [f"Group  {group}" for group in groups]
+    attributes += [f"UserExtra  {key}" for key in extra]
+    listed = " ".join(f"{{{attribute}    }}" for attribute in attributes)
+    message = f"Internal Server Error: {quote(path)}: requested [{listed}] without impersonating a user"
+    return StatusError(500, "InternalError", message)
 
 
 def _actions(name: str, uid: str, groups: list[str], extra: dict[str, list[str]]) -> list[Action]:
     namespace, account = account_of(name)
-    who = Action("impersonate", resource="users", name=name)
+    user_action = Action("impersonate", resource="users", name=name)
     if account:
-        who = Action("impersonate", resource="serviceaccounts", namespace=namespace, name=account)
-    found = [who, *(Action("impersonate", resource="groups", name=group) for group in groups)]
-    found += [
+        user_action = Action("impersonate", resource="serviceaccounts", namespace=namespace, name=account)
+    actions = [user_action, *(Action("impersonate", resource="groups", name=group) for group in groups)]
+    actions += [
         Action("impersonate", _AUTHENTICATION, "userextras", key, name=value)
         for key, values in extra.items()
         for value in values
     ]
     if uid:
-        found.append(Action("impersonate", _AUTHENTICATION, "uids", name=uid))
-    return found
+        actions.append(Action("impersonate", _AUTHENTICATION, "uids", name=uid))
+    return actions
 
 
 def account_of(name: str) -> tuple[str, str]:
     """Return the namespace and name in a service account's user name; both are empty for any other user."""
-    namespace, colon, account = name.removeprefix(_ACCOUNT).partition(":")
-    if not name.startswith(_ACCOUNT) or not colon or not namespace or not account or ":" in account:
+    if not name.startswith(_ACCOUNT):
+        return "", ""
+    namespace, _, account = name.removeprefix(_ACCOUNT).partition(":")
+    if not namespace or not account or ":" in account:
         return "", ""
     return namespace, account
 
 
-def _groups(name: str, given: list[str]) -> list[str]:
+def _groups(name: str, requested_groups: list[str]) -> list[str]:
     """Return an impersonated user's groups: those given or a service account's defaults, plus ``system:authenticated``
     or ``system:unauthenticated``.
     """
     namespace, account = account_of(name)
-    groups = list(given)
-    if account and not given:
+    groups = list(requested_groups)
+    if account and not requested_groups:
         groups = ["system:serviceaccounts", f"system:serviceaccounts:{namespace}"]
     if name == ANONYMOUS:
         return groups if UNAUTHENTICATED_GROUP in groups else [*groups, UNAUTHENTICATED_GROUP]

@@ -7,8 +7,7 @@ The NodeRestriction admission plugin checks request bodies.
 Upstream: ``plugin/pkg/auth/authorizer/node``.
 """
 
-from collections.abc import Iterator
-from typing import Any
+from collections.abc import Callable, Iterator
 
 from minik8s.apimachinery import resourceclaims
 from minik8s.apimachinery.meta import Object
@@ -21,6 +20,8 @@ PREFIX = "system:node:"
 LEASE_NAMESPACE = "kube-node-lease"
 _READ = frozenset(("get", "list", "watch"))
 _LEASE_VERBS = frozenset(("get", "create", "update", "patch", "delete"))
+#: The verbs that a kubelet may use on its own pods, by subresource.
+_OWN_POD_VERBS = {"": ("get", "delete"), "status": ("update", "patch"), "eviction": ("create",)}
 _ALLOWED = (True, "")
 #: Whether an action is allowed, and the reason if not.
 Decision = tuple[bool, str]
@@ -63,15 +64,15 @@ class PodGraph:
     def runs(self, node: str, namespace: str, name: str) -> bool:
         return self._node_of.get(f"{namespace}/{name}") == node
 
-    def references(self, node: str, load: Any) -> Iterator[tuple[str, References]]:
+    def references(self, node: str, load: Callable[[str], Object | None]) -> Iterator[tuple[str, References]]:
         """Yield the namespace and references of each pod on a node. ``load(key)`` returns a pod, or None."""
         pods = self._pods.get(node, {})
-        for key, found in list(pods.items()):
-            if found is None:
+        for key, referenced in list(pods.items()):
+            if referenced is None:
                 pod = load(key)
-                found = references(pod) if pod is not None else frozenset()
-                pods[key] = found
-            yield key.partition("/")[0], found
+                referenced = references(pod) if pod is not None else frozenset()
+                pods[key] = referenced
+            yield key.partition("/")[0], referenced
 
 
 def references(pod: Object, *, mirror_too: bool = False) -> References:
@@ -84,20 +85,20 @@ def references(pod: Object, *, mirror_too: bool = False) -> References:
     spec = pod.get("spec") or {}
     if not mirror_too and "kubernetes.io/config.mirror" in (metadata.get("annotations") or {}):
         return frozenset()
-    found: set[tuple[str, str | None]] = {("serviceaccounts", spec.get("serviceAccountName"))}
-    found.update(("secrets", s.get("name")) for s in spec.get("imagePullSecrets") or ())
+    referenced: set[tuple[str, str | None]] = {("serviceaccounts", spec.get("serviceAccountName"))}
+    referenced.update(("secrets", secret.get("name")) for secret in spec.get("imagePullSecrets") or ())
     for field in ("initContainers", "containers", "ephemeralContainers"):
         for container in spec.get(field) or ():
-            found.update(_environment(container))
+            referenced.update(_environment_references(container))
     for volume in spec.get("volumes") or ():
-        found.update(_volume(volume))
+        referenced.update(_volume_references(volume))
         if "ephemeral" in volume:
-            found.add(("persistentvolumeclaims", f"{metadata['name']}-{volume['name']}"))
-    found.update(("resourceclaims", name) for name in resourceclaims.known_names(pod))
-    return frozenset((what, name) for what, name in found if name)
+            referenced.add(("persistentvolumeclaims", f"{metadata['name']}-{volume['name']}"))
+    referenced.update(("resourceclaims", name) for name in resourceclaims.known_names(pod))
+    return frozenset((resource, name) for resource, name in referenced if name)
 
 
-def _environment(container: Object) -> Iterator[tuple[str, str | None]]:
+def _environment_references(container: Object) -> Iterator[tuple[str, str | None]]:
     for source in container.get("envFrom") or ():
         yield "secrets", (source.get("secretRef") or {}).get("name")
         yield "configmaps", (source.get("configMapRef") or {}).get("name")
@@ -107,7 +108,7 @@ def _environment(container: Object) -> Iterator[tuple[str, str | None]]:
         yield "configmaps", (source.get("configMapKeyRef") or {}).get("name")
 
 
-def _volume(volume: Object) -> Iterator[tuple[str, str | None]]:
+def _volume_references(volume: Object) -> Iterator[tuple[str, str | None]]:
     yield "secrets", (volume.get("secret") or {}).get("secretName")
     yield "configmaps", (volume.get("configMap") or {}).get("name")
     yield "persistentvolumeclaims", (volume.get("persistentVolumeClaim") or {}).get("claimName")
@@ -122,58 +123,58 @@ def _volume(volume: Object) -> Iterator[tuple[str, str | None]]:
 def _mount_secrets(volume: Object) -> set[tuple[str, str]]:
     """Return the Secrets that a CSI volume needs on the node, without those of the controller plugin."""
     fields = ("nodeStageSecretRef", "nodePublishSecretRef", "nodeExpandSecretRef")
-    found = [volume["spec"]["csi"].get(field) or {} for field in fields]
-    return {(secret["namespace"], secret["name"]) for secret in found if secret}
+    secrets = [volume["spec"]["csi"].get(field) or {} for field in fields]
+    return {(secret["namespace"], secret["name"]) for secret in secrets if secret}
 
 
 class NodeAuthorizer:
     """Authorizes kubelets' requests. ``reader(plural, key)`` returns an object from the watch cache, or None."""
 
-    def __init__(self, graph: PodGraph, reader: Any, rules: tuple[Rule, ...]) -> None:
+    def __init__(self, graph: PodGraph, reader: Callable[[str, str], Object | None], rules: tuple[Rule, ...]) -> None:
         self._graph = graph
         self._read = reader
         self._rules = rules
-        self._special = {
-            ("", "secrets"): self._readable,
-            ("", "configmaps"): self._readable,
-            ("", "serviceaccounts"): self._token,
-            ("", "persistentvolumeclaims"): self._claim,
-            ("", "persistentvolumes"): self._volume,
-            ("storage.k8s.io", "volumeattachments"): self._attachment,
-            ("storage.k8s.io", "csinodes"): self._csi_node,
-            ("coordination.k8s.io", "leases"): self._lease,
-            ("", "nodes"): self._node,
-            ("", "pods"): self._pod,
-            ("resource.k8s.io", "resourceclaims"): self._get,
-            ("resource.k8s.io", "resourceslices"): self._slice,
-            ("certificates.k8s.io", "podcertificaterequests"): self._pod_certificate_request,
+        self._authorizers = {
+            ("", "secrets"): self._authorize_read,
+            ("", "configmaps"): self._authorize_read,
+            ("", "serviceaccounts"): self._authorize_service_account,
+            ("", "persistentvolumeclaims"): self._authorize_claim,
+            ("", "persistentvolumes"): self._authorize_volume,
+            ("storage.k8s.io", "volumeattachments"): self._authorize_attachment,
+            ("storage.k8s.io", "csinodes"): self._authorize_csi_node,
+            ("coordination.k8s.io", "leases"): self._authorize_lease,
+            ("", "nodes"): self._authorize_node,
+            ("", "pods"): self._authorize_pod,
+            ("resource.k8s.io", "resourceclaims"): self._authorize_get,
+            ("resource.k8s.io", "resourceslices"): self._authorize_slice,
+            ("certificates.k8s.io", "podcertificaterequests"): self._authorize_certificate_request,
         }
 
     def decide(self, user: User, action: Action) -> Decision:
         node = node_name(user)
         if node is None:
             return False, ""
-        special = self._special.get((action.group, action.resource))
-        if special is not None:
-            return special(node, action)
-        what = (action.verb, action.group, action.resource, action.subresource, action.name)
-        return any(not rule.urls and rule.allows(*what) for rule in self._rules), ""
+        authorize = self._authorizers.get((action.group, action.resource))
+        if authorize is not None:
+            return authorize(node, action)
+        attributes = (action.verb, action.group, action.resource, action.subresource, action.name)
+        return any(not rule.urls and rule.allows(*attributes) for rule in self._rules), ""
 
     # --- objects that the node's pods reference
 
-    def _readable(self, node: str, action: Action) -> Decision:
+    def _authorize_read(self, node: str, action: Action) -> Decision:
         if action.verb not in _READ:
             return False, "can only read resources of this type"
         if action.subresource:
             return False, "cannot read subresource"
         if not action.namespace:
             return False, "can only read namespaced object of this type"
-        related = self._related(node, action)
-        if not related[0] and action.resource == "secrets" and self._mounts_with(node, action.namespace, action.name):
+        allowed, reason = self._authorize_referenced(node, action)
+        if not allowed and action.resource == "secrets" and self._is_mount_secret(node, action.namespace, action.name):
             return _ALLOWED
-        return related
+        return allowed, reason
 
-    def _mounts_with(self, node: str, namespace: str, name: str) -> bool:
+    def _is_mount_secret(self, node: str, namespace: str, name: str) -> bool:
         """Return whether a CSI driver needs the Secret to mount a volume of the node's pods. The volume's ``claimRef``
         must match the claim.
         """
@@ -186,67 +187,70 @@ class NodeAuthorizer:
                 return True
         return False
 
-    def _token(self, node: str, action: Action) -> Decision:
+    def _authorize_service_account(self, node: str, action: Action) -> Decision:
         if action.verb == "get" and not action.subresource:
             # Upstream's kubelet never reads the account, but image pull secrets and token settings may need it.
-            return self._related(node, action)
+            return self._authorize_referenced(node, action)
         if action.verb != "create" or not action.name:
             return False, "can only create tokens for individual service accounts"
         if action.subresource != "token":
             return False, "can only create token subresource of serviceaccount"
-        return self._related(node, action)
+        return self._authorize_referenced(node, action)
 
-    def _claim(self, node: str, action: Action) -> Decision:
+    def _authorize_claim(self, node: str, action: Action) -> Decision:
         if action.subresource == "status":
             if action.verb not in ("update", "patch"):
                 return False, "can only get/update/patch this type"
-            return self._related(node, action)
-        return self._get(node, action)
+            return self._authorize_referenced(node, action)
+        return self._authorize_get(node, action)
 
-    def _volume(self, node: str, action: Action) -> Decision:
-        refused = _only_get(action)
-        if refused:
-            return refused
+    def _authorize_volume(self, node: str, action: Action) -> Decision:
+        denial = _deny_unless_get(action)
+        if denial:
+            return denial
         if any(claim["spec"].get("volumeName") == action.name for claim in self._claims(node)):
             return _ALLOWED
         return _unrelated(node)
 
     def _claims(self, node: str) -> Iterator[Object]:
         """Yield the PersistentVolumeClaims that the node's pods use."""
-        for namespace, found in self._graph.references(node, self._load_pod):
-            for what, name in found:
-                if what == "persistentvolumeclaims":
+        for namespace, referenced in self._graph.references(node, self._load_pod):
+            for resource, name in referenced:
+                if resource == "persistentvolumeclaims":
                     claim = self._read("persistentvolumeclaims", f"{namespace}/{name}")
                     if claim is not None:
                         yield claim
 
-    def _attachment(self, node: str, action: Action) -> Decision:
-        refused = _only_get(action)
-        if refused:
-            return refused
-        attachment = self._read("volumeattachments", action.name)
-        if attachment is not None and attachment["spec"].get("nodeName") == node:
-            return _ALLOWED
-        return _unrelated(node)
+    def _authorize_attachment(self, node: str, action: Action) -> Decision:
+        denial = _deny_unless_get(action)
+        if denial:
+            return denial
+        return self._authorize_by_node_name(node, "volumeattachments", action.name)
 
-    def _get(self, node: str, action: Action) -> Decision:
-        return _only_get(action) or self._related(node, action)
+    def _authorize_by_node_name(self, node: str, plural: str, key: str) -> Decision:
+        """Allow access to an object whose ``spec.nodeName`` is the node."""
+        obj = self._read(plural, key)
+        return _ALLOWED if obj is not None and obj["spec"].get("nodeName") == node else _unrelated(node)
 
-    def _related(self, node: str, action: Action) -> Decision:
+    def _authorize_get(self, node: str, action: Action) -> Decision:
+        return _deny_unless_get(action) or self._authorize_referenced(node, action)
+
+    def _authorize_referenced(self, node: str, action: Action) -> Decision:
+        """Allow access to an object that one of the node's pods references."""
         if not action.name:
             return False, "No Object name found"
-        wanted = (action.resource, action.name)
-        for namespace, found in self._graph.references(node, self._load_pod):
-            if namespace == action.namespace and wanted in found:
+        target = (action.resource, action.name)
+        for namespace, referenced in self._graph.references(node, self._load_pod):
+            if namespace == action.namespace and target in referenced:
                 return _ALLOWED
         return _unrelated(node)
 
-    def _load_pod(self, key: str) -> Any:
+    def _load_pod(self, key: str) -> Object | None:
         return self._read("pods", key)
 
     # --- the node's own objects
 
-    def _lease(self, node: str, action: Action) -> Decision:
+    def _authorize_lease(self, node: str, action: Action) -> Decision:
         if action.verb not in _LEASE_VERBS:
             return False, "can only get, create, update, patch, or delete a node lease"
         if action.namespace != LEASE_NAMESPACE:
@@ -255,7 +259,7 @@ class NodeAuthorizer:
             return False, "can only access node lease with the same name as the requesting node"
         return _ALLOWED
 
-    def _csi_node(self, node: str, action: Action) -> Decision:
+    def _authorize_csi_node(self, node: str, action: Action) -> Decision:
         if action.verb not in _LEASE_VERBS:
             return False, "can only get, create, update, patch, or delete a CSINode"
         if action.subresource:
@@ -264,38 +268,36 @@ class NodeAuthorizer:
             return False, "can only access CSINode with the same name as the requesting node"
         return _ALLOWED
 
-    def _slice(self, node: str, action: Action) -> Decision:
+    def _authorize_slice(self, node: str, action: Action) -> Decision:
         """Authorize access to the node's own ResourceSlices. Admission checks the node name of a new one."""
         if action.subresource:
             return False, "cannot authorize ResourceSlice subresources"
         if action.verb == "create":
             return _ALLOWED
         if action.verb in ("get", "update", "patch", "delete"):
-            found = self._read("resourceslices", action.name)
-            return _ALLOWED if found is not None and found["spec"].get("nodeName") == node else _unrelated(node)
+            return self._authorize_by_node_name(node, "resourceslices", action.name)
         if action.verb in ("list", "watch", "deletecollection"):
             if action.selects("spec.nodeName") == node:
                 return _ALLOWED
             return False, "can only list/watch/deletecollection resourceslices with nodeName field selector"
-        known = "get, watch, list, create, update, patch, delete, deletecollection"
-        return False, f"only the following verbs are allowed for a ResourceSlice: {known}"
+        verbs = "get, watch, list, create, update, patch, delete, deletecollection"
+        return False, f"only the following verbs are allowed for a ResourceSlice: {verbs}"
 
-    def _pod_certificate_request(self, node: str, action: Action) -> Decision:
+    def _authorize_certificate_request(self, node: str, action: Action) -> Decision:
         """Authorize access to the requests of the node's own pods. Admission checks the content of a new one."""
         if action.subresource:
             return False, "nodes may not access the status subresource of PodCertificateRequests"
         if action.verb == "create":
             return _ALLOWED
         if action.verb == "get":
-            found = self._read("podcertificaterequests", f"{action.namespace}/{action.name}")
-            return _ALLOWED if found is not None and found["spec"].get("nodeName") == node else _unrelated(node)
+            return self._authorize_by_node_name(node, "podcertificaterequests", f"{action.namespace}/{action.name}")
         if action.verb in ("list", "watch"):
             if action.selects("spec.nodeName") == node:
                 return _ALLOWED
             return False, "can only list/watch podcertificaterequests with nodeName field selector"
         return False, f"nodes may not {action.verb} podcertificaterequests"
 
-    def _node(self, node: str, action: Action) -> Decision:
+    def _authorize_node(self, node: str, action: Action) -> Decision:
         verb = action.verb
         name = action.name
         subresource = action.subresource
@@ -308,29 +310,25 @@ class NodeAuthorizer:
         if verb == "create" and not subresource:
             return _ALLOWED  # admission checks the name
         if verb in ("update", "patch") and subresource in ("", "status"):
-            return (True, "") if name == node else (False, f"node {node} is not allowed to modify node {name}")
+            return _ALLOWED if name == node else (False, f"node {node} is not allowed to modify node {name}")
         return False, ""
 
-    def _pod(self, node: str, action: Action) -> Decision:
+    def _authorize_pod(self, node: str, action: Action) -> Decision:
         verb = action.verb
         subresource = action.subresource
         if not subresource and verb in ("list", "watch"):
             if action.selects("spec.nodeName") == node:
                 return _ALLOWED
             if action.name:
-                return self._own_pod(node, action)
+                return self._authorize_own_pod(node, action)
             return False, "can only list/watch pods with spec.nodeName field selector"
         if not subresource and verb == "create":
             return _ALLOWED  # a mirror pod: admission checks its content
-        if (
-            (not subresource and verb in ("get", "delete"))
-            or (subresource == "status" and verb in ("update", "patch"))
-            or (subresource == "eviction" and verb == "create")
-        ):
-            return self._own_pod(node, action)
+        if verb in _OWN_POD_VERBS.get(subresource, ()):
+            return self._authorize_own_pod(node, action)
         return False, ""
 
-    def _own_pod(self, node: str, action: Action) -> Decision:
+    def _authorize_own_pod(self, node: str, action: Action) -> Decision:
         if self._graph.runs(node, action.namespace, action.name):
             return _ALLOWED
         if action.verb != "get" and self._load_pod(f"{action.namespace}/{action.name}") is None:
@@ -338,7 +336,7 @@ class NodeAuthorizer:
         return _unrelated(node)
 
 
-def _only_get(action: Action) -> Decision | None:
+def _deny_unless_get(action: Action) -> Decision | None:
     if action.verb != "get":
         return False, "can only get individual resources of this type"
     if action.subresource:

@@ -43,15 +43,16 @@ class RoleBinding(NamedTuple):
     name: str = ""
 
 
-def may(verbs: str, resources: str, groups: str = "core", names: str = "") -> Rule:
+def allow(verbs: str, resources: str, groups: str = "core", names: str = "") -> Rule:
     """Build a rule from space-separated lists, sorted as upstream's builder sorts them. ``core`` means the core API
     group.
     """
-    known = tuple("" if group == "core" else group for group in groups.split())
-    return Rule(_sorted(verbs), tuple(sorted(known)), _sorted(resources), _sorted(names))
+    api_groups = tuple("" if group == "core" else group for group in groups.split())
+    return Rule(_sorted(verbs), tuple(sorted(api_groups)), _sorted(resources), _sorted(names))
 
 
-def sees(urls: str) -> Rule:
+def allow_get(urls: str) -> Rule:
+    """Build a rule that allows GET on space-separated non-resource URLs."""
     return Rule(("get",), urls=_sorted(urls))
 
 
@@ -59,4 +60,4 @@ def _sorted(words: str) -> tuple[str, ...]:
     return tuple(sorted(words.split()))
 
 
-EVENTS = may("create patch update", "events", "core events.k8s.io")
+EVENTS = allow("create patch update", "events", "core events.k8s.io")

@@ -3,7 +3,9 @@
 ``*``, ``*/scale``, ``resourceNames`` and a trailing ``*`` in URLs mean what they mean upstream.
 """
 
+import functools
 import itertools
+import operator
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
@@ -77,21 +79,21 @@ def missing(held: Iterable[Rule], wanted: Iterable[Rule]) -> list[Rule]:
 
     Each is one verb on one resource, group and name, or one verb on one URL.
     """
-    holdings = _RuleIndex(held)
-    found = list[Rule]()
-    room = _MAX_REPORTED
+    index = _RuleIndex(held)
+    missing_rules = list[Rule]()
+    budget = _MAX_REPORTED
     for rule in dict.fromkeys(wanted):
-        place = {verb: i for i, verb in enumerate(rule.verbs)}
+        verb_order = {verb: i for i, verb in enumerate(rule.verbs)}
         lacking: list[Rule] = []
-        for part in holdings.lacking(rule):
+        for part in index.lacking(rule):
             lacking.append(part)
-            room -= sum(len(text) for values in part for text in values)
-            if room < 0:
+            budget -= sum(len(text) for values in part for text in values)
+            if budget < 0:
                 break
-        found += sorted(lacking, key=lambda part: place[part.verbs[0]])
-        if room < 0:
+        missing_rules += sorted(lacking, key=lambda part: verb_order[part.verbs[0]])
+        if budget < 0:
             break
-    return found
+    return missing_rules
 
 
 class _RuleIndex:
@@ -105,62 +107,60 @@ class _RuleIndex:
     def __init__(self, held: Iterable[Rule]) -> None:
         self._bits: tuple[dict[str, int], ...] = tuple({} for _ in Rule._fields)
         self._unnamed = 0
-        for i, own in enumerate(dict.fromkeys(held)):
-            for bits, values in zip(self._bits, own, strict=True):
+        for index, rule in enumerate(dict.fromkeys(held)):
+            for bits, values in zip(self._bits, rule, strict=True):
                 for value in values:
-                    bits[value] = bits.get(value, 0) | 1 << i
-            if not own.names:
-                self._unnamed |= 1 << i
+                    bits[value] = bits.get(value, 0) | 1 << index
+            if not rule.names:
+                self._unnamed |= 1 << index
 
     def lacking(self, wanted: Rule) -> Iterator[Rule]:
-        verbs, groups, resources, names, urls = self._bits
-        acting = _group_by_mask(wanted.verbs, lambda verb: _union_mask(verbs, verb, "*"))
-        named = _group_by_mask(wanted.names, lambda name: names.get(name, 0) | self._unnamed) or {self._unnamed: [""]}
-        what = (
-            _group_by_mask(wanted.groups, lambda group: _union_mask(groups, group, "*")),
-            _group_by_mask(
-                wanted.resources, lambda resource: _union_mask(resources, resource, "*", _any_owner(resource))
-            ),
-            acting,
-            named,
+        """Yield each single permission of ``wanted`` that no held rule grants."""
+        verb_bits, group_bits, resource_bits, name_bits, url_bits = self._bits
+        verbs = _group_by_mask(wanted.verbs, lambda verb: _union_mask(verb_bits, verb, "*"))
+        groups = _group_by_mask(wanted.groups, lambda group: _union_mask(group_bits, group, "*"))
+        resources = _group_by_mask(
+            wanted.resources,
+            lambda resource: _union_mask(resource_bits, resource, "*", _subresource_wildcard(resource)),
         )
-        for (a, some_groups), (b, some_resources), (c, some_verbs), (d, some_names) in _combinations(what):
-            if not a & b & c & d:
-                for group, resource, verb, name in itertools.product(
-                    some_groups, some_resources, some_verbs, some_names
-                ):
-                    yield Rule((verb,), (group,), (resource,), (name,) if name else ())
-        paths = _group_by_mask(
-            wanted.urls, lambda url: _union_mask(urls, *(own for own in urls if _url_covers(own, url)))
-        )
-        for (a, some_urls), (b, some_verbs) in _combinations((paths, acting)):
-            if not a & b:
-                yield from (Rule((verb,), urls=(url,)) for url, verb in itertools.product(some_urls, some_verbs))
+        names = _group_by_mask(wanted.names, lambda name: name_bits.get(name, 0) | self._unnamed)
+        for group, resource, verb, name in _ungranted(groups, resources, verbs, names or {self._unnamed: [""]}):
+            yield Rule((verb,), (group,), (resource,), (name,) if name else ())
+
+        def url_mask(url: str) -> int:
+            return _union_mask(url_bits, *(pattern for pattern in url_bits if _url_covers(pattern, url)))
+
+        for url, verb in _ungranted(_group_by_mask(wanted.urls, url_mask), verbs):
+            yield Rule((verb,), urls=(url,))
 
 
-_Alike = dict[int, list[str]]
+_ValuesByMask = dict[int, list[str]]
 
 
-def _group_by_mask(values: Iterable[str], speaking: Callable[[str], int]) -> _Alike:
+def _group_by_mask(values: Iterable[str], mask_of: Callable[[str], int]) -> _ValuesByMask:
     """Group values by the bitmask of the rules that match them."""
-    found: _Alike = {}
+    grouped: _ValuesByMask = {}
     for value in dict.fromkeys(values):
-        found.setdefault(speaking(value), []).append(value)
-    return found
+        grouped.setdefault(mask_of(value), []).append(value)
+    return grouped
 
 
-def _combinations(kinds: Iterable[_Alike]) -> Iterator[tuple[tuple[int, list[str]], ...]]:
-    return itertools.product(*(kind.items() for kind in kinds))
+def _ungranted(*dimensions: _ValuesByMask) -> Iterator[tuple[str, ...]]:
+    """Yield each combination of one value per dimension whose masks have no rule in common."""
+    for combination in itertools.product(*(dimension.items() for dimension in dimensions)):
+        masks, values = zip(*combination, strict=True)
+        if not functools.reduce(operator.and_, masks):
+            yield from itertools.product(*values)
 
 
 def _union_mask(bits: dict[str, int], *values: str) -> int:
-    found = 0
+    mask = 0
     for value in values:
-        found |= bits.get(value, 0)
-    return found
+        mask |= bits.get(value, 0)
+    return mask
 
 
-def _any_owner(resource: str) -> str:
+def _subresource_wildcard(resource: str) -> str:
     """Return the wildcard that matches a subresource, such as ``*/scale`` for ``deployments/scale``."""
     _, slash, subresource = resource.partition("/")
     return f"*/{subresource}" if slash else resource
@@ -169,13 +169,13 @@ def _any_owner(resource: str) -> str:
 def compact(parts: Iterable[Rule]) -> list[Rule]:
     """Merge resource permissions that differ only in their verb."""
     merged: dict[Rule, list[str]] = {}
-    alone: list[Rule] = []
+    url_rules: list[Rule] = []
     for part in parts:
         if part.urls:
-            alone.append(part)
+            url_rules.append(part)
         else:
             merged.setdefault(part._replace(verbs=()), []).extend(part.verbs)
-    return alone + [rule._replace(verbs=tuple(dict.fromkeys(verbs))) for rule, verbs in merged.items()]
+    return url_rules + [rule._replace(verbs=tuple(dict.fromkeys(verbs))) for rule, verbs in merged.items()]
 
 
 def describe(rule: Rule) -> str:

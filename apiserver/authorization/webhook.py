@@ -32,7 +32,7 @@ class AuthorizationWebhook:
         if self._version not in VERSIONS:
             raise ValueError(f"--authorization-webhook-version: {self._version!r} is not one of {', '.join(VERSIONS)}")
         self._server = GenericWebhook(_FLAG, options.authorization_webhook_config_file)
-        self._seconds = {
+        self._ttl_by_allowed = {
             True: options.authorization_webhook_cache_authorized_ttl,
             False: options.authorization_webhook_cache_unauthorized_ttl,
         }
@@ -56,7 +56,8 @@ class AuthorizationWebhook:
         try:
             status = (await self._server.post(self._review(user, action))).get("status") or {}
             allowed = status.get("allowed") is True and status.get("denied") is not True
-            ttl, decision = self._seconds[allowed], (allowed, str(status.get("reason") or ""))
+            decision = (allowed, str(status.get("reason") or ""))
+            ttl = self._ttl_by_allowed[allowed]
         except WebhookError as error:
             log.error("Failed to make webhook authorizer request: %s", error)
         if len(self._cache) >= _CACHE_SIZE:
@@ -65,7 +66,8 @@ class AuthorizationWebhook:
         return decision
 
     def _review(self, user: User, action: Action) -> Object:
-        spec: Object = {"user": user.name, "group" if self._version == "v1beta1" else "groups": list(user.groups)}
+        groups_field = "group" if self._version == "v1beta1" else "groups"
+        spec: Object = {"user": user.name, groups_field: list(user.groups)}
         if user.uid:
             spec["uid"] = user.uid
         if user.extra:
@@ -73,8 +75,8 @@ class AuthorizationWebhook:
         if action.path:
             spec["nonResourceAttributes"] = {"path": action.path, "verb": action.verb}
         else:
-            asked = ("namespace", "verb", "group", "resource", "subresource", "name")
-            spec["resourceAttributes"] = {field: value for field in asked if (value := getattr(action, field))}
+            fields = ("namespace", "verb", "group", "resource", "subresource", "name")
+            spec["resourceAttributes"] = {field: value for field in fields if (value := getattr(action, field))}
         return {
             "apiVersion": f"authorization.k8s.io/{self._version}",
             "kind": "SubjectAccessReview",

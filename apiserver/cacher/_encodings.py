@@ -1,12 +1,12 @@
-"""Keeps objects in a second encoding while clients ask for it. Upstream: ``cachingObject``."""
+"""Caches objects in a second encoding for as long as clients request it. Upstream: ``cachingObject``."""
 
 import asyncio
 from collections.abc import Callable
 
-#: An encoding that nobody has asked for is released after one to two of these periods.
+#: An encoding that is no longer requested is released after one to two of these periods.
 PERIOD_SECONDS = 90.0
-#: The responses to writes whose encoding waits for their watch events.
-_OFFERED = 64
+#: How many encodings of write responses are held for reuse by their watch events.
+_MAX_OFFERED = 64
 
 
 class Encodings:
@@ -17,7 +17,7 @@ class Encodings:
 
     def __init__(self) -> None:
         self._current: dict[bytes, bytes] = {}
-        self._previous: dict[bytes, bytes] = {}  # not asked for in the current period
+        self._previous: dict[bytes, bytes] = {}  # not requested in the current period
         self._offered: dict[bytes, bytes] = {}
         self._timer: asyncio.TimerHandle | None = None
 
@@ -35,9 +35,9 @@ class Encodings:
         return encoded
 
     def offer(self, body: bytes, encoded: bytes) -> None:
-        """Hold the encoding of an object that was just written, for a moment, in case ``get`` asks for it."""
+        """Briefly hold the encoding of an object that was just written, so that ``get`` can reuse it."""
         self._offered[body] = encoded
-        if len(self._offered) > _OFFERED:
+        if len(self._offered) > _MAX_OFFERED:
             del self._offered[next(iter(self._offered))]
         if self._timer is None:
             self._begin_period()

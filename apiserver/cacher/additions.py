@@ -20,10 +20,10 @@ async def add(cacher: Cacher, resource: Resource, fields: Fields, codec: Codec) 
     async with cacher.listing:
         cacher.on_other_key.append(collect)
         try:
-            found, revision = await _list(cacher, cache.prefix)
+            items, revision = await _list(cacher, cache.prefix)
         finally:
             cacher.on_other_key.remove(collect)
-        cache.load([(item.key.removeprefix(cache.prefix), item.value, item.revision) for item in found], revision)
+        cache.load([(item.key.removeprefix(cache.prefix), item.value, item.revision) for item in items], revision)
         cache.history.extensible = True
         for change in changes:
             if change.revision > revision:
@@ -37,9 +37,9 @@ async def _list(cacher: Cacher, prefix: str) -> tuple[list[KeyValue], int]:
     if cacher.unclaimed is not None:
         group = cacher.unclaimed.get(prefix.partition("/")[0], [])
         return [item for item in group if item.key.startswith(prefix)], cacher.revision
-    found, revision = await cacher.listed(prefix)
+    items, revision = await cacher.listed(prefix)
     await cacher.wait_for(revision)
-    return found, revision
+    return items, revision
 
 
 def _apply(cache: ResourceCache, change: KeyValue) -> None:

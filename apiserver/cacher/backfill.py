@@ -20,7 +20,7 @@ from minik8s.etcd_raft.client.results import Event
 log = logging.getLogger(__name__)
 
 #: How far back a watch may resume. 5,000 nodes renew their leases this often in two minutes.
-_REVISIONS = 60_000
+_MAX_REVISIONS = 60_000
 _TIMEOUT_SECONDS = 20.0
 #: Maps a store key to its cache and its key there.
 Locate = Callable[[str], tuple[ResourceCache | None, str]]
@@ -33,23 +33,23 @@ class Backfill:
         self._store = store
         self._caches = caches
         self._locate = locate
-        self._turn = asyncio.Lock()
-        self._wanted: set[int] = set()
+        self._lock = asyncio.Lock()
+        self._requested_revisions: set[int] = set()
         self._floor = 0  # no watch can resume from an earlier revision
 
     def loaded(self, revision: int) -> None:
         """Note that the caches have been listed at ``revision``."""
-        self._floor = revision - _REVISIONS
+        self._floor = revision - _MAX_REVISIONS
 
     async def extend(self, cache: ResourceCache, since: int) -> None:
         """Make the cache's history reach back to ``since`` if possible. If not, the watch will get 410."""
         if not self._can_extend(cache, since):
             return
-        self._wanted.add(since)
-        async with self._turn:
+        self._requested_revisions.add(since)
+        async with self._lock:
             while self._can_extend(cache, since):
-                start = min(at for at in (since, *self._wanted) if at >= self._floor)
-                self._wanted.clear()
+                start = min(revision for revision in (since, *self._requested_revisions) if revision >= self._floor)
+                self._requested_revisions.clear()
                 try:
                     async with asyncio.timeout(_TIMEOUT_SECONDS):
                         await self._read(start, cache.history.start)
@@ -61,24 +61,27 @@ class Backfill:
 
     def _can_extend(self, cache: ResourceCache, since: int) -> bool:
         history = cache.history
-        served = self._caches.get(cache.resource.storage_prefix) is cache
-        return history.extensible and served and max(self._floor, history.start - _REVISIONS) <= since < history.start
+        is_served = self._caches.get(cache.resource.storage_prefix) is cache
+        oldest = max(self._floor, history.start - _MAX_REVISIONS)
+        return history.extensible and is_served and oldest <= since < history.start
 
     async def _read(self, since: int, until: int) -> None:
         """Prepend the changes after ``since`` to every history that starts between ``since`` and ``until``."""
-        starts = {c: c.history.start for c in self._caches.values() if since < c.history.start <= until}
-        found: dict[ResourceCache, list[Change]] = {cache: [] for cache in starts if cache.history.extensible}
+        starts = {cache: cache.history.start for cache in self._caches.values() if since < cache.history.start <= until}
+        changes_by_cache: dict[ResourceCache, list[Change]] = {
+            cache: [] for cache in starts if cache.history.extensible
+        }
         async with self._store.history(since + 1) as watch:
-            # A later change is sure to come and end this: every API server renews its endpoint lease.
+            # A later change will end this loop, because every API server renews its endpoint lease.
             async for batch in watch:
                 for event in batch.events:
-                    cache, key = self._locate(self._store.relative(event.kv.key))
-                    if cache is not None and cache in found and event.kv.mod_revision <= starts[cache]:
-                        found[cache].append(_change(cache, key, event))
+                    owner, key = self._locate(self._store.relative(event.kv.key))
+                    if owner in changes_by_cache and event.kv.mod_revision <= starts[owner]:
+                        changes_by_cache[owner].append(_change(owner, key, event))
                 if batch.events and batch.revision >= until:
                     break
                 await asyncio.sleep(0)
-        for cache, changes in found.items():
+        for cache, changes in changes_by_cache.items():
             if cache.history.extensible and cache.history.start == starts[cache]:
                 cache.history.prepend(changes, since)
 

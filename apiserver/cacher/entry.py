@@ -37,13 +37,13 @@ class Entry:
 
     def attributes(self, codec: Codec, fields: Fields, *, keep: bool = True) -> Attributes:
         """Return the object's labels and selectable fields. Unless ``keep`` is False, they are decoded only once."""
-        found = self._attributes
-        if found is None:
+        attributes = self._attributes
+        if attributes is None:
             obj = codec.decode_body(self.body)
-            found = Attributes(obj["metadata"].get("labels") or {}, fields(obj))
+            attributes = Attributes(obj["metadata"].get("labels") or {}, fields(obj))
             if keep:
-                self._attributes = found
-        return found
+                self._attributes = attributes
+        return attributes
 
 
 class Change:
@@ -63,7 +63,7 @@ class Change:
         self.revision = revision
         self.at = at
         changed = entry or previous
-        assert changed is not None, "an object comes, changes or goes"
+        assert changed is not None, "a change has an entry or a previous entry"
         self.size = len(changed.body)
         if entry is None:
             self.type = "DELETED"

@@ -10,14 +10,14 @@ from itertools import islice
 from minik8s.apiserver.cacher.entry import Change
 
 #: A watcher of few objects scans this many changes at most; beyond that it uses the index.
-_SCANNED = 256
+_MAX_SCANNED = 256
 
 
 class History:
     """Holds every change after revision ``start``, oldest first; ``size`` is their objects' total in bytes.
 
-    ``tags(change)`` returns the names under which ``about`` finds a change. ``extensible`` says that the changes up to
-    ``start`` were never here, and may be read from the store (see ``backfill``).
+    ``tags(change)`` returns the names under which ``about`` finds a change. ``extensible`` says that no change has
+    been evicted, so that earlier ones may be read from the store (see ``backfill``).
     """
 
     def __init__(self, tags: Callable[[Change], Iterable[str]]) -> None:
@@ -53,23 +53,23 @@ class History:
 
     def after(self, revision: int) -> list[Change]:
         """Return the changes after ``revision``, oldest first."""
-        return list(_newer(reversed(self.changes), revision))[::-1]
+        return list(_newer_than(reversed(self.changes), revision))[::-1]
 
     def about(self, tag: str, revision: int) -> list[Change]:
         """Return the changes after ``revision`` that have ``tag``, oldest first; the result may include others.
 
-        When thousands of kubelets resume at once, each then costs its own changes and not everybody's.
+        When thousands of kubelets resume at once, each then reads only the changes of its own node.
         """
-        few = list(islice(_newer(reversed(self.changes), revision), _SCANNED))
-        if len(few) < _SCANNED:
-            return few[::-1]
+        newest = list(islice(_newer_than(reversed(self.changes), revision), _MAX_SCANNED))
+        if len(newest) < _MAX_SCANNED:
+            return newest[::-1]
         if self._tagged_until < self.start:
             self.drop_index()
         for change in self.after(self._tagged_until):
             for name in self._tags(change):
                 self._tagged.setdefault(name, []).append(change)
             self._tagged_until = change.revision
-        return list(_newer(reversed(self._tagged.get(tag, ())), revision))[::-1]
+        return list(_newer_than(reversed(self._tagged.get(tag, ())), revision))[::-1]
 
     def drop_index(self) -> None:
         """Release the index behind ``about``, which keeps evicted changes alive. It is rebuilt on demand."""
@@ -77,7 +77,7 @@ class History:
         self._tagged_until = 0
 
 
-def _newer(newest_first: Iterator[Change], revision: int) -> Iterator[Change]:
+def _newer_than(newest_first: Iterator[Change], revision: int) -> Iterator[Change]:
     for change in newest_first:
         if change.revision <= revision:
             return

@@ -59,10 +59,10 @@ def node_names(entry: Entry) -> set[str]:
     Searching the bytes costs a fraction of decoding them, which matters when a large cluster is loaded.
     """
     body = entry.body
-    found = set()
-    at = body.find(_NODE_NAME_KEY)
-    while at >= 0:
-        at += len(_NODE_NAME_KEY)
-        found.add(body[at : body.find(b'"', at)].decode())
-        at = body.find(_NODE_NAME_KEY, at)
-    return found
+    names = set()
+    position = body.find(_NODE_NAME_KEY)
+    while position >= 0:
+        position += len(_NODE_NAME_KEY)
+        names.add(body[position : body.find(b'"', position)].decode())
+        position = body.find(_NODE_NAME_KEY, position)
+    return names

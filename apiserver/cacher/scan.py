@@ -13,11 +13,11 @@ from minik8s.apiserver.cacher.sortedkeys import scope_range
 from minik8s.apiserver.cacher.watcher import Matches
 from minik8s.componentbase.world import current_world
 
-#: The objects in one slice, if they may have to be decoded and if not.
-_DECODED = 250
-_PLAIN = 5000
+#: How many objects are read between yields to the event loop, with and without decoding.
+_DECODED_SLICE = 250
+_PLAIN_SLICE = 5000
 #: A scope with fewer objects than this is scanned without an index.
-_INDEXED_FROM = 500
+_INDEX_THRESHOLD = 500
 
 
 class Query(NamedTuple):
@@ -47,21 +47,25 @@ async def scan(cache: ResourceCache, revision: int, query: Query, start: str, li
     start = max(start, first)
     matches = query.matches
     snapshot = cache.snapshot(revision)
-    step = _DECODED
+    slice_size = _DECODED_SLICE
     if matches is None:
-        step = min(_PLAIN, limit + 1) if limit else _PLAIN
-    found: list[Entry] = []
+        slice_size = min(_PLAIN_SLICE, limit + 1) if limit else _PLAIN_SLICE
+    selected: list[Entry] = []
     while snapshot.catch_up(cache.history):
         contents = cache.contents
-        keys = min(map(cache.candidates, query.terms), key=lambda some: some.count(start, stop), default=contents.keys)
-        entries, start = snapshot.read(contents.entries, keys, start, stop, step)
-        found += entries if matches is None else [e for e in entries if matches(cache.attributes(e))]
-        if limit and len(found) > limit:
+        keys = min(
+            map(cache.candidates, query.terms),
+            key=lambda candidates: candidates.count(start, stop),
+            default=contents.keys,
+        )
+        entries, start = snapshot.read(contents.entries, keys, start, stop, slice_size)
+        selected += entries if matches is None else [e for e in entries if matches(cache.attributes(e))]
+        if limit and len(selected) > limit:
             cache.keep_snapshot(snapshot)
-            rest = None if matches else snapshot.count(contents.entries, contents.keys, found[limit].key, stop)
-            return CachedPage(found[:limit], True, rest)
+            rest_count = None if matches else snapshot.count(contents.entries, contents.keys, selected[limit].key, stop)
+            return CachedPage(selected[:limit], True, rest_count)
         if not start:
-            return CachedPage(found, False, None)
+            return CachedPage(selected, False, None)
         await asyncio.sleep(0)
     return None
 
@@ -73,15 +77,16 @@ async def ensure_indexes(cache: ResourceCache, query: Query) -> None:
     """
     bounds = scope_range(query.scope)
     for name, value in query.terms:
-        if min(cache.candidates(term).count(*bounds) for term in query.terms) < _INDEXED_FROM:
+        if min(cache.candidates(term).count(*bounds) for term in query.terms) < _INDEX_THRESHOLD:
             return
         # A new schema can change a custom resource's fields without an event.
-        stable = name == LABELS or cache.resource.definition is None
-        if stable and name not in cache.contents.indexes and cache.contents.index(name, value) is None:
-            await _build(cache, name)
+        is_stable = name == LABELS or cache.resource.definition is None
+        has_index = name in cache.contents.indexes or cache.contents.index(name, value) is not None
+        if is_stable and not has_index:
+            await _build_index(cache, name)
 
 
-async def _build(cache: ResourceCache, name: str) -> None:
+async def _build_index(cache: ResourceCache, name: str) -> None:
     def values(entry: Entry) -> list[str]:
         return index_values(name, entry.attributes(cache.codec, cache.fields, keep=False))
 
@@ -90,7 +95,7 @@ async def _build(cache: ResourceCache, name: str) -> None:
     index = Index(values)
     contents.indexes[name] = index
     try:
-        while keys := contents.keys.take(start, "", _DECODED):
+        while keys := contents.keys.take(start, "", _DECODED_SLICE):
             for key in keys:
                 index.update(key, contents.entries[key], None)
             index.used_at = current_world().monotonic()

@@ -19,9 +19,11 @@ class Snapshot:
     __slots__ = ("_changed", "_earlier", "_seen", "revision", "used_at")
 
     def __init__(self, revision: int) -> None:
-        self.revision = self._seen = revision
+        self.revision = revision
+        self._seen = revision
         self.used_at = 0.0
-        self._earlier: dict[str, Entry | None] = {}  # of the keys changed since; None if created since
+        #: The entry at ``revision`` of each key that has changed since; None if the key did not exist then.
+        self._earlier: dict[str, Entry | None] = {}
         self._changed = SortedKeys()
 
     def catch_up(self, history: History) -> bool:
@@ -44,22 +46,24 @@ class Snapshot:
 
         ``entries`` is the cache's current content, and ``keys`` all its keys or those from an index.
         """
-        found = keys.take(start, stop, step)
-        following = ""
-        if len(found) == step:
-            stop = found[-1] + "\0"
-            following = stop
+        current = keys.take(start, stop, step)
+        next_start = ""
+        if len(current) == step:
+            stop = current[-1] + "\0"
+            next_start = stop
         changed = self._changed.take(start, stop, step)
         if not changed:
-            return [entries[key] for key in found], following
+            return [entries[key] for key in current], next_start
         if len(changed) == step:
-            following = changed[-1] + "\0"
-            del found[bisect_left(found, following) :]
+            next_start = changed[-1] + "\0"
+            del current[bisect_left(current, next_start) :]
         earlier = self._earlier
-        merged = (earlier[key] if key in earlier else entries[key] for key in sorted({*found, *changed}))
-        return [entry for entry in merged if entry is not None], following
+        merged = (earlier[key] if key in earlier else entries[key] for key in sorted({*current, *changed}))
+        return [entry for entry in merged if entry is not None], next_start
 
     def count(self, entries: Mapping[str, Entry], keys: SortedKeys, start: str, stop: str) -> int:
         """Return the number of entries in the range ``[start, stop)``, given the cache's content and all its keys."""
         changed = self._changed.take(start, stop, sys.maxsize)
-        return keys.count(start, stop) + sum((self._earlier[key] is not None) - (key in entries) for key in changed)
+        existed_then = sum(self._earlier[key] is not None for key in changed)
+        exist_now = sum(key in entries for key in changed)
+        return keys.count(start, stop) + existed_then - exist_now

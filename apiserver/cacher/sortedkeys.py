@@ -4,7 +4,7 @@ from bisect import bisect_left
 from operator import itemgetter
 
 #: A chunk is split beyond this size, which bounds what one insertion moves.
-_CHUNK = 1024
+_MAX_CHUNK = 1024
 _last = itemgetter(-1)
 
 
@@ -37,8 +37,8 @@ class SortedKeys:
             if chunk[offset] == key:
                 return
             chunk.insert(offset, key)
-        if len(chunk) > _CHUNK:
-            chunks[number : number + 1] = chunk[: _CHUNK // 2], chunk[_CHUNK // 2 :]
+        if len(chunk) > _MAX_CHUNK:
+            chunks[number : number + 1] = chunk[: _MAX_CHUNK // 2], chunk[_MAX_CHUNK // 2 :]
 
     def discard(self, key: str) -> None:
         """Remove a key, if it is present."""
@@ -53,24 +53,24 @@ class SortedKeys:
         """Return the first ``limit`` keys of a range, in order."""
         chunks = self._chunks
         number, offset = self._find(start)
-        found: list[str] = []
-        while number < len(chunks) and len(found) < limit:
+        keys: list[str] = []
+        while number < len(chunks) and len(keys) < limit:
             chunk = chunks[number]
             end = bisect_left(chunk, stop) if stop and chunk[-1] >= stop else len(chunk)
-            found += chunk[offset : min(end, offset + limit - len(found))]
+            keys += chunk[offset : min(end, offset + limit - len(keys))]
             if end < len(chunk):
                 break
-            number = number + 1
+            number += 1
             offset = 0
-        return found
+        return keys
 
     def count(self, start: str, stop: str) -> int:
         """Return the number of keys in a range."""
-        first, skipped = self._find(start)
-        last, more = self._find(stop) if stop else (len(self._chunks), 0)
-        if (last, more) < (first, skipped):
+        first, first_offset = self._find(start)
+        last, last_offset = self._find(stop) if stop else (len(self._chunks), 0)
+        if (last, last_offset) < (first, first_offset):
             return 0
-        return sum(map(len, self._chunks[first:last])) - skipped + more
+        return sum(map(len, self._chunks[first:last])) - first_offset + last_offset
 
     def _find(self, key: str) -> tuple[int, int]:
         """Return the chunk number and offset of the first key that is not below ``key``."""

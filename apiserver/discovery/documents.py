@@ -15,34 +15,50 @@ from minik8s.apimachinery.versions import rank
 AGGREGATED_GROUP = "apidiscovery.k8s.io"
 #: Upstream's group order, which decides what a client picks for a kind that several groups have.
 _GROUP_ORDER = (
-    "apiregistration.k8s.io", "apps", "events.k8s.io", "authentication.k8s.io", "authorization.k8s.io", "autoscaling", "batch",
-    "certificates.k8s.io", "networking.k8s.io", "policy", "rbac.authorization.k8s.io", "storage.k8s.io",
-    "admissionregistration.k8s.io", "apiextensions.k8s.io", "scheduling.k8s.io", "coordination.k8s.io", "node.k8s.io",
-    "discovery.k8s.io", "flowcontrol.apiserver.k8s.io",
-)  # fmt: skip
+    "apiregistration.k8s.io",
+    "apps",
+    "events.k8s.io",
+    "authentication.k8s.io",
+    "authorization.k8s.io",
+    "autoscaling",
+    "batch",
+    "certificates.k8s.io",
+    "networking.k8s.io",
+    "policy",
+    "rbac.authorization.k8s.io",
+    "storage.k8s.io",
+    "admissionregistration.k8s.io",
+    "apiextensions.k8s.io",
+    "scheduling.k8s.io",
+    "coordination.k8s.io",
+    "node.k8s.io",
+    "discovery.k8s.io",
+    "flowcontrol.apiserver.k8s.io",
+)
 
 
 Grouped = Mapping[str, Mapping[str, list[Resource]]]
-_last: tuple[tuple[Resource, ...], Grouped] = ((), {})
+#: The served resources when they were last grouped, and the result.
+_cached: tuple[tuple[Resource, ...], Grouped] = ((), {})
 
 
 def _grouped() -> Grouped:
     """Return the served resources by group and version, with groups in upstream's order and the preferred version
     first.
     """
-    global _last
+    global _cached
     rows = table.served()
-    if _last[0] is not rows:
-        _last = rows, _group(rows)
-    return _last[1]
+    if _cached[0] is not rows:
+        _cached = rows, _group(rows)
+    return _cached[1]
 
 
 def _group(rows: tuple[Resource, ...]) -> Grouped:
-    found: dict[str, dict[str, list[Resource]]] = {}
-    for row in sorted(rows, key=lambda r: (rank(r.version), r.plural)):
-        found.setdefault(row.group, {}).setdefault(row.version, []).append(row)
+    grouped: dict[str, dict[str, list[Resource]]] = {}
+    for row in sorted(rows, key=lambda resource: (rank(resource.version), resource.plural)):
+        grouped.setdefault(row.group, {}).setdefault(row.version, []).append(row)
     order = {group: i for i, group in enumerate(_GROUP_ORDER)}
-    return {group: found[group] for group in sorted(found, key=lambda g: (order.get(g, len(order)), g))}
+    return {group: grouped[group] for group in sorted(grouped, key=lambda name: (order.get(name, len(order)), name))}
 
 
 def served(group: str, version: str) -> list[Resource]:
@@ -68,9 +84,9 @@ def api_group(group: str) -> Object:
     return group_of(group, versions(group))
 
 
-def group_of(group: str, found: list[str]) -> Object:
+def group_of(group: str, versions: list[str]) -> Object:
     """Build an ``APIGroup`` entry from a group's versions; the first is the preferred one."""
-    served_versions = [{"groupVersion": f"{group}/{v}", "version": v} for v in found]
+    served_versions = [{"groupVersion": f"{group}/{v}", "version": v} for v in versions]
     return {"name": group, "versions": served_versions, "preferredVersion": served_versions[0]}
 
 
@@ -85,14 +101,15 @@ def api_resource_list(group: str, version: str) -> Object:
         raise KeyError(f"{group}/{version}")
     entries: list[Object] = []
     for resource in resources:
-        entries.append(_legacy(resource))
+        entries.append(_legacy_resource(resource))
         entries += [_legacy_subresource(resource, name) for name in sorted(resource.subresources)]
     api_version = f"{group}/{version}" if group else version
-    document = {"kind": "APIResourceList", "groupVersion": api_version, "resources": entries}
-    return {"kind": document.pop("kind"), "apiVersion": "v1", **document} if group else document
+    # As upstream, the core group's list has no apiVersion.
+    type_meta = {"kind": "APIResourceList", "apiVersion": "v1"} if group else {"kind": "APIResourceList"}
+    return {**type_meta, "groupVersion": api_version, "resources": entries}
 
 
-def _legacy(resource: Resource) -> Object:
+def _legacy_resource(resource: Resource) -> Object:
     entry: Object = {
         "name": resource.plural,
         "singularName": resource.singular,
@@ -142,19 +159,16 @@ def discovered_list(items: list[Object], version: str) -> Object:
     }
 
 
-def discovered_group(group: str, found: list[Object]) -> Object:
-    metadata: Object = {}
-    if group:
-        metadata = {"name": group, **metadata}
-    return {"metadata": metadata, "versions": found}
+def discovered_group(group: str, versions: list[Object]) -> Object:
+    return {"metadata": {"name": group} if group else {}, "versions": versions}
 
 
 def discovered_version(group: str, version: str) -> Object:
-    resources = [_discovered(r) for r in served(group, version)]
+    resources = [_discovered_resource(r) for r in served(group, version)]
     return {"version": version, "resources": resources, "freshness": "Current"}
 
 
-def _discovered(resource: Resource) -> Object:
+def _discovered_resource(resource: Resource) -> Object:
     scope = "Namespaced" if resource.namespaced else "Cluster"
     entry: Object = {
         "resource": resource.plural,

@@ -44,87 +44,87 @@ class ResourceKeys(NamedTuple):
         """Decrypt the value stored under ``key``. Return the plaintext, and a string that identifies the provider and
         key that encrypted it (compare ``form``). Raise ValueError if no key decrypts it.
         """
-        wrong = "no matching prefix found"
-        for one in self.keys:
-            if one is IDENTITY and value.startswith(ENCRYPTED):
+        failure = "no matching prefix found"
+        for candidate in self.keys:
+            if candidate is IDENTITY and value.startswith(ENCRYPTED):
                 continue
-            if value.startswith(one.prefix):
+            if value.startswith(candidate.prefix):
                 try:
-                    rest = value[len(one.prefix) :]
-                    return one.open(rest, key), one.prefix.decode() + one.form(rest)
+                    ciphertext = value[len(candidate.prefix) :]
+                    return candidate.open(ciphertext, key), candidate.prefix.decode() + candidate.form(ciphertext)
                 except ValueError as error:  # another key may have the same name
-                    wrong = str(error)
-        raise ValueError(wrong)
+                    failure = str(error)
+        raise ValueError(failure)
 
 
 def read(path: str) -> list[ResourceKeys]:
     """Read the configuration file. Raise ValueError naming the file and the problem, never a secret."""
     try:
-        document = reader.load_file(path)
-        if not isinstance(document, dict) or document.get("kind") != "EncryptionConfiguration":
-            raise ValueError("not an EncryptionConfiguration of apiserver.config.k8s.io/v1")
-        entries = _list(document, "resources")
-        found = [_resource_keys(entry, f"resources[{index}]") for index, entry in enumerate(entries)]
-        names = [plugin.name for sealed in found for plugin in sealed.plugins]
-        if twice := next((name for name in names if names.count(name) > 1), ""):
-            raise ValueError(f"duplicate KMS provider name {twice}, names must be unique")
-        return found
+        return _parse(reader.load_file(path))
     except reader.ReadError as error:
-        why = (
-            f"this is no YAML: {error.detail.partition('`')[0]}" if error.line else error.cause
-        )  # a `value` may be a secret key
+        # Cut the detail before any quoted `value`, which may be a secret key.
+        reason = f"this is no YAML: {error.detail.partition('`')[0]}" if error.line else error.cause
     except (OSError, ValueError) as error:
-        why = str(error)
-    raise ValueError(f"--encryption-provider-config: {path}: {why}")
+        reason = str(error)
+    raise ValueError(f"--encryption-provider-config: {path}: {reason}")
 
 
-def _list(holder: Any, field: str) -> list[Any]:
-    value = holder.get(field) if isinstance(holder, dict) else None
+def _parse(document: Any) -> list[ResourceKeys]:
+    if not isinstance(document, dict) or document.get("kind") != "EncryptionConfiguration":
+        raise ValueError("not an EncryptionConfiguration of apiserver.config.k8s.io/v1")
+    entries = _required_list(document, "resources")
+    configured = [_resource_keys(entry, f"resources[{index}]") for index, entry in enumerate(entries)]
+    names = [plugin.name for keys in configured for plugin in keys.plugins]
+    for name in names:
+        if names.count(name) > 1:
+            raise ValueError(f"duplicate KMS provider name {name}, names must be unique")
+    return configured
+
+
+def _required_list(parent: Any, field: str) -> list[Any]:
+    value = parent.get(field) if isinstance(parent, dict) else None
     if not isinstance(value, list) or not value:
         raise ValueError(f"{field}: Required value: a list with at least one entry")
     return value
 
 
 def _resource_keys(entry: Any, path: str) -> ResourceKeys:
-    resources = _list(entry, "resources")
+    resources = _required_list(entry, "resources")
     if not all(isinstance(name, str) and name for name in resources):
         raise ValueError(f"{path}.resources: each entry must have the form secrets, deployments.apps or *.*")
     keys: list[Key] = []
     plugins: list[KMSPlugin] = []
-    for index, provider in enumerate(_list(entry, "providers")):
-        place = f"{path}.providers[{index}]"
+    for index, provider in enumerate(_required_list(entry, "providers")):
+        provider_path = f"{path}.providers[{index}]"
         if not isinstance(provider, dict) or len(provider) != 1:
-            raise ValueError(f"{place}: provider has to name exactly one of identity, kms, {', '.join(PROVIDERS)}")
-        ((name, about),) = provider.items()
+            raise ValueError(
+                f"{provider_path}: provider has to name exactly one of identity, kms, {', '.join(PROVIDERS)}"
+            )
+        ((name, settings),) = provider.items()
         if name == "kms":
-            plugins.append(_plugin(about, f"{place}.kms"))
+            plugins.append(_kms_plugin(settings, f"{provider_path}.kms"))
             keys.append(plugins[-1].key())
         else:
-            keys += _provider(name, about, place)
+            keys += _provider_keys(name, settings, provider_path)
     return ResourceKeys(tuple(resources), tuple(keys), tuple(plugins))
 
 
-def _plugin(about: Any, path: str) -> "KMSPlugin":
+def _kms_plugin(settings: Any, path: str) -> "KMSPlugin":
     from minik8s.apiserver.encryption.kms import KMSPlugin
 
-    given = {
-        "apiVersion": "v1",
-        "name": "",
-        "endpoint": "",
-        "timeout": "3s",
-        **(about if isinstance(about, dict) else {}),
-    }
-    version, name, endpoint, timeout = (
-        str(given.pop(field)) for field in ("apiVersion", "name", "endpoint", "timeout")
-    )
+    fields = dict(settings) if isinstance(settings, dict) else {}
+    version = str(fields.pop("apiVersion", "v1"))
+    name = str(fields.pop("name", ""))
+    endpoint = str(fields.pop("endpoint", ""))
+    timeout = str(fields.pop("timeout", "3s"))
     if version == "v1":
         raise ValueError(f"{path}.apiVersion: KMS v1 is not supported (upstream disables it too); use v2")
     if version != "v2":
         raise ValueError(
             f"{path}.apiVersion: unsupported apiVersion {version} for KMS provider, only v1 and v2 are supported"
         )
-    if given:
-        raise ValueError(f"{path}.{next(iter(given))} is not supported in v2")
+    if fields:
+        raise ValueError(f"{path}.{next(iter(fields))} is not supported in v2")
     if not name:
         raise ValueError(f"{path}.name: Required value: name is a mandatory field for a provider")
     if ":" in name:
@@ -138,33 +138,34 @@ def _plugin(about: Any, path: str) -> "KMSPlugin":
     return KMSPlugin(name, endpoint, seconds)
 
 
-def _provider(name: str, about: Any, path: str) -> list[Key]:
+def _provider_keys(name: str, settings: Any, path: str) -> list[Key]:
     if name == "identity":
         return [IDENTITY]
     if name not in PROVIDERS:
         raise ValueError(f"{path}: unknown provider {name!r}; supported: identity, kms, {', '.join(PROVIDERS)}")
-    make, lengths = PROVIDERS[name]
-    keys = _list(about, "keys")
+    new_key, lengths = PROVIDERS[name]
+    keys = _required_list(settings, "keys")
     secrets = [_secret(key, lengths, f"{path}.{name}.keys[{index}]") for index, key in enumerate(keys)]
-    return [make(key["name"], secret) for key, secret in zip(keys, secrets, strict=True)]
+    return [new_key(key["name"], secret) for key, secret in zip(keys, secrets, strict=True)]
 
 
 def _secret(key: Any, lengths: tuple[int, ...], path: str) -> bytes:
-    if not isinstance(key, dict) or not isinstance(key.get("name"), str) or not key["name"] or ":" in key["name"]:
+    name = key.get("name") if isinstance(key, dict) else None
+    if not isinstance(name, str) or not name or ":" in name:
         raise ValueError(f"{path}.name: Required value: a name without colons")
     try:
-        secret = base64.b64decode(_text(key), validate=True)
+        secret = base64.b64decode(_encoded_secret(key), validate=True)
     except (binascii.Error, ValueError):
         raise ValueError(f"{path}.secret: secrets must be base64 encoded") from None
     if len(secret) not in lengths:
-        wanted = ", ".join(map(str, lengths))
+        expected = ", ".join(map(str, lengths))
         raise ValueError(
-            f"{path}.secret: secret is not of the expected length, got {len(secret)}, expected one of [{wanted}]"
+            f"{path}.secret: secret is not of the expected length, got {len(secret)}, expected one of [{expected}]"
         )
     return secret
 
 
-def _text(key: Object) -> str:
+def _encoded_secret(key: Object) -> str:
     secret = key.get("secret")
     if not isinstance(secret, str):
         raise ValueError

@@ -35,7 +35,7 @@ def seal(source: EncryptedObject, seed: bytes, data: bytes, key: bytes) -> bytes
     nonce = os.urandom(_NONCE)
     sealed = EncryptedObject()
     sealed.CopyFrom(source)
-    sealed.encryptedData = info + nonce + _derived(seed, info).encrypt(nonce, data, key)
+    sealed.encryptedData = info + nonce + _derive_cipher(seed, info).encrypt(nonce, data, key)
     return sealed.SerializeToString()
 
 
@@ -54,10 +54,11 @@ def split(value: bytes) -> tuple[EncryptedObject, bytes]:
 
 
 def unseal(source: EncryptedObject, seed: bytes, data: bytes, key: bytes) -> bytes:
+    """Decrypt the data of an envelope, given its decrypted ``seed``. Raise ValueError if that fails."""
     if source.encryptedDEKSourceType == AES_GCM_KEY:  # before version 1.29 the seed was the key itself
         cipher = AESGCM(seed)
     else:
-        cipher = _derived(seed, data[:_INFO])
+        cipher = _derive_cipher(seed, data[:_INFO])
         data = data[_INFO:]
     if len(data) < _NONCE:
         raise ValueError("the stored data was shorter than the required size")
@@ -67,7 +68,7 @@ def unseal(source: EncryptedObject, seed: bytes, data: bytes, key: bytes) -> byt
         raise ValueError("cipher: message authentication failed") from None
 
 
-def _derived(seed: bytes, info: bytes) -> AESGCM:
+def _derive_cipher(seed: bytes, info: bytes) -> AESGCM:
     """Derive a cipher from a seed with HKDF-Expand (RFC 5869) and SHA-256; one block suffices."""
     return AESGCM(hmac.digest(seed, info + b"\x01", "sha256"))
 
@@ -78,12 +79,13 @@ def identity(source: EncryptedObject) -> bytes:
 
 
 def check(source: EncryptedObject) -> None:
+    """Raise ValueError with upstream's message if the encrypted seed or its metadata is invalid."""
     if source.encryptedDEKSourceType not in (AES_GCM_KEY, HKDF_SHA256_XNONCE_AES_GCM_SEED):
         raise ValueError(f"unknown encryptedDEKSourceType: {source.encryptedDEKSourceType}")
-    if wrong := _size("encrypted DEK source", len(source.encryptedDEKSource), _MAX_SOURCE):
-        raise ValueError(f"failed to validate encrypted DEK source: {wrong}")
-    if wrong := validate_key_id(source.keyID):
-        raise ValueError(f"failed to validate key id: {wrong}")
+    if problem := _size_error("encrypted DEK source", len(source.encryptedDEKSource), _MAX_SOURCE):
+        raise ValueError(f"failed to validate encrypted DEK source: {problem}")
+    if problem := validate_key_id(source.keyID):
+        raise ValueError(f"failed to validate key id: {problem}")
     problems = [
         f'annotations: Invalid value: "{name}": should be a domain with at least two segments separated by dots'
         for name in source.annotations
@@ -98,13 +100,13 @@ def check(source: EncryptedObject) -> None:
 
 def validate_key_id(key_id: str) -> str:
     """Return why a KMS key id is invalid, or an empty string."""
-    return _size("keyID", len(key_id.encode()), _MAX_KEY_ID)
+    return _size_error("keyID", len(key_id.encode()), _MAX_KEY_ID)
 
 
-def _size(what: str, size: int, most: int) -> str:
+def _size_error(subject: str, size: int, limit: int) -> str:
     if not size:
-        return f"{what} is empty"
-    return f"{what} is {size} bytes, which exceeds the max size of {most}" if size > most else ""
+        return f"{subject} is empty"
+    return f"{subject} is {size} bytes, which exceeds the max size of {limit}" if size > limit else ""
 
 
 def hashed(key_id: str) -> str:
@@ -112,5 +114,5 @@ def hashed(key_id: str) -> str:
     return f"sha256:{sha256(key_id.encode()).hexdigest()}" if key_id else ""
 
 
-def at(seconds: float) -> str:
+def format_time(seconds: float) -> str:
     return datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

@@ -61,15 +61,14 @@ IDENTITY = Key(b"", _identity, _identity)
 
 
 def aescbc(name: str, secret: bytes) -> Key:
-    """Return an AES-CBC key. It does not detect tampering; upstream keeps it for old clusters and advises against it.
-    """
+    """Return an AES-CBC key. It does not detect tampering; upstream advises against it, except in old clusters."""
     cipher = algorithms.AES(secret)
 
     def seal(data: bytes, key: bytes) -> bytes:
-        vector = os.urandom(_BLOCK)
+        iv = os.urandom(_BLOCK)
         padder = PKCS7(_BLOCK * 8).padder()
-        encryptor = Cipher(cipher, modes.CBC(vector)).encryptor()
-        return vector + encryptor.update(padder.update(data) + padder.finalize()) + encryptor.finalize()
+        encryptor = Cipher(cipher, modes.CBC(iv)).encryptor()
+        return iv + encryptor.update(padder.update(data) + padder.finalize()) + encryptor.finalize()
 
     def open(data: bytes, key: bytes) -> bytes:
         if len(data) < 2 * _BLOCK or len(data) % _BLOCK:
@@ -78,7 +77,7 @@ def aescbc(name: str, secret: bytes) -> Key:
         unpadder = PKCS7(_BLOCK * 8).unpadder()
         return unpadder.update(decryptor.update(data[_BLOCK:]) + decryptor.finalize()) + unpadder.finalize()
 
-    return Key(_prefix("aescbc", name), seal, open, _form(secret))
+    return Key(_prefix("aescbc", name), seal, open, _fingerprint(secret))
 
 
 def aesgcm(name: str, secret: bytes) -> Key:
@@ -94,7 +93,7 @@ def aesgcm(name: str, secret: bytes) -> Key:
         except InvalidTag:
             raise ValueError("cipher: message authentication failed") from None
 
-    return Key(_prefix("aesgcm", name), seal, open, _form(secret))
+    return Key(_prefix("aesgcm", name), seal, open, _fingerprint(secret))
 
 
 def secretbox(name: str, secret: bytes) -> Key:
@@ -112,7 +111,7 @@ def secretbox(name: str, secret: bytes) -> Key:
         except CryptoError:
             raise ValueError("data was not encrypted with this key") from None
 
-    return Key(_prefix("secretbox", name), lambda data, key: bytes(box.encrypt(data)), open, _form(secret))
+    return Key(_prefix("secretbox", name), lambda data, key: bytes(box.encrypt(data)), open, _fingerprint(secret))
 
 
 #: Provider name in the configuration -> its constructor and its allowed secret lengths.
@@ -123,9 +122,9 @@ PROVIDERS: dict[str, tuple[Callable[[str, bytes], Key], tuple[int, ...]]] = {
 }
 
 
-def _form(secret: bytes) -> Callable[[bytes], str]:
-    found = sha256(secret).hexdigest()[:16]
-    return lambda value: found
+def _fingerprint(secret: bytes) -> Callable[[bytes], str]:
+    fingerprint = sha256(secret).hexdigest()[:16]
+    return lambda value: fingerprint
 
 
 def _prefix(provider: str, name: str) -> bytes:

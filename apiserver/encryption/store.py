@@ -16,7 +16,7 @@ from minik8s.apiserver.storage.store import ExtraKeys, KeyValue, Page, Store
 from minik8s.etcd_raft.client import EtcdClient, WatchBatch
 
 log = logging.getLogger(__name__)
-_LOOK_SECONDS = 2.0
+_RELOAD_POLL_SECONDS = 2.0
 _T = TypeVar("_T")
 
 
@@ -31,12 +31,12 @@ class EncryptedStore(Store):
         #: The provider and key fingerprint of each stored value; values stored before their resource was encrypted have
         #: no entry.
         self._forms: dict[str, str] = {}
-        self._use(sealed)
+        self._configure(sealed)
 
-    def _use(self, sealed: Sequence[ResourceKeys]) -> None:
-        self._sealed = sealed
+    def _configure(self, configuration: Sequence[ResourceKeys]) -> None:
+        self._configuration = configuration
         self._by_prefix: dict[str, ResourceKeys | None] = {}
-        self.plugins = [plugin for one in sealed for plugin in one.plugins]
+        self.plugins = [plugin for keys in configuration for plugin in keys.plugins]
 
     async def get(self, key: str) -> KeyValue | None:
         return await _retry_with_keys(partial(super().get, key))
@@ -46,72 +46,80 @@ class EncryptedStore(Store):
 
     async def create(self, key: str, value: bytes, *, lease: int = 0, also: ExtraKeys | None = None) -> int:
         create = super().create
-        return await _retry_with_keys(lambda: create(key, self._closed(key, value), lease=lease, also=self._also(also)))
+        return await _retry_with_keys(
+            lambda: create(key, self._encrypt(key, value), lease=lease, also=self._encrypt_extra(also))
+        )
 
     async def replace(
         self, key: str, value: bytes, revision: int, *, lease: int = 0, also: ExtraKeys | None = None
     ) -> int:
         replace = super().replace
         return await _retry_with_keys(
-            lambda: replace(key, self._closed(key, value), revision, lease=lease, also=self._also(also))
+            lambda: replace(key, self._encrypt(key, value), revision, lease=lease, also=self._encrypt_extra(also))
         )
 
     async def delete(self, key: str, revision: int, *, also: Sequence[str] = ()) -> int:
         return await _retry_with_keys(partial(super().delete, key, revision, also=also))
 
     def is_stale(self, key: str) -> bool:
-        sealed = self._for(key)
-        return sealed is not None and self._forms.get(key, "") != sealed.form
+        keys = self._keys_for(key)
+        return keys is not None and self._forms.get(key, "") != keys.form
 
     def watch(self, start_revision: int) -> Any:
         return _Watch(super().watch(start_revision), self)
 
     def history(self, start_revision: int) -> Any:
         # A store of its own, so that old values do not overwrite the record of each key's current form.
-        return _Watch(super().history(start_revision), EncryptedStore(self.client, self.prefix, self._sealed))
+        return _Watch(super().history(start_revision), EncryptedStore(self.client, self.prefix, self._configuration))
 
     def opened(self, key: str, value: bytes) -> bytes:
         """Decrypt a stored value. Raise 500 if no key decrypts it, or KeyUnavailable if a KMS call is needed first."""
-        sealed = self._for(key)
-        if sealed is None:
+        keys = self._keys_for(key)
+        if keys is None:
             return value
         try:
-            plain, form = sealed.open(value, self.full(key))
+            plaintext, form = keys.open(value, self.full(key))
         except ValueError as error:
             raise unreadable(self.full(key), error) from None
         self._forms[key] = sys.intern(form)
-        return plain
+        return plaintext
 
     def forget(self, key: str) -> None:
         self._forms.pop(key, None)
 
-    def _closed(self, key: str, value: bytes) -> bytes:
-        sealed = self._for(key)
+    def _encrypt(self, key: str, value: bytes) -> bytes:
+        keys = self._keys_for(key)
         try:
-            return value if sealed is None else sealed.seal(value, self.full(key))
+            return value if keys is None else keys.seal(value, self.full(key))
         except ValueError as error:
             raise internal(str(error)) from None
 
-    def _also(self, also: ExtraKeys | None) -> ExtraKeys | None:
+    def _encrypt_extra(self, also: ExtraKeys | None) -> ExtraKeys | None:
         if also is None or not also.take:
             return also
-        return ExtraKeys({key: self._closed(key, value) for key, value in also.take.items()}, also.free)
+        return ExtraKeys({key: self._encrypt(key, value) for key, value in also.take.items()}, also.free)
 
     def _pair(self, kv: Any) -> KeyValue:
         key = self.relative(kv.key)
         return KeyValue(key, self.opened(key, kv.value) if kv.value else kv.value, kv.mod_revision)
 
-    def _for(self, key: str) -> ResourceKeys | None:
+    def _keys_for(self, key: str) -> ResourceKeys | None:
         """Return the encryption keys for a storage key's resource, or None if that resource is not encrypted."""
         first, _, rest = key.partition("/")
         prefix = first if first in self._rows else f"{first}/{rest.partition('/')[0]}"
         if prefix not in self._by_prefix:
-            row = self._rows.get(prefix)
-            group, _, plural = prefix.partition("/")  # the key layout of custom resources
-            resource, group = (row.plural, row.group) if row is not None else (plural, group)
-            known = row is not None or "." in group
-            self._by_prefix[prefix] = next((s for s in self._sealed if known and s.has(resource, group)), None)
+            self._by_prefix[prefix] = self._find_keys(prefix)
         return self._by_prefix[prefix]
+
+    def _find_keys(self, prefix: str) -> ResourceKeys | None:
+        if row := self._rows.get(prefix):
+            group = row.group
+            plural = row.plural
+        else:
+            group, _, plural = prefix.partition("/")  # the key layout of custom resources
+            if "." not in group:
+                return None
+        return next((keys for keys in self._configuration if keys.has(plural, group)), None)
 
     # --- configuration reload and KMS health
 
@@ -123,46 +131,51 @@ class EncryptedStore(Store):
         """Start reloading the configuration file when it changes. A version that is invalid or has unhealthy plugins is
         ignored.
         """
-        self._following = asyncio.create_task(self._follow(file), name="encryption configuration")
+        self._reload_task = asyncio.create_task(self._reload_on_change(file), name="encryption configuration")
 
-    async def _follow(self, file: str) -> None:
-        seen = _stamp(file)
+    async def _reload_on_change(self, file: str) -> None:
+        loaded_version = _file_version(file)
         last_error = ""
         while True:
-            await asyncio.sleep(_LOOK_SECONDS)
-            fresh: list[Any] = []
+            await asyncio.sleep(_RELOAD_POLL_SECONDS)
+            new_plugins: list[Any] = []
             try:
-                found = _stamp(file)
-                if found == seen:
+                version = _file_version(file)
+                if version == loaded_version:
                     continue
-                sealed = read(file)
-                fresh = [plugin for one in sealed for plugin in one.plugins]
-                if wrong := await _health_problems(fresh):
-                    raise ValueError(f"health check for new transformers failed: {wrong}")
+                configuration = read(file)
+                new_plugins = [plugin for keys in configuration for plugin in keys.plugins]
+                if problem := await _health_problems(new_plugins):
+                    raise ValueError(f"health check for new transformers failed: {problem}")
             except (OSError, ValueError) as error:
                 if str(error) != last_error:
                     log.error("error processing encryption config file %s: %s", file, error)
                 last_error = str(error)
-                old = fresh
+                unused_plugins = new_plugins
             else:
-                old = self.plugins
-                seen = found
+                unused_plugins = self.plugins
+                loaded_version = version
                 last_error = ""
-                self._use(sealed)
+                self._configure(configuration)
                 log.info("reloaded the encryption configuration from %s", file)
-                await asyncio.sleep(2 * sum(plugin.timeout for plugin in old))  # requests in flight may still use them
-            for plugin in old:
+                await asyncio.sleep(
+                    2 * sum(plugin.timeout for plugin in unused_plugins)
+                )  # requests in flight may still use them
+            for plugin in unused_plugins:
                 await plugin.close()
 
 
-def _stamp(file: str) -> tuple[int, int]:
-    found = os.stat(file)
-    return found.st_mtime_ns, found.st_ino
+def _file_version(file: str) -> tuple[int, int]:
+    stat = os.stat(file)
+    return stat.st_mtime_ns, stat.st_ino
 
 
 async def _health_problems(plugins: Sequence[Any]) -> str | None:
-    found = [f"kms-provider-{number}: {wrong}" for number, one in enumerate(plugins) if (wrong := await one.check())]
-    return aggregate(found) if found else None
+    problems = []
+    for number, plugin in enumerate(plugins):
+        if problem := await plugin.check():
+            problems.append(f"kms-provider-{number}: {problem}")
+    return aggregate(problems) if problems else None
 
 
 async def _retry_with_keys(call: Callable[[], Awaitable[_T]]) -> _T:
@@ -193,14 +206,14 @@ class _Watch:
             for event in batch.events:
                 key = self._store.relative(event.kv.key)
                 if event.prev_kv is not None:
-                    event.prev_kv.value = await _retry_with_keys(partial(self._plain, key, event.prev_kv.value))
+                    event.prev_kv.value = await _retry_with_keys(partial(self._decrypt, key, event.prev_kv.value))
                 if event.type == "PUT":
-                    event.kv.value = await _retry_with_keys(partial(self._plain, key, event.kv.value))
+                    event.kv.value = await _retry_with_keys(partial(self._decrypt, key, event.kv.value))
                 else:
                     self._store.forget(key)
             yield batch
 
-    async def _plain(self, key: str, value: bytes) -> bytes:
+    async def _decrypt(self, key: str, value: bytes) -> bytes:
         return self._store.opened(key, value)
 
     async def request_progress(self) -> None:

@@ -71,4 +71,5 @@ def resume_at(request: Request, revision: int) -> None:
 
 def _in_scope(key: str, scope: str) -> bool:
     """Return whether a key is in a scope: everything (empty), ``namespace/``, or one key."""
-    return key == scope or ((not scope or scope.endswith("/")) and key.startswith(scope))
+    is_prefix = not scope or scope.endswith("/")
+    return key.startswith(scope) if is_prefix else key == scope

@@ -86,28 +86,29 @@ class FaultFilter:
         send = request.send
         messages = list[MutableMapping[str, Any]]()
 
-        async def keep(message: MutableMapping[str, Any]) -> None:
+        async def buffer(message: MutableMapping[str, Any]) -> None:
             messages.append(message)
 
-        request.send = keep
+        request.send = buffer
         try:
-            await self._app(request.scope, request.receive, keep)
+            await self._app(request.scope, request.receive, buffer)
         finally:
             request.send = send
         if messages and messages[0]["status"] < 300:
             self._injector.count_write(target, endpoint.resource.api_version)
             if choice := self._injector.choose(target, ("timeout", "hang")):
                 request.responded = False
-                hangs = choice.fault == "hang" and choice.script
-                self._injector.record(target, choice, f"applied, but {'never answered' if hangs else '504 Timeout'}")
-                if hangs:
-                    await _hang(request, hangs)
+                hang_script = choice.script if choice.fault == "hang" else None
+                outcome = "never answered" if hang_script else "504 Timeout"
+                self._injector.record(target, choice, f"applied, but {outcome}")
+                if hang_script:
+                    await _hang(request, hang_script)
                 raise errors.timeout(_TIMED_OUT)
         for message in messages:
             await send(message)
 
     async def _stale_read(self, request: Request, endpoint: Endpoint, target: Target, choice: Choice) -> None:
-        """Answer as a watch cache would that has not yet seen the latest change to what is read."""
+        """Respond like a watch cache that has not yet seen the latest change to the requested objects."""
         missed = _last_change(request, endpoint)
         assert missed is not None, "_possible_faults has found it"
         self._injector.record(target, choice, f"read as of resourceVersion {missed.revision - 1}")
@@ -129,12 +130,13 @@ async def _possible_faults(request: Request, endpoint: Endpoint) -> tuple[Fault,
     info = request.info
     if info.verb in ("get", "list"):
         # Only resourceVersion=0 allows an arbitrarily old answer.
-        cached = (
+        allows_stale = (
             request.query.get("resourceVersion") == "0" and not info.subresource and "continue" not in request.query
         )
-        return ("throttle", "stale") if cached and _last_change(request, endpoint) else ("throttle",)
+        return ("throttle", "stale") if allows_stale and _last_change(request, endpoint) else ("throttle",)
     # Rewriting an Event would detach it from the lease that expires it.
-    if info.name and info.verb != "create" and info.plural != "events" and not request.query.get("dryRun"):
+    changes_existing = info.name and info.verb != "create" and not request.query.get("dryRun")
+    if changes_existing and info.plural != "events":
         in_protobuf = info.verb == "update" and "protobuf" in request.header(b"content-type")
         if in_protobuf or b"resourceVersion" in await request.body():
             return ("throttle", "conflict")
@@ -142,13 +144,14 @@ async def _possible_faults(request: Request, endpoint: Endpoint) -> tuple[Fault,
 
 
 def _last_change(request: Request, endpoint: Endpoint) -> Change | None:
-    """Return the latest change to the object or namespace that a request reads, or None if it has not changed recently.
-    """
+    """Return the latest recent change to the object or namespace that a request reads, or None."""
     info = request.info
-    key = endpoint.key(info.namespace, info.name) if info.name else None
     prefix = f"{info.namespace}/" if info.namespace and endpoint.resource.namespaced else ""
     recent = islice(reversed(endpoint.cache.history.changes), _STALE_CHANGES)
-    return next((change for change in recent if (change.key == key if key else change.key.startswith(prefix))), None)
+    if info.name:
+        key = endpoint.key(info.namespace, info.name)
+        return next((change for change in recent if change.key == key), None)
+    return next((change for change in recent if change.key.startswith(prefix)), None)
 
 
 async def _rewrite(endpoint: Endpoint, key: str) -> None:
@@ -156,9 +159,9 @@ async def _rewrite(endpoint: Endpoint, key: str) -> None:
 
     A 409 without a change would be unfair: a controller may rely on the watch event of the write that beat it.
     """
-    if found := await endpoint.store.get(endpoint.storage_key(key)):
+    if stored := await endpoint.store.get(endpoint.storage_key(key)):
         with contextlib.suppress(RevisionConflict):  # a real writer got there first
-            await endpoint.store.replace(found.key, found.value, found.revision)
+            await endpoint.store.replace(stored.key, stored.value, stored.revision)
 
 
 async def _hang(request: Request, script: Script) -> None:

@@ -20,18 +20,25 @@ WRITES = frozenset(("create", "update", "patch", "delete", "deletecollection"))
 
 #: The chance of each random fault, for a request or event to which it can apply.
 _CHANCES: dict[Fault, float] = {
-    "delay": 0.15, "close": 0.04, "expire": 0.04, "stale": 0.5, "conflict": 0.1, "throttle": 0.02, "timeout": 0.08,
-}  # fmt: skip
+    "delay": 0.15,
+    "close": 0.04,
+    "expire": 0.04,
+    "stale": 0.5,
+    "conflict": 0.1,
+    "throttle": 0.02,
+    "timeout": 0.08,
+}
 #: The control plane sends many times the requests of an operator, and every test waits for it.
 _COMPONENT_FACTOR = 0.25
-_LONGEST_DELAY = 1.0
+_MAX_DELAY_SECONDS = 1.0
 #: client-go doubles its wait before each relist, from 0.8 s to 30 s, until it has needed none for two minutes. A longer
 #: series of expired watches would only run a test into its timeouts.
 _EXPIRIES_IN_A_SERIES = 2
 _SERIES_GAP_SECONDS = 125.0
 _MAX_LOG = 2000
 _MAX_STREAMS = 10_000
-#: Their writes happen at no fixed point of a reconciliation, so they are counted only when a rule names them.
+#: Writes to these resources happen at no fixed point of a reconciliation, so they are counted only when a rule names
+#: them.
 _UNCOUNTED = ("events", "leases")
 _SERVICE_ACCOUNT = "system:serviceaccount:"
 #: The User-Agent of the cluster's supervisor, which watches with the administrator's certificate.
@@ -68,8 +75,19 @@ class Rule(_Document):
     kind: str = ""
     name: str = ""
     verb: Literal[
-        "", "write", "get", "list", "create", "update", "patch", "delete", "deletecollection", "ADDED", "MODIFIED", "DELETED"
-    ] = ""  # fmt: skip
+        "",
+        "write",
+        "get",
+        "list",
+        "create",
+        "update",
+        "patch",
+        "delete",
+        "deletecollection",
+        "ADDED",
+        "MODIFIED",
+        "DELETED",
+    ] = ""
     nth: int = Field(default=1, ge=1)
     times: int = Field(default=1, ge=1)
     seconds: float = Field(default=1.0, ge=0, le=3600)
@@ -151,7 +169,7 @@ class Injector:
             self._rates = dict(settings.rates.items())
         #: The length of the latest series of random expiries and the time of its last, by client and kind.
         self._expiries: dict[tuple[str, str], tuple[int, float]] = {}
-        self._began = current_world().monotonic()
+        self._started_at = current_world().monotonic()
         self._log: deque[dict[str, Any]] = deque(maxlen=_MAX_LOG)
         self._writes: deque[dict[str, Any]] = deque(maxlen=_MAX_LOG)
         self._injected = 0
@@ -169,8 +187,7 @@ class Injector:
             script.released.set()
 
     def status(self) -> dict[str, Any]:
-        """Return the body of ``GET /debug/faults``. ``requests`` and ``writes`` are those of the programs under test.
-        """
+        """Return the body of ``GET /debug/faults``. ``requests`` and ``writes`` count only programs under test."""
         return {
             **self.settings.model_dump(),
             "rules": {str(number): {"fired": script.fired} for number, script in self.scripts.items()},
@@ -198,8 +215,8 @@ class Injector:
 
     def hanging(self, target: Target) -> Script | None:
         """Return the ``hang`` rule that blocks all requests of this client, or None."""
-        frozen = (script for script in self.scripts.values() if script.fired and script.rule.fault == "hang")
-        return next((script for script in frozen if self._is_client(script.rule.client, target)), None)
+        hangs = (script for script in self.scripts.values() if script.fired and script.rule.fault == "hang")
+        return next((script for script in hangs if self._is_client(script.rule.client, target)), None)
 
     def record(self, target: Target, choice: Choice, what: str) -> None:
         """Log an injected fault. ``what`` says what the client saw."""
@@ -212,7 +229,8 @@ class Injector:
 
     def count(self, target: Target) -> None:
         """Count a request if it comes from a program under test, unless it only renews a lease."""
-        self._requests += self._is_program(target) and target.plural != "leases"
+        if self._is_program(target) and target.plural != "leases":
+            self._requests += 1
 
     def count_write(self, target: Target, api_version: str) -> None:
         """Record a write that was applied, if it comes from a program under test."""
@@ -221,7 +239,7 @@ class Injector:
 
     def _entry(self, target: Target) -> dict[str, Any]:
         return {
-            "seconds": round(current_world().monotonic() - self._began, 3),
+            "seconds": round(current_world().monotonic() - self._started_at, 3),
             "client": target.client,
             **{key: getattr(target, key) for key in ("user", "agent", "verb", "kind", "namespace", "name")},
         }
@@ -231,7 +249,9 @@ class Injector:
         return not (target.is_component or target.user in spare or target.agent.startswith(spare))
 
     def _is_client(self, client: str, target: Target) -> bool:
-        return target.user == client or target.agent.startswith(client) if client else self._is_program(target)
+        if not client:
+            return self._is_program(target)
+        return target.user == client or target.agent.startswith(client)
 
     def _matches(self, rule: Rule, target: Target) -> bool:
         if rule.kind and rule.kind.lower() not in (target.kind.lower(), target.plural):
@@ -247,7 +267,8 @@ class Injector:
         """
         settings = self.settings
         on_components = settings.targets == "components"
-        if settings.seed is None or not (target.is_component if on_components else self._is_program(target)):
+        is_targeted = target.is_component if on_components else self._is_program(target)
+        if settings.seed is None or not is_targeted:
             return None
         key = (target.client, target.kind, target.verb)
         if key not in self._streams:
@@ -257,20 +278,19 @@ class Injector:
             self._streams[key] = Random("/".join((settings.seed, *key)))
         stream = self._streams[key]
         draw = stream.random() / (_COMPONENT_FACTOR if on_components else 1)
-        seconds = stream.random() * _LONGEST_DELAY
+        seconds = stream.random() * _MAX_DELAY_SECONDS
         for fault in possible:
             if fault not in self._rates:
                 continue
             chosen_rate = self._rates[fault]
             draw -= _CHANCES[fault] if chosen_rate is None else chosen_rate
             if draw < 0:
-                limited = fault == "expire" and chosen_rate is None and not on_components
-                return None if limited and not self._admit_expiry(target) else Choice(fault, seconds, None)
+                is_limited = fault == "expire" and chosen_rate is None and not on_components
+                return None if is_limited and not self._admit_expiry(target) else Choice(fault, seconds, None)
         return None
 
     def _admit_expiry(self, target: Target) -> bool:
-        """Count an expiry of this client's watch of this kind. Return False instead if it would make a series too long.
-        """
+        """Count an expiry of this client's watch, unless it would make the series too long. Return whether it did."""
         key = (target.client, target.kind)
         now = current_world().monotonic()
         length, last = self._expiries.get(key, (0, now))

@@ -37,10 +37,10 @@ class FaultyWatch:
         self._request = request
         self._target = target
         self._endpoint = endpoint
-        self._began = current_world().monotonic()
+        self._started_at = current_world().monotonic()
         #: ADDED events up to this revision belong to the initial list.
         self._listed_revision = 0
-        #: The events of a stale list, and how long the change that it lacks then stays away.
+        #: The events of a stale list, and the fault that says how long the missing change is then delayed.
         self._stale_list = b""
         self._stale_choice: Choice | None = None
         self._send = request.send
@@ -83,7 +83,7 @@ class FaultyWatch:
                 await self._begin()
             return
         for line in message["body"].splitlines(keepends=True):
-            await self._disturb(orjson.loads(line))
+            await self._inject_for_event(orjson.loads(line))
             await self._send({**message, "body": line})
 
     async def _begin(self) -> None:
@@ -95,7 +95,7 @@ class FaultyWatch:
         elif self._endpoint is not None and _streaming.begins_with_list(self._request):
             self._listed_revision = self._endpoint.cacher.revision
 
-    async def _disturb(self, event: dict[str, Any]) -> None:
+    async def _inject_for_event(self, event: dict[str, Any]) -> None:
         """Inject the fault that an event gets, if any."""
         if event["type"] == "ERROR":
             return
@@ -107,10 +107,10 @@ class FaultyWatch:
             choice = self._injector.at_random(target, EVENT_FAULTS) if ends_list else None
             self._listed_revision = 0
         else:
-            where = {key: metadata.get(key, "") for key in ("namespace", "name")}
-            target = self._target._replace(verb=event["type"], **where)
-            listed = event["type"] == "ADDED" and 0 < int(version or 0) <= self._listed_revision
-            choose = self._injector.scripted if listed else self._injector.choose
+            identity = {key: metadata.get(key, "") for key in ("namespace", "name")}
+            target = self._target._replace(verb=event["type"], **identity)
+            is_initial = event["type"] == "ADDED" and 0 < int(version or 0) <= self._listed_revision
+            choose = self._injector.scripted if is_initial else self._injector.choose
             choice = choose(target, EVENT_FAULTS)
         if choice:
             await self._inject(target, choice, version)
@@ -131,7 +131,7 @@ class FaultyWatch:
         # A delay counts from the change, so the time spent behind earlier events is part of it.
         age = self._age(int(version or 0), choice.seconds)
         if choice.script or target.verb == "list":
-            age = min(age, current_world().monotonic() - self._began)
+            age = min(age, current_world().monotonic() - self._started_at)
         if choice.script or age < choice.seconds:
             self._injector.record(target, choice, f"{choice.seconds:.2f} s late")
             await self._wait(choice, choice.seconds - age)
@@ -150,8 +150,8 @@ class FaultyWatch:
 
     async def _wait(self, choice: Choice, seconds: float | None) -> None:
         """Wait for some seconds, or without a limit, until the client disconnects or the fault's rule is removed."""
-        ends = [self._disconnected, *([choice.script.released] if choice.script else [])]
-        await wait_for_any(ends, seconds)
+        interruptions = [self._disconnected, *([choice.script.released] if choice.script else [])]
+        await wait_for_any(interruptions, seconds)
 
 
 async def wait_for_any(events: list[asyncio.Event], timeout: float | None = None) -> None:

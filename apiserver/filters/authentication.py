@@ -36,10 +36,10 @@ class AuthenticationFilter:
         """Respond with the error, or with 404 if there is none, bypassing every later filter except audit."""
         metrics = self._context.metrics
 
-        async def failed(scope: Scope, receive: Receive, send: Send) -> None:
+        async def respond(scope: Scope, receive: Receive, send: Send) -> None:
             if error is None:
                 await write_response(request, not_found_response(request), metrics)
             else:
                 await write_error(request, error, metrics)
 
-        await AuditFilter(failed, self._context, self._auditor)(request.scope, request.receive, request.send)
+        await AuditFilter(respond, self._context, self._auditor)(request.scope, request.receive, request.send)

@@ -64,16 +64,18 @@ async def enforce(context: Context, request: Request, check: Callable[[Request],
 
 
 def _reason(context: Context, request: Request) -> str:
-    return context.authorizer.decide(request.user, action_of(request))[1]
+    _, reason = context.authorizer.decide(request.user, action_of(request))
+    return reason
 
 
 async def _wait_until_started(context: Context, request: Request) -> None:
     """Wait until the roles are loaded, or raise 503. Upstream denies requests meanwhile."""
-    if is_public(request) or (MASTERS_GROUP in request.user.groups and request.info.path.startswith(HEALTH_PATHS)):
+    is_admin_probe = MASTERS_GROUP in request.user.groups and request.info.path.startswith(HEALTH_PATHS)
+    if is_public(request) or is_admin_probe:
         return
     try:
         async with asyncio.timeout(_START_SECONDS):
             await context.informed.wait()
     except TimeoutError:
-        why = f"the server is still starting: {context.cacher.behind or 'creating the default objects'}"
-        raise StatusError(503, "ServiceUnavailable", why, {"retryAfterSeconds": 1}) from None
+        message = f"the server is still starting: {context.cacher.behind or 'creating the default objects'}"
+        raise StatusError(503, "ServiceUnavailable", message, {"retryAfterSeconds": 1}) from None

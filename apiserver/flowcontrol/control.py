@@ -24,13 +24,14 @@ from minik8s.apiserver.request import Receive, Request
 from minik8s.componentbase.world import current_world
 
 #: How many listed objects cost one seat, as upstream.
-_OBJECTS_A_SEAT = 100
+_OBJECTS_PER_SEAT = 100
 #: The size of the classification cache, which lets most requests be classified by one dict lookup.
-_REMEMBERED = 4096
-#: The longest non-resource path that it takes.
-_REMEMBERED_PATH = 128
+_CACHE_SIZE = 4096
+#: The longest non-resource path that is cached.
+_MAX_CACHED_PATH = 128
+_MAX_LIMIT_DIGITS = 8
 _BODILESS = ("GET", "HEAD")
-_LONGEST_WAIT = 60.0
+_MAX_WAIT_SECONDS = 60.0
 #: How long a request keeps its seats while its body is arriving.
 _BODY_SECONDS = 1.0
 
@@ -48,15 +49,15 @@ class FlowControl:
         self.collector = FlowControlCollector(self.levels)
         self._cacher = cacher
         self._seats = seats
-        self._max_wait = min(timeout / 4, _LONGEST_WAIT)
+        self._max_wait = min(timeout / 4, _MAX_WAIT_SECONDS)
         self._schemas: list[FlowSchema] = []
-        self._known: dict[Any, tuple[PriorityLevel, Flow, Any]] = {}
+        self._classifications: dict[Any, tuple[PriorityLevel, Flow, Any]] = {}
         self._uids: dict[str, str] = {}
-        self._changed = True
+        self._is_outdated = True
         self._objects = {plural: _cache(cacher, plural) for plural in ("flowschemas", "prioritylevelconfigurations")}
         for cache in self._objects.values():
-            cache.listeners.append(self._listen)
-        cacher.on_expiry.append(self._known.clear)
+            cache.listeners.append(self._mark_changed)
+        cacher.on_expiry.append(self._classifications.clear)
 
     async def enter(self, request: Request) -> None:
         """Wait for seats, which the request holds until ``request.release_seats()``. Raises 429 if the queue is full
@@ -65,88 +66,92 @@ class FlowControl:
         request.release_seats()  # a request with a slow body enters twice
         level, flow, request.flow_headers = self._classify(request)
         try:
-            place = level.enter(flow, 1 if request.info.name else self._width(request), current_world().monotonic())
+            ticket = level.enter(flow, 1 if request.info.name else self._width(request), current_world().monotonic())
         except FullError:
             raise too_many_requests("Too many requests, please try again later.") from None
-        request.release_seats = partial(_leave, level, place)
-        if place.began is None:
-            await self._wait(request, level, place)
-        if request.method not in _BODILESS and getattr(getattr(request.receive, "__self__", None), "more_body", True):
-            request.receive = self._releasing_receive(request)
+        request.release_seats = partial(_leave, level, ticket)
+        if ticket.began is None:
+            await self._wait(request, level, ticket)
+        if request.method not in _BODILESS:
+            # uvicorn's ``receive`` is a method of the request cycle, which knows whether the body is complete.
+            cycle = getattr(request.receive, "__self__", None)
+            if getattr(cycle, "more_body", True):
+                request.receive = self._releasing_receive(request)
 
     def _releasing_receive(self, request: Request) -> Receive:
         """Wrap ``receive`` so that a request with a slow body releases its seats, and queues again once the body is
         complete.
         """
         receive = request.receive
-        leaving = None
-        whole = False
+        release_timer = None
+        is_complete = False
 
-        async def piece() -> Any:
+        async def receive_part() -> Any:
             # This must not refer to itself: a cycle would keep the request and its body alive until the next garbage
             # collection.
-            nonlocal leaving, whole
-            if whole:  # further calls wait for the disconnect
+            nonlocal release_timer, is_complete
+            if is_complete:  # further calls wait for the disconnect
                 return await receive()
             loop = asyncio.get_running_loop()
-            leaving = leaving or loop.call_later(_BODY_SECONDS, request.release_seats)
+            release_timer = release_timer or loop.call_later(_BODY_SECONDS, request.release_seats)
             message = await receive()
             if not message.get("more_body"):
                 request.receive = receive
-                whole = True
-                leaving.cancel()
-                if leaving.when() <= loop.time():
+                is_complete = True
+                release_timer.cancel()
+                if release_timer.when() <= loop.time():
                     await self.enter(request)
             return message
 
-        return piece
+        return receive_part
 
-    async def _wait(self, request: Request, level: PriorityLevel, place: Ticket) -> None:
+    async def _wait(self, request: Request, level: PriorityLevel, ticket: Ticket) -> None:
         wake = asyncio.get_running_loop().create_future()
-        place.wake = wake
+        ticket.wake = wake
         connection = request.scope.get("connection")
         if connection is not None:
-            connection.on_lost(lambda: _wake(place))
-        why = "cancelled"
+            connection.on_lost(lambda: _wake(ticket))
+        reason = "cancelled"
         try:
             async with asyncio.timeout(self._max_wait):
                 await wake
         except TimeoutError:
-            why = "time-out"
-        if place.began is None:
-            level.count(place.flow, why)
+            reason = "time-out"
+        if ticket.began is None:
+            level.count(ticket.flow, reason)
             request.release_seats()
             raise too_many_requests("Too many requests, please try again later.")
 
     def _classify(self, request: Request) -> tuple[PriorityLevel, Flow, Any]:
         """Classify a request: return its priority level, its flow, and the response headers that identify them."""
-        if self._changed:
+        if self._is_outdated:
             self._configure()
         user = request.user
         info = request.info
         path = "" if info.plural else info.path
         key = (user.name, user.groups, info.verb, info.group, info.plural, info.subresource, info.namespace, path)
-        found = self._known.get(key)
-        if found is None:
-            schema = next((s for s in self._schemas if s.matches(user, info)), self._schemas[-1])
+        classification = self._classifications.get(key)
+        if classification is None:
+            schema = next(
+                (candidate for candidate in self._schemas if candidate.matches(user, info)), self._schemas[-1]
+            )
             level = self.levels[schema.level]
-            found = (level, (schema.name, schema.distinguisher(user, info)), self._headers(schema))
-            if len(path) <= _REMEMBERED_PATH:
-                if len(self._known) >= _REMEMBERED:
-                    self._known.clear()
-                self._known[key] = found
-        return found
+            classification = (level, (schema.name, schema.distinguisher(user, info)), self._headers(schema))
+            if len(path) <= _MAX_CACHED_PATH:
+                if len(self._classifications) >= _CACHE_SIZE:
+                    self._classifications.clear()
+                self._classifications[key] = classification
+        return classification
 
     def _width(self, request: Request) -> int:
-        """Estimate a request's seats: one, or more for a list or a watch with initial events, by the number of objects.
-        """
+        """Estimate a request's seats: one, or more for a list or a watch with initial events, by their objects."""
         info = request.info
         if info.resource is None or not self._lists(request):
             return 1
         cache = self._cacher.caches.get(info.resource.storage_prefix)
-        if cache is None or len(cache) <= _OBJECTS_A_SEAT:
+        if cache is None or len(cache) <= _OBJECTS_PER_SEAT:
             return 1
-        return ceil(_listed_objects(request, cache) / _OBJECTS_A_SEAT) or 1
+        return ceil(_listed_objects(request, cache) / _OBJECTS_PER_SEAT) or 1
 
     @staticmethod
     def _lists(request: Request) -> bool:
@@ -156,15 +161,15 @@ class FlowControl:
 
     # --- configuration
 
-    def _listen(self, change: Change | None) -> None:
-        self._changed = True
+    def _mark_changed(self, change: Change | None) -> None:
+        self._is_outdated = True
 
     def _configure(self) -> None:
         """Rebuild the levels and schemas from the cached objects and the defaults. A removed level drains its remaining
         requests.
         """
-        self._changed = False
-        self._known.clear()
+        self._is_outdated = False
+        self._classifications.clear()
         levels = self._read("prioritylevelconfigurations", defaults.levels())
         total = sum(map(_shares, levels.values()))
         for name, obj in levels.items():
@@ -179,16 +184,16 @@ class FlowControl:
         self._uids = {name: obj["metadata"].get("uid", "") for name, obj in levels.items()}
         self._schemas = in_order(self._read("flowschemas", defaults.schemas()).values(), levels)
 
-    def _read(self, plural: str, standard: list[Object]) -> dict[str, Object]:
+    def _read(self, plural: str, default_objects: list[Object]) -> dict[str, Object]:
         """Return the cached objects by name, adding missing defaults and forcing the spec of mandatory ones."""
         cache = self._objects[plural]
-        found = {entry.key: cache.codec.decode_body(entry.body) for entry in cache.entries()}
-        for obj in standard:
+        objects = {entry.key: cache.codec.decode_body(entry.body) for entry in cache.entries()}
+        for obj in default_objects:
             name = obj["metadata"]["name"]
             if name in defaults.MANDATORY:
-                found[name] = {**found.get(name, obj), "spec": obj["spec"]}
-            found.setdefault(name, obj)
-        return found
+                objects[name] = {**objects.get(name, obj), "spec": obj["spec"]}
+            objects.setdefault(name, obj)
+        return objects
 
     def _limits(self, level: Object, shares: int) -> Limits:
         limited = level["spec"].get("limited")
@@ -219,19 +224,21 @@ def _listed_objects(request: Request, cache: ResourceCache) -> int:
     node = fields.partition(",")[0].removeprefix(f"{NODE_NAME}=").removeprefix("=")
     keys = cache.candidates((NODE_NAME, node) if fields.startswith(f"{NODE_NAME}=") else None)
     count = keys.count(*scope_range(f"{namespace}/" if namespace else ""))
-    paged = request.info.verb == "list" and query.get("resourceVersion") != "0" and limit.isdecimal() and len(limit) < 9
-    return min(count, int(limit) or count) if paged and not fields and not query.get("labelSelector") else count
+    has_limit = limit.isdecimal() and len(limit) <= _MAX_LIMIT_DIGITS
+    is_paged = has_limit and request.info.verb == "list" and query.get("resourceVersion") != "0"
+    is_filtered = fields or query.get("labelSelector")
+    return min(count, int(limit) or count) if is_paged and not is_filtered else count
 
 
-def _leave(level: PriorityLevel, place: Ticket) -> None:
-    if not place.left:
-        for begun in level.leave(place, current_world().monotonic()):
-            _wake(begun)
+def _leave(level: PriorityLevel, ticket: Ticket) -> None:
+    if not ticket.left:
+        for dispatched in level.leave(ticket, current_world().monotonic()):
+            _wake(dispatched)
 
 
-def _wake(place: Ticket) -> None:
-    if place.wake is not None and not place.wake.done():
-        place.wake.set_result(None)
+def _wake(ticket: Ticket) -> None:
+    if ticket.wake is not None and not ticket.wake.done():
+        ticket.wake.set_result(None)
 
 
 def _shares(level: Object) -> int:

@@ -18,7 +18,7 @@ _LEVELS = {
 }
 
 _EVERYBODY = ("Group:system:unauthenticated", "Group:system:authenticated")
-_OWN_ACCOUNTS = "ServiceAccount:kube-system:*"
+_SYSTEM_ACCOUNTS = "ServiceAccount:kube-system:*"
 _ALL_RESOURCES = {"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"], "namespaces": ["*"], "clusterScope": True}
 _ALL_PATHS = {"verbs": ["*"], "nonResourceURLs": ["*"]}
 _LEASES = {"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "namespaces": ["*"]}
@@ -37,28 +37,70 @@ _SCHEMAS = (
     ("exempt", "exempt", 1, "", ("Group:system:masters",), (_ALL_RESOURCES,), (_ALL_PATHS,)),
     ("probes", "exempt", 2, "", _EVERYBODY, (), (_PROBES,)),
     (
-        "system-leader-election", "leader-election", 100, "ByUser",
-        ("User:system:kube-controller-manager", "User:system:kube-scheduler", _OWN_ACCOUNTS), (_ELECTION,), (),
+        "system-leader-election",
+        "leader-election",
+        100,
+        "ByUser",
+        ("User:system:kube-controller-manager", "User:system:kube-scheduler", _SYSTEM_ACCOUNTS),
+        (_ELECTION,),
+        (),
     ),
-    ("system-node-high", "node-high", 400, "ByUser", ("Group:system:nodes",), (_NODES, {"verbs": ["*"], **_LEASES}), ()),
+    (
+        "system-node-high",
+        "node-high",
+        400,
+        "ByUser",
+        ("Group:system:nodes",),
+        (_NODES, {"verbs": ["*"], **_LEASES}),
+        (),
+    ),
     ("system-nodes", "system", 500, "ByUser", ("Group:system:nodes",), (_ALL_RESOURCES,), (_ALL_PATHS,)),
     (
-        "kube-controller-manager", "workload-high", 800, "ByNamespace",
-        ("User:system:kube-controller-manager",), (_ALL_RESOURCES,), (_ALL_PATHS,),
+        "kube-controller-manager",
+        "workload-high",
+        800,
+        "ByNamespace",
+        ("User:system:kube-controller-manager",),
+        (_ALL_RESOURCES,),
+        (_ALL_PATHS,),
     ),
-    ("kube-scheduler", "workload-high", 800, "ByNamespace", ("User:system:kube-scheduler",), (_ALL_RESOURCES,), (_ALL_PATHS,)),
-    ("kube-system-service-accounts", "workload-high", 900, "ByNamespace", (_OWN_ACCOUNTS,), (_ALL_RESOURCES,), (_ALL_PATHS,)),
-    ("service-accounts", "workload-low", 9000, "ByUser", ("Group:system:serviceaccounts",), (_ALL_RESOURCES,), (_ALL_PATHS,)),
+    (
+        "kube-scheduler",
+        "workload-high",
+        800,
+        "ByNamespace",
+        ("User:system:kube-scheduler",),
+        (_ALL_RESOURCES,),
+        (_ALL_PATHS,),
+    ),
+    (
+        "kube-system-service-accounts",
+        "workload-high",
+        900,
+        "ByNamespace",
+        (_SYSTEM_ACCOUNTS,),
+        (_ALL_RESOURCES,),
+        (_ALL_PATHS,),
+    ),
+    (
+        "service-accounts",
+        "workload-low",
+        9000,
+        "ByUser",
+        ("Group:system:serviceaccounts",),
+        (_ALL_RESOURCES,),
+        (_ALL_PATHS,),
+    ),
     ("global-default", "global-default", 9900, "ByUser", _EVERYBODY, (_ALL_RESOURCES,), (_ALL_PATHS,)),
     ("catch-all", "catch-all", 10000, "ByUser", _EVERYBODY, (_ALL_RESOURCES,), (_ALL_PATHS,)),
-)  # fmt: skip
+)
 
 
 def levels() -> list[Object]:
     exempt = {"type": "Exempt", "exempt": {"nominalConcurrencyShares": 0, "lendablePercent": 0}}
     rejecting = {"nominalConcurrencyShares": 5, "lendablePercent": 0, "limitResponse": {"type": "Reject"}}
-    found = [_object("PriorityLevelConfiguration", "exempt", exempt)]
-    found.append(_object("PriorityLevelConfiguration", "catch-all", {"type": "Limited", "limited": rejecting}))
+    objects = [_object("PriorityLevelConfiguration", "exempt", exempt)]
+    objects.append(_object("PriorityLevelConfiguration", "catch-all", {"type": "Limited", "limited": rejecting}))
     for name, (shares, lendable, queues, hand, length) in _LEVELS.items():
         queuing = {"queues": queues, "handSize": hand, "queueLengthLimit": length}
         limited = {
@@ -66,12 +108,12 @@ def levels() -> list[Object]:
             "lendablePercent": lendable,
             "limitResponse": {"type": "Queue", "queuing": queuing},
         }
-        found.append(_object("PriorityLevelConfiguration", name, {"type": "Limited", "limited": limited}))
-    return found
+        objects.append(_object("PriorityLevelConfiguration", name, {"type": "Limited", "limited": limited}))
+    return objects
 
 
 def schemas() -> list[Object]:
-    found = []
+    objects = []
     for name, level, precedence, method, subjects, resources, paths in _SCHEMAS:
         rule: Object = {"subjects": [_subject(text) for text in subjects]}
         if resources:
@@ -85,8 +127,8 @@ def schemas() -> list[Object]:
         }
         if method:
             spec["distinguisherMethod"] = {"type": method}
-        found.append(_object("FlowSchema", name, spec))
-    return found
+        objects.append(_object("FlowSchema", name, spec))
+    return objects
 
 
 def _object(kind: str, name: str, spec: Object) -> Object:

@@ -6,8 +6,8 @@ from minik8s.apiserver.flowcontrol.queues import PriorityLevel
 from minik8s.apiserver.metrics import Family, Labels, counter, exposition, gauge
 
 _PREFIX = "apiserver_flowcontrol_"
-_OF_SCHEMA = ("priority_level", "flow_schema")
-_OF_LEVEL = ("priority_level",)
+_SCHEMA_LABELS = ("priority_level", "flow_schema")
+_LEVEL_LABELS = ("priority_level",)
 PAGES = ("dump_priority_levels", "dump_queues")
 
 
@@ -20,12 +20,17 @@ class FlowControlCollector:
     def collect(self) -> Iterator[Family]:
         """Yield the ``apiserver_flowcontrol_*`` metrics."""
         levels = self._levels.values()
-        counts = {(level.name, *key): n for level in levels for key, n in level.counts.items()}
-        dispatched: dict[Labels, int] = {key[:2]: n for key, n in counts.items() if key[2] == "dispatched"}
-        rejected: dict[Labels, int] = {key: n for key, n in counts.items() if key[2] != "dispatched"}
-        yield counter(f"{_PREFIX}dispatched_requests_total", "Requests dispatched.", _OF_SCHEMA, dispatched)
+        dispatched: dict[Labels, int] = {}
+        rejected: dict[Labels, int] = {}
+        for level in levels:
+            for (schema, outcome), count in level.counts.items():
+                if outcome == "dispatched":
+                    dispatched[level.name, schema] = count
+                else:
+                    rejected[level.name, schema, outcome] = count
+        yield counter(f"{_PREFIX}dispatched_requests_total", "Requests dispatched.", _SCHEMA_LABELS, dispatched)
         yield counter(
-            f"{_PREFIX}rejected_requests_total", "Requests rejected with 429.", (*_OF_SCHEMA, "reason"), rejected
+            f"{_PREFIX}rejected_requests_total", "Requests rejected with 429.", (*_SCHEMA_LABELS, "reason"), rejected
         )
         for name, help, values in (
             ("current_inqueue_requests", "Requests in a queue.", [level.waiting for level in levels]),
@@ -34,7 +39,10 @@ class FlowControlCollector:
             ("nominal_limit_seats", "Seats of the priority level.", [level.limits.seats or 0 for level in levels]),
         ):
             yield gauge(
-                _PREFIX + name, help, _OF_LEVEL, {(level.name,): n for level, n in zip(levels, values, strict=True)}
+                _PREFIX + name,
+                help,
+                _LEVEL_LABELS,
+                {(level.name,): count for level, count in zip(levels, values, strict=True)},
             )
 
     def render(self, out: list[str]) -> None:
@@ -63,6 +71,6 @@ class FlowControlCollector:
         yield "PriorityLevelName", "Index", "PendingRequests", "ExecutingRequests", "SeatsInUse", "NextDispatchR"
         for name, level in sorted(self._levels.items()):
             for index, queue in enumerate(level.queues):
-                served = [place for place in level.executing if place.queue is queue]
-                seats = sum(place.seats for place in served)
-                yield name, index, len(queue.waiting), len(served), seats, f"{queue.served:.8f}ss"
+                executing = [ticket for ticket in level.executing if ticket.queue is queue]
+                seats = sum(ticket.seats for ticket in executing)
+                yield name, index, len(queue.waiting), len(executing), seats, f"{queue.served:.8f}ss"

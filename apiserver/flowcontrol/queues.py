@@ -74,7 +74,7 @@ class PriorityLevel:
         self.busy: dict[Queue, None] = {}
         self.counts: dict[tuple[str, str], int] = {}
         self.configure(limits)
-        self._reached = 0.0
+        self._virtual_time = 0.0
 
     def configure(self, limits: Limits) -> None:
         """Apply new limits. Requests that are already waiting stay in their old queues."""
@@ -85,17 +85,18 @@ class PriorityLevel:
     def waiting(self) -> int:
         return sum(len(queue.waiting) for queue in self.busy)
 
-    def counted(self, *what: str) -> int:
-        return sum(n for (_, counted), n in self.counts.items() if counted in what)
+    def counted(self, *outcomes: str) -> int:
+        """Return how many requests had one of these outcomes."""
+        return sum(count for (_, outcome), count in self.counts.items() if outcome in outcomes)
 
     def enter(self, flow: Flow, seats: int, now: float) -> Ticket:
         """Seat or queue a request and return its ticket. Raises FullError if it cannot be queued."""
-        place = Ticket(flow, min(seats, self.limits.seats or 1), now)
-        if not self.busy and self._has_room(place):
-            self._begin(place, now)
+        ticket = Ticket(flow, min(seats, self.limits.seats or 1), now)
+        if not self.busy and self._has_room(ticket):
+            self._dispatch(ticket, now)
         else:
-            self._wait(place)
-        return place
+            self._enqueue(ticket)
+        return ticket
 
     def leave(self, place: Ticket, now: float) -> list[Ticket]:
         """Release a request's seats or remove it from its queue; return the requests dispatched as a result."""
@@ -107,67 +108,67 @@ class PriorityLevel:
             del self.executing[place]
             if place.queue is not None:
                 place.queue.served += place.seats * (now - place.began - EXPECTED)
-        return self._next(now) if self.busy else []
+        return self._dispatch_waiting(now) if self.busy else []
 
     def count(self, flow: Flow, what: str) -> None:
         key = (flow[0], what)
         self.counts[key] = self.counts.get(key, 0) + 1
 
-    def _has_room(self, place: Ticket) -> bool:
+    def _has_room(self, ticket: Ticket) -> bool:
         seats = self.limits.seats
-        return seats is None or not self.taken or self.taken + place.seats <= seats
+        return seats is None or not self.taken or self.taken + ticket.seats <= seats
 
-    def _begin(self, place: Ticket, now: float) -> None:
-        place.began = now
-        self.taken += place.seats
-        self.executing[place] = None
-        self.count(place.flow, "dispatched")
+    def _dispatch(self, ticket: Ticket, now: float) -> None:
+        ticket.began = now
+        self.taken += ticket.seats
+        self.executing[ticket] = None
+        self.count(ticket.flow, "dispatched")
 
-    def _wait(self, place: Ticket) -> None:
+    def _enqueue(self, ticket: Ticket) -> None:
         if not self.queues:
-            self.count(place.flow, "concurrency-limit")
+            self.count(ticket.flow, "concurrency-limit")
             raise FullError("concurrency-limit")
-        hand = deal(place.flow, len(self.queues), self.limits.hand)
+        hand = deal(ticket.flow, len(self.queues), self.limits.hand)
         queue = min((self.queues[i] for i in hand), key=lambda q: sum(p.seats for p in q.waiting))
         if len(queue.waiting) >= self.limits.length:
-            self.count(place.flow, "queue-full")
+            self.count(ticket.flow, "queue-full")
             raise FullError("queue-full")
         if not queue.waiting:
-            queue.served = max(queue.served, self._reached)  # an idle queue accumulates no credit
+            queue.served = max(queue.served, self._virtual_time)  # an idle queue accumulates no credit
             self.busy[queue] = None
-        place.queue = queue
-        queue.waiting.append(place)
+        ticket.queue = queue
+        queue.waiting.append(ticket)
 
-    def _withdraw(self, place: Ticket) -> None:
-        assert place.queue is not None, "who has not begun waits in a queue"
-        place.queue.waiting.remove(place)
-        if not place.queue.waiting:
-            del self.busy[place.queue]
+    def _withdraw(self, ticket: Ticket) -> None:
+        assert ticket.queue is not None, "a request that was not dispatched is queued"
+        ticket.queue.waiting.remove(ticket)
+        if not ticket.queue.waiting:
+            del self.busy[ticket.queue]
 
-    def _next(self, now: float) -> list[Ticket]:
-        begun = []
+    def _dispatch_waiting(self, now: float) -> list[Ticket]:
+        dispatched = []
         while self.busy:
             queue = min(self.busy, key=lambda q: q.served)  # ties go to the longest-waiting queue
-            place = queue.waiting[0]
-            if not self._has_room(place):
+            ticket = queue.waiting[0]
+            if not self._has_room(ticket):
                 break
             queue.waiting.popleft()
             del self.busy[queue]
             if queue.waiting:
                 self.busy[queue] = None
-            self._reached = max(self._reached, queue.served)
-            queue.served += place.seats * EXPECTED
-            self._begin(place, now)
-            begun.append(place)
-        return begun
+            self._virtual_time = max(self._virtual_time, queue.served)
+            queue.served += ticket.seats * EXPECTED
+            self._dispatch(ticket, now)
+            dispatched.append(ticket)
+        return dispatched
 
 
 def deal(flow: Flow, queues: int, hand: int) -> list[int]:
     """Shuffle-shard a flow: deterministically pick ``hand`` distinct queue indexes below ``queues``."""
     entropy = int.from_bytes(hashlib.sha256("\0".join(flow).encode()).digest()[:8], "little")
-    left = list(range(queues))
+    deck = list(range(queues))
     dealt = []
     for _ in range(hand):
-        entropy, card = divmod(entropy, len(left))
-        dealt.append(left.pop(card))
+        entropy, card = divmod(entropy, len(deck))
+        dealt.append(deck.pop(card))
     return dealt

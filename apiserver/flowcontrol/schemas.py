@@ -23,54 +23,54 @@ class FlowSchema:
         self._rules = spec.get("rules") or ()
 
     def matches(self, user: User, info: RequestInfo) -> bool:
-        return any(
-            any(_is(user, subject) for subject in rule.get("subjects") or ())
-            and any(
-                _rule_matches(info, part)
-                for part in rule.get("resourceRules" if info.is_resource else "nonResourceRules") or ()
-            )
-            for rule in self._rules
-        )
+        """Return whether any of the schema's rules covers both the user and the request."""
+        field = "resourceRules" if info.is_resource else "nonResourceRules"
+        for rule in self._rules:
+            covers_user = any(_subject_matches(user, subject) for subject in rule.get("subjects") or ())
+            if covers_user and any(_rule_matches(info, part) for part in rule.get(field) or ()):
+                return True
+        return False
 
     def distinguisher(self, user: User, info: RequestInfo) -> str:
         """Return the request's flow distinguisher: the user name, the namespace or nothing, as the schema says."""
-        return user.name if self._method == "ByUser" else info.namespace if self._method == "ByNamespace" else ""
+        if self._method == "ByUser":
+            return user.name
+        return info.namespace if self._method == "ByNamespace" else ""
 
 
 def in_order(objects: Iterable[Object], levels: Iterable[str]) -> list[FlowSchema]:
     """Return the FlowSchemas whose priority level exists, in matching order."""
-    known = frozenset(levels)
-    schemas = [schema for schema in map(FlowSchema, objects) if schema.level in known]
+    existing = frozenset(levels)
+    schemas = [schema for schema in map(FlowSchema, objects) if schema.level in existing]
     return sorted(schemas, key=lambda schema: (schema.precedence, schema.name))
 
 
-def _is(user: User, subject: Object) -> bool:
+def _subject_matches(user: User, subject: Object) -> bool:
     kind = subject.get("kind")
     if kind == "ServiceAccount":
         account = subject.get("serviceAccount") or {}
         prefix = f"{_ACCOUNT}{account.get('namespace')}:"
-        return (
-            user.name.startswith(prefix)
-            if account.get("name") == "*"
-            else user.name == prefix + account.get("name", "")
-        )
-    wanted = (subject.get("user" if kind == "User" else "group") or {}).get("name")
-    return wanted == "*" or (wanted == user.name if kind == "User" else wanted in user.groups)
+        if account.get("name") == "*":
+            return user.name.startswith(prefix)
+        return user.name == prefix + account.get("name", "")
+    if kind == "User":
+        return (subject.get("user") or {}).get("name") in ("*", user.name)
+    return (subject.get("group") or {}).get("name") in ("*", *user.groups)
 
 
 def _rule_matches(info: RequestInfo, rule: Object) -> bool:
     """Return whether a resource or non-resource rule, whichever type fits the request, matches it."""
-    if not _has(rule.get("verbs"), info.verb):
+    if not _includes(rule.get("verbs"), info.verb):
         return False
     if not info.is_resource:
         return any(_url_matches(url, info.path) for url in rule.get("nonResourceURLs") or ())
     resource = f"{info.plural}/{info.subresource}" if info.subresource else info.plural
-    if not _has(rule.get("apiGroups"), info.group) or not _has(rule.get("resources"), resource):
+    if not _includes(rule.get("apiGroups"), info.group) or not _includes(rule.get("resources"), resource):
         return False
-    return _has(rule.get("namespaces"), info.namespace) if info.namespace else bool(rule.get("clusterScope"))
+    return _includes(rule.get("namespaces"), info.namespace) if info.namespace else bool(rule.get("clusterScope"))
 
 
-def _has(values: Sequence[str] | None, value: str) -> bool:
+def _includes(values: Sequence[str] | None, value: str) -> bool:
     return values is not None and (value in values or "*" in values)
 
 

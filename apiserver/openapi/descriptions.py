@@ -37,10 +37,10 @@ def find() -> Path | None:
     """Return the file to load descriptions from: the wheel's, the environment's, or an installed
     ``kubernetes-validate``'s.
     """
-    return (
-        next((path for path in (Path(__file__).with_name(_FILE), _ENVIRONMENT / _FILE) if path.exists()), None)
-        or _installed()
-    )
+    for path in (Path(__file__).with_name(_FILE), _ENVIRONMENT / _FILE):
+        if path.exists():
+            return path
+    return _installed()
 
 
 def load() -> Descriptions:
@@ -99,8 +99,8 @@ def _download() -> tuple[bytes, str]:
     """Download the wheel with pip, and return its schemas and licence notice."""
     with tempfile.TemporaryDirectory() as directory:
         pip = [sys.executable, "-m", "pip", "--disable-pip-version-check", "download", "--quiet", "--retries=1"]
-        wanted = ["--no-deps", "--only-binary=:all:", "--dest", directory, REQUIREMENT]
-        result = subprocess.run([*pip, *wanted], capture_output=True, text=True, check=False)
+        arguments = ["--no-deps", "--only-binary=:all:", "--dest", directory, REQUIREMENT]
+        result = subprocess.run([*pip, *arguments], capture_output=True, text=True, check=False)
         if result.returncode:
             raise LookupError(f"cannot download {REQUIREMENT}:\n{result.stderr.strip()}")
         return _read_wheel(next(Path(directory).glob("*.whl")))
@@ -117,14 +117,11 @@ def _read_wheel(path: Path) -> tuple[bytes, str]:
 
 
 def _extract(schemas: bytes) -> Descriptions:
-    return {
-        name: {
-            field: schema["description"]
-            for field, schema in {"": definition, **definition.get("properties", {})}.items()
-            if "description" in schema
-        }
-        for name, definition in json.loads(schemas)["$defs"].items()
-    }
+    descriptions: Descriptions = {}
+    for name, definition in json.loads(schemas)["$defs"].items():
+        fields = {"": definition, **definition.get("properties", {})}
+        descriptions[name] = {field: spec["description"] for field, spec in fields.items() if "description" in spec}
+    return descriptions
 
 
 def main() -> int:

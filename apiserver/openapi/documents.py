@@ -89,24 +89,25 @@ def refer(node: Any, prefix: str) -> Any:
         return [refer(item, prefix) for item in node]
     if not isinstance(node, dict):
         return node
-    out = {k: refer(v, prefix) for k, v in node.items()}
-    if isinstance(out.get("$ref"), str):
-        target = prefix + out.pop("$ref")
-        if not out:
+    schema = {k: refer(v, prefix) for k, v in node.items()}
+    if isinstance(schema.get("$ref"), str):
+        target = prefix + schema.pop("$ref")
+        if not schema:
             return {"$ref": target}
-        return {"allOf": [{"$ref": target}], **out} if "components" in prefix else {"$ref": target, **out}
-    return out
+        return {"allOf": [{"$ref": target}], **schema} if "components" in prefix else {"$ref": target, **schema}
+    return schema
 
 
 def reached(names: Iterable[str], definitions: dict[str, Object]) -> dict[str, Object]:
-    kept: dict[str, Object] = {}
-    todo = list(names)
-    while todo:
-        name = todo.pop()
-        if name not in kept and name in definitions:
-            kept[name] = definitions[name]
-            todo += _references(definitions[name])
-    return dict(sorted(kept.items()))
+    """Return the named definitions and all that they refer to, sorted by name."""
+    reachable: dict[str, Object] = {}
+    pending = list(names)
+    while pending:
+        name = pending.pop()
+        if name not in reachable and name in definitions:
+            reachable[name] = definitions[name]
+            pending += _references(definitions[name])
+    return dict(sorted(reachable.items()))
 
 
 def _references(node: Any) -> list[str]:
@@ -122,22 +123,25 @@ def _roots() -> dict[str, list[tuple[str, str, str, str, str]]]:
     """Return the non-resource endpoints, such as ``/version/`` and ``/apis/``, by their key in the v3 index. Each is a
     tuple of path, operation id, description, tag, and the name of the response's definition.
     """
-    found = {
+    roots = {
         "api": [("/api/", "getCoreAPIVersions", "get available API versions", "core", META + "APIVersions")],
         "apis": [("/apis/", "getAPIVersions", "get available API versions", "apis", META + "APIGroupList")],
         "version": [
             (
-                "/version/", "getCodeVersion", "get the version information for this server", "version",
+                "/version/",
+                "getCodeVersion",
+                "get the version information for this server",
+                "version",
                 "io.k8s.apimachinery.pkg.version.Info",
             )
         ],
-    }  # fmt: skip
+    }
     for group in sorted({r.group for r in RESOURCES if r.group}):
         words = group.removesuffix(".k8s.io").split(".")
-        tag = words[0] + "".join(w.title() for w in words[1:])
+        tag = words[0] + "".join(word.title() for word in words[1:])
         operation = "get" + tag[:1].upper() + tag[1:] + "APIGroup"
-        found[f"apis/{group}"] = [(f"/apis/{group}/", operation, "get information of a group", tag, META + "APIGroup")]
-    return found
+        roots[f"apis/{group}"] = [(f"/apis/{group}/", operation, "get information of a group", tag, META + "APIGroup")]
+    return roots
 
 
 def v3_document(name: str) -> bytes | None:
@@ -145,12 +149,12 @@ def v3_document(name: str) -> bytes | None:
     served.
     """
     resources = [r for r in served() if r.api_root.strip("/") == name]
-    plain = _roots().get(name, [])
-    if not resources and not plain:
+    roots = _roots().get(name, [])
+    if not resources and not roots:
         return None
     definitions = Definitions(load_definitions(3))
     paths = Paths(definitions, load_descriptions(), v3=True)
-    for root in plain:
+    for root in roots:
         paths.add_plain(*root)
     if resources:
         paths.add_resource_list(resources[0].api_root)
@@ -173,7 +177,10 @@ def v3_index() -> Object:
     for row in served():
         by_name[row.api_root.strip("/")].append(row)
     return {
-        "paths": {n: {"serverRelativeURL": f"/openapi/v3/{n}?hash={revision(n, rows)}"} for n, rows in by_name.items()}
+        "paths": {
+            name: {"serverRelativeURL": f"/openapi/v3/{name}?hash={revision(name, rows)}"}
+            for name, rows in by_name.items()
+        }
     }
 
 
@@ -183,8 +190,8 @@ def revision(name: str, rows: Iterable[Resource]) -> str:
 
     It hashes the document's inputs, because rendering every document only to hash it would take a second.
     """
-    made_of = [(r.plural, r.verbs, r.subresources, r.definition and r.definition.revision) for r in rows]
-    digest = hashlib.sha256(_sources() + repr(made_of).encode() + name.encode() + BUILD.encode())
+    inputs = [(row.plural, row.verbs, row.subresources, row.definition and row.definition.revision) for row in rows]
+    digest = hashlib.sha256(_sources() + repr(inputs).encode() + name.encode() + BUILD.encode())
     return digest.hexdigest().upper()
 
 
@@ -217,10 +224,10 @@ def v2_document() -> Object:
 
 
 def _without_unions(schema: Object) -> Object:
-    """Replace ``oneOf``, which v2 lacks: a quantity becomes a string, and an int-or-string a string with that format.
-    """
+    """Replace ``oneOf``, which v2 lacks: a quantity becomes a string, an int-or-string one with that format."""
     if "oneOf" not in schema:
         return schema
-    kinds = {s.get("type") for s in schema["oneOf"]}
-    rest = {k: v for k, v in schema.items() if k != "oneOf"}
-    return {**rest, "type": "string", **({"format": "int-or-string"} if "integer" in kinds else {})}
+    converted = {**schema, "type": "string"}
+    if any(alternative.get("type") == "integer" for alternative in converted.pop("oneOf")):
+        converted["format"] = "int-or-string"
+    return converted

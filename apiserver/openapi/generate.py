@@ -19,7 +19,7 @@ from minik8s.apiserver.openapi import values
 
 HERE = Path(__file__).parent
 _META = "io.k8s.apimachinery.pkg.apis.meta.v1."
-_MORE = [
+_SHARED_TYPES = [
     _META + n
     for n in (
         "Status",
@@ -32,7 +32,7 @@ _MORE = [
         "APIVersions",
     )
 ]
-_MORE += [
+_SHARED_TYPES += [
     "io.k8s.api.autoscaling.v1.Scale",
     "io.k8s.api.policy.v1.Eviction",
     "io.k8s.api.authentication.v1.TokenRequest",
@@ -48,26 +48,22 @@ def _clean(node: Any) -> Any:
         return [_clean(item) for item in node]
     if not isinstance(node, dict):
         return node
-    out: dict[str, Any] = {}
+    cleaned: dict[str, Any] = {}
     for key, value in node.items():
         if key == "description":
             continue
         if key == "$ref":
-            out[key] = value.rpartition("/")[2]
+            cleaned[key] = value.rpartition("/")[2]
         elif key == "type" and isinstance(value, list):
             kinds = [k for k in value if k != "null"]
-            out[key] = kinds[0] if len(kinds) == 1 else kinds
+            cleaned[key] = kinds[0] if len(kinds) == 1 else kinds
         elif key == "properties":
-            out[key] = {name: _clean(schema) for name, schema in value.items()}
+            cleaned[key] = {name: _clean(schema) for name, schema in value.items()}
             for name in ("apiVersion", "kind"):
-                out[key].get(name, {}).pop("enum", None)
-        elif (
-            (key == "oneOf" and all(isinstance(v, dict) and "type" in v for v in value))
-            or key not in ("$schema", "additionalProperties")
-            or value is not False
-        ):
-            out[key] = _clean(value)
-    return out
+                cleaned[key].get(name, {}).pop("enum", None)
+        elif key not in ("$schema", "additionalProperties") or value is not False:
+            cleaned[key] = _clean(value)
+    return cleaned
 
 
 def _references(node: Any) -> list[str]:
@@ -87,19 +83,19 @@ def generate() -> dict[str, Any]:
     for name, schema in source.items():
         for kind in schema.get("x-kubernetes-group-version-kind", ()):
             by_kind.setdefault((kind["group"], kind["version"], kind["kind"]), name)
-    todo = list(_MORE)
+    pending = list(_SHARED_TYPES)
     for resource in RESOURCES:
         for kind in (resource.kind, resource.list_kind):
-            found = by_kind.get((resource.group, resource.version, kind))
-            if found is not None:
-                todo.append(found)
-    kept: dict[str, Any] = {}
-    while todo:
-        name = todo.pop()
-        if name not in kept and name in source:
-            kept[name] = source[name]
-            todo += _references(source[name])
-    return dict(sorted(kept.items()))
+            definition = by_kind.get((resource.group, resource.version, kind))
+            if definition is not None:
+                pending.append(definition)
+    reachable: dict[str, Any] = {}
+    while pending:
+        name = pending.pop()
+        if name not in reachable and name in source:
+            reachable[name] = source[name]
+            pending += _references(source[name])
+    return dict(sorted(reachable.items()))
 
 
 def _write(name: str, data: Any) -> None:

@@ -94,19 +94,19 @@ class Operation(NamedTuple):
     def description(self) -> str:
         noun = self.noun
         part = self.part
-        of = f"{part} of " if part else ""
+        part_of = f"{part} of " if part else ""
         article = "an" if noun[0] in "AEIOU" else "a"
         match self.action:
             case "get":
-                return f"read {of}the specified {noun}"
+                return f"read {part_of}the specified {noun}"
             case "list":
                 return f"list or watch objects of kind {noun}"
             case "put":
-                return f"replace {of}the specified {noun}"
+                return f"replace {part_of}the specified {noun}"
             case "patch":
-                return f"partially update {of}the specified {noun}"
+                return f"partially update {part_of}the specified {noun}"
             case "post":
-                return f"create {of}{article} {noun}"
+                return f"create {part_of}{article} {noun}"
             case "delete":
                 return f"delete {article} {noun}"
             case "deletecollection":
@@ -117,7 +117,7 @@ class Operation(NamedTuple):
             case "watchlist":
                 return f"watch individual changes to a list of {noun}. {_WATCH}."
             case _:
-                return f"connect {self.method.upper()} requests to {of}{noun}"
+                return f"connect {self.method.upper()} requests to {part_of}{noun}"
 
     def responses(self) -> dict[str, str]:
         """Return the operation's responses as status code -> description."""
@@ -136,17 +136,26 @@ def _camel(name: str) -> str:
 
 
 _DESCRIPTIONS = {
-    "allowWatchBookmarks": "Let a watch include BOOKMARK events, which carry only a resource version. Ignored by lists.",
+    "allowWatchBookmarks": (
+        "Let a watch include BOOKMARK events, which carry only a resource version. Ignored by lists."
+    ),
     "command": "The program to run and its arguments, one per occurrence of the parameter. No shell is involved.",
     "container": "The container's name. Optional for a pod with a single container.",
     "continue": "The token from the previous page of a list. An expired token gets 410 Gone.",
     "dryRun": "With All, process the request in full but store nothing.",
     "fieldManager": "The name under which managedFields records this change. Required for server-side apply.",
     "fieldSelector": "Select only objects whose fields match this selector.",
-    "fieldValidation": "What to do about unknown and duplicate fields: Ignore, Warn (the default) or Strict, which rejects the request.",
+    "fieldValidation": (
+        "What to do about unknown and duplicate fields: Ignore, Warn (the default) or Strict, "
+        "which rejects the request."
+    ),
     "follow": "Keep the response open and stream new log lines.",
-    "force": "In server-side apply, take over conflicting fields from their managers. Not allowed for other patch types.",
-    "gracePeriodSeconds": "Seconds that the object gets to terminate; 0 deletes it at once. The default depends on the object.",
+    "force": (
+        "In server-side apply, take over conflicting fields from their managers. Not allowed for other patch types."
+    ),
+    "gracePeriodSeconds": (
+        "Seconds that the object gets to terminate; 0 deletes it at once. The default depends on the object."
+    ),
     "insecureSkipTLSVerifyBackend": "Do not verify the kubelet's serving certificate when fetching the log.",
     "labelSelector": "Select only objects whose labels match this selector.",
     "limit": "The most objects in one page. If more remain, metadata.continue holds the token for the next page.",
@@ -157,7 +166,9 @@ _DESCRIPTIONS = {
     "ports": "The pod's ports to forward to. WebSocket clients must give them.",
     "pretty": "If true, indent the response.",
     "previous": "Return the log of the container's previous run.",
-    "propagationPolicy": "What happens to dependents: Orphan keeps them, Background deletes them later, Foreground first.",
+    "propagationPolicy": (
+        "What happens to dependents: Orphan keeps them, Background deletes them later, Foreground first."
+    ),
     "resourceVersion": "The resource version that a list is served at, or that a watch starts after.",
     "resourceVersionMatch": "How to interpret resourceVersion: Exact or NotOlderThan.",
     "sendInitialEvents": "Start a watch with an ADDED event for each existing object, followed by a bookmark.",

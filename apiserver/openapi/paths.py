@@ -16,7 +16,10 @@ from minik8s.apiserver.openapi.operations import (
 
 Kind = tuple[str, str, str]
 _METHODS = {"create": "post", "update": "put", "patch": "patch", "delete": "delete", "get": "get"}
-_CONNECTED = {
+#: The action for each verb, on a collection and on one object.
+_COLLECTION_ACTIONS = {"deletecollection": "deletecollection", "list": "list", "create": "post"}
+_ITEM_ACTIONS = {"delete": "delete", "get": "get", "patch": "patch", "update": "put"}
+_CONNECT_METHODS = {
     "exec": ("get", "post"),
     "attach": ("get", "post"),
     "portforward": ("get", "post"),
@@ -53,71 +56,79 @@ class Paths:
     # --- resources ---
 
     def add(self, resource: Resource) -> None:
+        """Add the paths of a resource's collection, its objects and their subresources."""
         # Custom kinds do not support strategic merge patches, and kubectl checks this list before sending one.
         self._patches = PATCH_TYPES if resource.definition is None else PATCH_TYPES[:3]
-        base = resource.api_root
-        space = "/namespaces/{namespace}" if resource.namespaced else ""
-        collection = f"{base}{space}/{resource.plural}"
-        item = f"{base}{space}/{resource.plural}/{{name}}"
-        verbs = resource.verbs
-        actions = [
-            a
-            for verb, a in (("deletecollection", "deletecollection"), ("list", "list"), ("create", "post"))
-            if verb in verbs
-        ]
-        self._path(collection, resource, {_method(a): self._of(a, resource) for a in actions})
-        actions = [_METHODS[v] for v in ("delete", "get", "patch", "update") if v in verbs]
-        self._path(item, resource, {a: self._of(a, resource) for a in actions}, named=True)
-        if "list" in verbs and resource.namespaced:
-            everywhere = self._of("list", resource)
-            everywhere = everywhere._replace(subject=f"{resource.kind}ForAllNamespaces")
-            self._path(f"{base}/{resource.plural}", None, {"get": everywhere})
-        for name in resource.subresources:
-            found = subresource(resource, name)
-            assert found is not None, "the row itself names the subresource"
-            self._add_subresource(resource, found, f"{item}/{name}")
+        namespace = "/namespaces/{namespace}" if resource.namespaced else ""
+        collection = f"{resource.api_root}{namespace}/{resource.plural}"
+        item = f"{collection}/{{name}}"
+        self._add_path(collection, resource, self._operations(resource, _COLLECTION_ACTIONS))
+        self._add_path(item, resource, self._operations(resource, _ITEM_ACTIONS), named=True)
 
-    def _of(self, action: str, resource: Resource) -> Operation:
+        if "list" in resource.verbs and resource.namespaced:
+            list_all = self._resource_operation("list", resource)._replace(subject=f"{resource.kind}ForAllNamespaces")
+            self._add_path(f"{resource.api_root}/{resource.plural}", None, {"get": list_all})
+        for name in resource.subresources:
+            entry = subresource(resource, name)
+            assert entry is not None, "the row itself names the subresource"
+            self._add_subresource(resource, entry, f"{item}/{name}")
+
+    def _operations(self, resource: Resource, actions: dict[str, str]) -> dict[str, Operation]:
+        """Return the operations for those of ``actions`` whose verb the resource has, by HTTP method."""
+        supported = (action for verb, action in actions.items() if verb in resource.verbs)
+        return {_method(action): self._resource_operation(action, resource) for action in supported}
+
+    def _resource_operation(self, action: str, resource: Resource) -> Operation:
         kind = (resource.group, resource.version, resource.kind)
-        own = self._definitions.name(kind)
-        listed = self._definitions.name((*kind[:2], resource.list_kind))
-        body = {"post": own, "put": own, "patch": PATCH, "delete": DELETE_OPTIONS, "deletecollection": DELETE_OPTIONS}
-        # Deleting a pod returns the pod; deleting most other kinds returns a Status.
-        ours = resource.definition is None and resource.plural in _ANSWERED_WHOLE
-        whole = (ours and action == "delete") or action not in (
-            "delete",
-            "deletecollection",
-        )
-        answer = listed if action == "list" else own if whole else STATUS
+        definition = self._definitions.name(kind)
+        bodies = {
+            "post": definition,
+            "put": definition,
+            "patch": PATCH,
+            "delete": DELETE_OPTIONS,
+            "deletecollection": DELETE_OPTIONS,
+        }
+        returns_deleted = resource.definition is None and resource.plural in _DELETE_RETURNS_OBJECT
+        if action == "list":
+            response = self._definitions.name((resource.group, resource.version, resource.list_kind))
+        elif action == "deletecollection" or (action == "delete" and not returns_deleted):
+            response = STATUS
+        else:
+            response = definition
         return Operation(
-            action, kind, ("Namespaced" if resource.namespaced else "") + resource.kind, resource.kind,
-            resource.group, resource.version, body=body.get(action), answer=answer,
-        )  # fmt: skip
+            action,
+            kind,
+            subject=f"Namespaced{resource.kind}" if resource.namespaced else resource.kind,
+            noun=resource.kind,
+            path_group=resource.group,
+            path_version=resource.version,
+            body=bodies.get(action),
+            answer=response,
+        )
 
     def _add_subresource(self, resource: Resource, sub: Subresource, path: str) -> None:
-        group, version = (sub.group, sub.version) if sub.version else (resource.group, resource.version)
-        kind = (group, version, sub.kind)
-        base = self._of("get", resource)._replace(
-            kind=kind, subject=self._of("get", resource).subject + sub.name.title(), part=sub.name, answer=""
-        )
-        if sub.name in _CONNECTED:
-            methods = _CONNECTED[sub.name]
-            found = {m: base._replace(action="connect", method=m) for m in methods}
-            self._path(path, resource, found, named=True)
-            if sub.name == "proxy":
-                deeper = {m: o._replace(subject=o.subject + "WithPath") for m, o in found.items()}
-                self._path(path + "/{path}", resource, deeper, named=True)
-            return
-        if sub.name == "log":
-            self._path(path, resource, {"get": base}, named=True)
-            return
-        own = self._definitions.name(kind)
-        operations = {}
-        for verb in sorted(sub.verbs):
-            method = _METHODS[verb]
-            body = {"create": own, "update": own, "patch": PATCH}.get(verb)
-            operations[method] = base._replace(action=method, body=body, answer=own)
-        self._path(path, resource, operations, named=True)
+        kind = (sub.group, sub.version, sub.kind) if sub.version else (resource.group, resource.version, sub.kind)
+        parent = self._resource_operation("get", resource)
+        base = parent._replace(kind=kind, subject=parent.subject + sub.name.title(), part=sub.name, answer="")
+
+        operations: dict[str, Operation] = {}
+        if sub.name in _CONNECT_METHODS:
+            for method in _CONNECT_METHODS[sub.name]:
+                operations[method] = base._replace(action="connect", method=method)
+        elif sub.name == "log":
+            operations["get"] = base
+        else:
+            definition = self._definitions.name(kind)
+            for verb in sorted(sub.verbs):
+                method = _METHODS[verb]
+                body = {"create": definition, "update": definition, "patch": PATCH}.get(verb)
+                operations[method] = base._replace(action=method, body=body, answer=definition)
+        self._add_path(path, resource, operations, named=True)
+
+        if sub.name == "proxy":
+            subject = f"{base.subject}WithPath"
+            with_path = {method: operation._replace(subject=subject) for method, operation in operations.items()}
+            self._add_path(path + "/{path}", resource, with_path, named=True)
 
     # --- non-resource paths ---
 
@@ -136,49 +147,40 @@ class Paths:
 
     def add_resource_list(self, api_root: str) -> None:
         """Add the discovery path of a group-version, such as ``/apis/apps/v1/``."""
-        parts = api_root.strip("/").split("/")
-        group, version = ("", parts[1]) if parts[0] == "api" else (parts[1], parts[2])
-        named = Operation("get", ("", "", ""), "APIResources", "", group, version)
-        operation_id = "get" + named.id.removeprefix("read")
-        self.add_plain(f"{api_root}/", operation_id, "get available resources", named.tag, META + "APIResourceList")
+        group, _, version = api_root.strip("/").partition("/")[2].rpartition("/")
+        operation = Operation("get", ("", "", ""), "APIResources", "", group, version)
+        operation_id = "get" + operation.id.removeprefix("read")
+        self.add_plain(f"{api_root}/", operation_id, "get available resources", operation.tag, META + "APIResourceList")
 
     # --- writing ---
 
-    def _path(
+    def _add_path(
         self, path: str, resource: Resource | None, operations: dict[str, Operation], *, named: bool = False
     ) -> None:
+        """Add a path item. ``operations`` are keyed by HTTP method; ``named`` says that the path has ``{name}``."""
         if not operations:
             return
         parameters: list[Object] = []
         if named and resource is not None:
-            described = f"name of the {resource.kind}"
-            if path.endswith(("/scale", "/eviction", "/binding", "/token")) or "/proxy" in path or _is_connected(path):
-                described = f"name of the {next(iter(operations.values())).kind[2]}"
-            parameters.append(self._parameter("name", "path", described))
+            _, _, operation_kind = next(iter(operations.values())).kind
+            noun = operation_kind if _has_own_kind(path) else resource.kind
+            parameters.append(self._parameter("name", "path", f"name of the {noun}"))
         if resource is not None and resource.namespaced:
             parameters.append(self._parameter("namespace", "path", self._descriptions["path"]["namespace"]))
         if path.endswith("{path}"):
             parameters.append(self._parameter("path", "path", "path to the resource"))
-        written = {method: self._operation(operation) for method, operation in operations.items()}
-        connected = any(o.action == "connect" for o in operations.values())
-        if not connected:
+        if all(operation.action != "connect" for operation in operations.values()):
             parameters.append(self._parameter("pretty", "query", self._descriptions["path"]["pretty"]))
-        # As upstream, parameters common to all operations of a path are listed once, on the path.
-        shared = [
-            p for p in next(iter(written.values()))["parameters"] if all(p in w["parameters"] for w in written.values())
-        ]
-        shared = [p for p in shared if p["in"] == "query"]
-        for operation in written.values():
-            operation["parameters"] = [p for p in operation["parameters"] if p not in shared]
-            if not operation["parameters"]:
-                del operation["parameters"]
-        self.paths[path] = {**written, "parameters": parameters + shared}
 
-    def _parameter(self, name: str, where: str, description: str) -> Object:
-        parameter: Object = {"name": name, "in": where}
+        rendered = {method: self._operation(operation) for method, operation in operations.items()}
+        parameters += _extract_shared_parameters(list(rendered.values()))
+        self.paths[path] = {**rendered, "parameters": parameters}
+
+    def _parameter(self, name: str, location: str, description: str) -> Object:
+        parameter: Object = {"name": name, "in": location}
         if description:
             parameter["description"] = description
-        if where == "path":
+        if location == "path":
             parameter["required"] = True
         kind = type_of(name)
         if self._v3:
@@ -188,13 +190,15 @@ class Paths:
         return parameter
 
     def _operation(self, operation: Operation) -> Object:
-        taken = operation.part if operation.part in PARAMETERS else operation.action
-        described = self._descriptions.get(taken, {})
+        parameter_set = operation.part if operation.part in PARAMETERS else operation.action
+        texts = self._descriptions.get(parameter_set, {})
         group, version, kind = operation.kind
-        written: Object = {
+        rendered: Object = {
             "description": operation.description,
             "operationId": operation.id,
-            "parameters": [self._parameter(n, "query", described.get(n, "")) for n in PARAMETERS.get(taken, ())],
+            "parameters": [
+                self._parameter(name, "query", texts.get(name, "")) for name in PARAMETERS.get(parameter_set, ())
+            ],
             "responses": {
                 code: {"description": text} if code == "401" else self._response(text, operation.answer)
                 for code, text in operation.responses().items()
@@ -207,27 +211,27 @@ class Paths:
             self.used.add(operation.answer)
         if not self._v3:
             produced = "application/json" if operation.answer else "*/*"
-            written |= {"consumes": ["*/*"], "produces": [produced], "schemes": ["https"]}
+            rendered |= {"consumes": ["*/*"], "produces": [produced], "schemes": ["https"]}
         if operation.body is not None:
-            self._add_body(written, operation)
-        return written
+            self._add_body(rendered, operation)
+        return rendered
 
-    def _add_body(self, written: Object, operation: Operation) -> None:
+    def _add_body(self, rendered: Object, operation: Operation) -> None:
         assert operation.body is not None, "the caller has checked"
         self.used.add(operation.body)
         schema = {"$ref": self._prefix + operation.body}
         types = self._patches if operation.action == "patch" else ("*/*",)
         required = operation.action in ("post", "put", "patch")
         if self._v3:
-            written["requestBody"] = {"content": {t: {"schema": schema} for t in types}}
+            rendered["requestBody"] = {"content": {t: {"schema": schema} for t in types}}
             if required:
-                written["requestBody"]["required"] = True
+                rendered["requestBody"]["required"] = True
             return
         parameter: Object = {"name": "body", "in": "body", "schema": schema}
         if required:
             parameter["required"] = True
-        written["parameters"].append(parameter)
-        written["consumes"] = list(types)
+        rendered["parameters"].append(parameter)
+        rendered["consumes"] = list(types)
 
     def _response(self, description: str, answer: str | None) -> Object:
         """Build an OpenAPI response object whose body has the schema definition named ``answer``. If ``answer`` is None
@@ -243,16 +247,47 @@ class Paths:
 
 
 #: Resources whose DELETE returns the object itself.
-_ANSWERED_WHOLE = frozenset(
-    ("pods", "services", "persistentvolumeclaims", "persistentvolumes", "podtemplates", "resourcequotas", "serviceaccounts",
-     "csidrivers", "csinodes", "storageclasses", "volumeattachments", "volumeattributesclasses",
-     "deviceclasses", "resourceclaims", "resourceclaimtemplates", "resourceslices")
-)  # fmt: skip
+_DELETE_RETURNS_OBJECT = frozenset(
+    (
+        "pods",
+        "services",
+        "persistentvolumeclaims",
+        "persistentvolumes",
+        "podtemplates",
+        "resourcequotas",
+        "serviceaccounts",
+        "csidrivers",
+        "csinodes",
+        "storageclasses",
+        "volumeattachments",
+        "volumeattributesclasses",
+        "deviceclasses",
+        "resourceclaims",
+        "resourceclaimtemplates",
+        "resourceslices",
+    )
+)
 
 
 def _method(action: str) -> str:
     return {"deletecollection": "delete", "list": "get"}.get(action, action)
 
 
-def _is_connected(path: str) -> bool:
-    return path.rpartition("/")[2] in _CONNECTED
+def _has_own_kind(path: str) -> bool:
+    """Return whether the path is that of a subresource whose kind differs from its parent's."""
+    last = path.rpartition("/")[2]
+    return last in ("scale", "eviction", "binding", "token", *_CONNECT_METHODS) or "/proxy" in path
+
+
+def _extract_shared_parameters(operations: list[Object]) -> list[Object]:
+    """Remove and return the query parameters that all operations have. Upstream lists them once, on the path."""
+    shared = [
+        parameter
+        for parameter in operations[0]["parameters"]
+        if parameter["in"] == "query" and all(parameter in operation["parameters"] for operation in operations)
+    ]
+    for operation in operations:
+        operation["parameters"] = [parameter for parameter in operation["parameters"] if parameter not in shared]
+        if not operation["parameters"]:
+            del operation["parameters"]
+    return shared

@@ -40,43 +40,45 @@ class DocumentCache:
         self._documents: dict[str, tuple[str, bytes]] = {}
         self._lock = asyncio.Lock()
         self._child: Process | None = None
-        self._end: asyncio.TimerHandle | None = None
+        self._idle_timer: asyncio.TimerHandle | None = None
         self._descriptions_checked = False
 
     async def get(self, name: str) -> bytes:
         """Return a compressed document, rendering it if needed. Raise RuntimeError if the child process fails; its
         error is in the log.
         """
-        now = _revision(name)
-        if self._documents.get(name, ("",))[0] != now:
-            async with self._lock:
-                if self._documents.get(name, ("",))[0] != now:
-                    self._documents = {**self._served_still(), name: (now, await self._render(name))}
-                return self._documents[name][1]
-        return self._documents[name][1]
+        revision = _revision(name)
+        cached_revision, document = self._documents.get(name, ("", b""))
+        if cached_revision == revision:
+            return document
+        async with self._lock:
+            cached_revision, document = self._documents.get(name, ("", b""))  # another caller may have rendered it
+            if cached_revision != revision:
+                document = await self._render(name)
+                self._documents = {**self._still_served(), name: (revision, document)}
+            return document
 
-    def _served_still(self) -> dict[str, tuple[str, bytes]]:
+    def _still_served(self) -> dict[str, tuple[str, bytes]]:
         """Return the cached documents without those of custom groups that are no longer served."""
         from minik8s.apiserver.openapi.documents import document_names
 
-        there = {V2, V2_PROTOBUF, *document_names()}
-        return {name: known for name, known in self._documents.items() if name in there}
+        names = {V2, V2_PROTOBUF, *document_names()}
+        return {name: cached for name, cached in self._documents.items() if name in names}
 
     async def _render(self, name: str) -> bytes:
         if not self._descriptions_checked:
             self._descriptions_checked = True
             _warn_if_descriptions_are_missing()
-        if self._end is not None:
-            self._end.cancel()
+        if self._idle_timer is not None:
+            self._idle_timer.cancel()
         if self._child is None or self._child.returncode is not None:
-            self._child = await _start()
+            self._child = await _start_child()
         try:
-            group = "" if name in (V2, V2_PROTOBUF) else name.split("/")[1] if "/" in name else "-"
-            document = await _request_document(self._child, name, self._definitions(group))
+            document = await _request_document(self._child, name, self._definitions(_group_of(name)))
         except BaseException:  # also on cancellation, or the next caller would read this response
             self._stop_child()
             raise
-        self._end = asyncio.get_running_loop().call_later(IDLE_TIMEOUT, self._stop_child)
+        self._idle_timer = asyncio.get_running_loop().call_later(IDLE_TIMEOUT, self._stop_child)
         return document
 
     def _stop_child(self) -> None:
@@ -91,10 +93,18 @@ def _warn_if_descriptions_are_missing() -> None:
 
     if descriptions.find() is None:
         log.warning(
-            "the API's field descriptions are not installed, so explain shows none; run `%s -m %s` and restart the API server",
+            "the API's field descriptions are not installed, so explain shows none; "
+            "run `%s -m %s` and restart the API server",
             sys.executable,
             descriptions.__name__,
         )
+
+
+def _group_of(name: str) -> str:
+    """Return the group whose CRDs a document describes: "" for all groups, and "-", which no group has, for none."""
+    if name in (V2, V2_PROTOBUF):
+        return ""
+    return name.split("/")[1] if "/" in name else "-"
 
 
 def _revision(name: str) -> str:
@@ -105,10 +115,13 @@ def _revision(name: str) -> str:
     return revision(name, custom if name in (V2, V2_PROTOBUF) else [r for r in custom if r.api_root.endswith(name)])
 
 
-async def _start() -> Process:
+async def _start_child() -> Process:
     # Our packages may be importable through paths that a child does not inherit.
-    home = str(Path(minik8s.__file__).parent.parent)
-    environment = {**os.environ, "PYTHONPATH": os.pathsep.join(filter(None, (home, os.environ.get("PYTHONPATH"))))}
+    import_root = str(Path(minik8s.__file__).parent.parent)
+    environment = {
+        **os.environ,
+        "PYTHONPATH": os.pathsep.join(filter(None, (import_root, os.environ.get("PYTHONPATH")))),
+    }
     command = (sys.executable, "-m", "minik8s.apiserver.openapi.rendered")
     return await asyncio.create_subprocess_exec(*command, env=environment, stdin=PIPE, stdout=PIPE)
 

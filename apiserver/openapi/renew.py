@@ -1,11 +1,10 @@
-"""Upgrades to another Kubernetes API version: regenerates all files derived from upstream's, and prints what remains to
-do.
+"""Upgrades to another Kubernetes API version: regenerates the files derived from upstream's, and prints a to-do list.
 
-    python -m minik8s.apiserver.openapi.renew v1.38.0 gates.yaml api apimachinery apiextensions-apiserver
-    kube-aggregator
+    python -m minik8s.apiserver.openapi.renew v1.38.0 gates.yaml FOLDER...
 
-``gates.yaml`` is upstream's list of feature gates, and the folders are checkouts of ``github.com/kubernetes/...`` on
-the release branch. The installed ``kubernetes-validate`` must include the version.
+``gates.yaml`` is upstream's list of feature gates. The folders are checkouts of ``api``, ``apimachinery``,
+``apiextensions-apiserver`` and ``kube-aggregator`` from ``github.com/kubernetes``, on the release branch. The installed
+``kubernetes-validate`` must include the version.
 """
 
 import sys
@@ -27,19 +26,18 @@ _RELEASE = Path(release.__file__)
 def changes(before: Definitions, after: Definitions) -> Iterator[str]:
     """Yield a line for each definition of the served kinds that is new or whose fields changed."""
     for name, definition in after.items():
-        short = name.rpartition(".")[2]
+        short_name = name.rpartition(".")[2]
         old = before.get(name)
         if old is None:
-            yield f"{short}: new"
+            yield f"{short_name}: new"
             continue
         fields = definition["f"]
-        known = old["f"]
-        found = [f"+{field}" for field in fields if field not in known] + [
-            f"-{field}" for field in known if field not in fields
-        ]
-        found += [f"~{field}" for field in fields if field in known and fields[field] != known[field]]
-        if found:
-            yield f"{short}: {' '.join(found)}"
+        old_fields = old["f"]
+        differences = [f"+{field}" for field in fields if field not in old_fields]
+        differences += [f"-{field}" for field in old_fields if field not in fields]
+        differences += [f"~{field}" for field in fields if field in old_fields and fields[field] != old_fields[field]]
+        if differences:
+            yield f"{short_name}: {' '.join(differences)}"
 
 
 def missing(schemas: dict[str, Any]) -> Iterator[str]:
@@ -67,7 +65,8 @@ def main(version: str, gates: str, folders: list[str]) -> int:
     protobuf.main(folders)
     after = generate.generate()["definitions"]
     print(
-        "What changed in the served kinds (+ new, - gone, ~ another type). Each new field needs validation and an implementation:"
+        "What changed in the served kinds (+ new, - gone, ~ another type). "
+        "Each new field needs validation and an implementation:"
     )
     print("\n".join(f"  {line}" for line in changes(before, after)) or "  nothing")
     print("Stable kinds that are not served:")

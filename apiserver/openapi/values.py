@@ -42,45 +42,47 @@ def read(folders: Iterable[Path]) -> dict[str, dict[str, dict[str, object]]]:
         sources = list(gotypes.sources(folder))
         for _, text in sources:
             constants |= {
-                found["name"]: found["value"] for found in _CONSTANT.finditer(text) if found["value"] is not None
+                match["name"]: match["value"] for match in _CONSTANT.finditer(text) if match["value"] is not None
             }
         for prefix, text in sources:
             enums |= {f"{prefix}.{name}": values for name, values in _enums(text, constants).items()}
-    found: dict[str, dict[str, dict[str, object]]] = {}
+    allowed: dict[str, dict[str, dict[str, object]]] = {}
     for definition in types:
         for field in gotypes.all_fields(definition, types):
             name = field.type.rpartition(".")[2]
             package = definition.rpartition(".")[0]
-            values = next((enums[f"{p}.{name}"] for p in (package, *_SHARED) if f"{p}.{name}" in enums), None)
+            candidates = (f"{candidate}.{name}" for candidate in (package, *_SHARED))
+            values = next((enums[candidate] for candidate in candidates if candidate in enums), None)
             if values and not field.type.startswith("map["):
-                found.setdefault(definition, {})[field.name] = {"enum": sorted(values)}
-    return found
+                allowed.setdefault(definition, {})[field.name] = {"enum": sorted(values)}
+    return allowed
 
 
 def _enums(text: str, constants: dict[str, str]) -> dict[str, Values]:
-    found: dict[str, Values] = {name: set() for name in _ENUM.findall(text)}
+    """Return the values of each type that a Go file marks with ``+enum``."""
+    enums: dict[str, Values] = {name: set() for name in _ENUM.findall(text)}
     for match in _CONSTANT.finditer(text):
         kind = match["type"] or match["cast"]
         value = constants.get(match["other"]) if match["value"] is None else match["value"]
-        if kind in found and value is not None:
-            found[kind].add(value)
-    return found
+        if kind in enums and value is not None:
+            enums[kind].add(value)
+    return enums
 
 
 def fill(definitions: dict[str, dict[str, object]]) -> None:
     """Add the ``enum`` values from ``values.json`` to the definitions, in place."""
     for definition, fields in orjson.loads(_FILE.read_bytes()).items():
         properties: Any = definitions.get(definition, {}).get("properties", {})
-        for name, about in fields.items():
+        for name, field in fields.items():
             schema = properties.get(name)
             if schema is not None:
-                schema.get("items", schema)["enum"] = about["enum"]
+                schema.get("items", schema)["enum"] = field["enum"]
 
 
 def main(folders: Iterable[str]) -> int:
     """Write ``values.json`` from the ``api`` and ``apimachinery`` checkouts among ``folders``; others are ignored."""
-    found = read(path for path in map(Path, folders) if path.name in ("api", "apimachinery"))
-    _FILE.write_bytes(orjson.dumps(found, option=orjson.OPT_INDENT_2) + b"\n")
+    allowed = read(path for path in map(Path, folders) if path.name in ("api", "apimachinery"))
+    _FILE.write_bytes(orjson.dumps(allowed, option=orjson.OPT_INDENT_2) + b"\n")
     return 0
 
 

@@ -55,19 +55,19 @@ async def run(context: Context) -> None:
         await changed.wait()
 
 
-async def _ensure_default(endpoint: Endpoint, wanted: Object) -> None:
+async def _ensure_default(endpoint: Endpoint, default: Object) -> None:
     """Create a default object, or restore its spec if it is mandatory or annotated for auto-update."""
-    name = wanted["metadata"]["name"]
+    name = default["metadata"]["name"]
     entry = endpoint.cache.get(name)
     if entry is None:
-        await ensure(endpoint, wanted)
+        await ensure(endpoint, default)
         return
 
     async def restored(current: Object) -> Object:
         new = copy_of(current)
-        kept = meta.annotations(current).get(defaults.AUTO_UPDATE) == "true"
-        if (kept or name in defaults.MANDATORY) and current["spec"] != wanted["spec"]:
-            new["spec"] = copy_of(wanted)["spec"]
+        auto_updates = meta.annotations(current).get(defaults.AUTO_UPDATE) == "true"
+        if (auto_updates or name in defaults.MANDATORY) and current["spec"] != default["spec"]:
+            new["spec"] = copy_of(default)["spec"]
             new["metadata"]["generation"] = current["metadata"].get("generation", 1) + 1
         return new
 
@@ -80,13 +80,13 @@ async def _update_dangling(endpoint: Endpoint, name: str, levels: Endpoint) -> N
     if entry is None:
         return
     level = endpoint.decode_entry(entry)["spec"]["priorityLevelConfiguration"]["name"]
-    there = levels.cache.get(level) is not None
+    exists = levels.cache.get(level) is not None
     text = f'This FlowSchema references the PriorityLevelConfiguration object named "{level}" '
     condition = {
         "type": "Dangling",
-        "status": "False" if there else "True",
-        "reason": "Found" if there else "NotFound",
-        "message": text + ("and it exists" if there else "but there is no such object"),
+        "status": "False" if exists else "True",
+        "reason": "Found" if exists else "NotFound",
+        "message": text + ("and it exists" if exists else "but there is no such object"),
     }
 
     async def with_condition(current: Object) -> Object:

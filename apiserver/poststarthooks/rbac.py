@@ -22,12 +22,12 @@ from minik8s.apiserver.storage.store import RevisionConflict
 AUTOUPDATE = "rbac.authorization.kubernetes.io/autoupdate"
 _LABELS = {"kubernetes.io/bootstrapping": "rbac-defaults"}
 #: Concurrent writes: enough to share the store's commits, few enough not to delay other clients.
-_AT_ONCE = 16
+_CONCURRENCY = 16
 _ATTEMPTS = 5
 
 
 def role_object(role: Role) -> Object:
-    obj = _object("Role" if role.namespace else "ClusterRole", role.name, role.namespace)
+    obj = _default_object("Role" if role.namespace else "ClusterRole", role.name, role.namespace)
     obj["metadata"]["labels"].update(role.labels)
     if role.gathers:
         obj["aggregationRule"] = {"clusterRoleSelectors": [{"matchLabels": role.selector}]}
@@ -37,7 +37,7 @@ def role_object(role: Role) -> Object:
 
 def binding_object(bound: RoleBinding) -> Object:
     kind = "RoleBinding" if bound.namespace else "ClusterRoleBinding"
-    obj = _object(kind, bound.name or bound.role, bound.namespace)
+    obj = _default_object(kind, bound.name or bound.role, bound.namespace)
     role_kind = "Role" if bound.namespace else "ClusterRole"
     obj["roleRef"] = {"apiGroup": GROUP, "kind": role_kind, "name": bound.role}
     subjects = [_subject(text) for text in bound.subjects]
@@ -46,7 +46,7 @@ def binding_object(bound: RoleBinding) -> Object:
     return obj
 
 
-def _object(kind: str, name: str, namespace: str) -> Object:
+def _default_object(kind: str, name: str, namespace: str) -> Object:
     metadata: Object = {"name": name, "annotations": {AUTOUPDATE: "true"}, "labels": dict(_LABELS)}
     if namespace:
         metadata["namespace"] = namespace
@@ -71,8 +71,8 @@ def reconciled_role(current: Object, wanted: Object) -> Object:
         selectors = rule.setdefault("clusterRoleSelectors", [])
         selectors += [s for s in wanted["aggregationRule"]["clusterRoleSelectors"] if s not in selectors]
     elif lacking:
-        whole = [r for r in wanted["rules"] if missing(held, [Rule.of(r)])]
-        new["rules"] = [*(new.get("rules") or ()), *whole]
+        added_rules = [r for r in wanted["rules"] if missing(held, [Rule.of(r)])]
+        new["rules"] = [*(new.get("rules") or ()), *added_rules]
     return new
 
 
@@ -99,14 +99,14 @@ def _with_metadata(current: Object, wanted: Object) -> Object:
 async def run(context: Context) -> None:
     """Reconcile all default roles and bindings, and wait until this server's cache has them."""
     await context.cacher.consistent()
-    limit = asyncio.Semaphore(_AT_ONCE)
+    limit = asyncio.Semaphore(_CONCURRENCY)
 
-    async def one(obj: Object) -> None:
+    async def ensure_limited(obj: Object) -> None:
         async with limit:
             await _ensure(context.endpoint(GROUP, obj["kind"].lower() + "s"), obj)
 
     for objects in (map(role_object, defaults.roles()), map(binding_object, defaults.bindings())):
-        await asyncio.gather(*(one(obj) for obj in objects))
+        await asyncio.gather(*(ensure_limited(obj) for obj in objects))
     await context.cacher.consistent()
 
 
@@ -119,14 +119,14 @@ async def _ensure(endpoint: Endpoint, wanted: Object) -> None:
 
     for _ in range(_ATTEMPTS):
         entry = endpoint.cache.get(key)
-        if entry is None and await _created(endpoint, key, wanted):
+        if entry is None and await _try_create(endpoint, key, wanted):
             return
         if entry is not None:
             current = endpoint.decode_entry(entry)
             if reconciled(current, wanted) == current:
                 return
         try:
-            if not await _dropped(endpoint, key, wanted):
+            if not await _delete_if_role_differs(endpoint, key, wanted):
                 await commit.update(endpoint, key, metadata["name"], modify)
                 return
         except StatusError as error:
@@ -143,7 +143,7 @@ def reconciled(current: Object, wanted: Object) -> Object:
     return (reconciled_role if "rules" in wanted else reconciled_binding)(current, wanted)
 
 
-async def _created(endpoint: Endpoint, key: str, wanted: Object) -> bool:
+async def _try_create(endpoint: Endpoint, key: str, wanted: Object) -> bool:
     """Create the object; return False if it already exists."""
     obj = copy_of(wanted)
     endpoint.strategy.default(obj)
@@ -157,14 +157,14 @@ async def _created(endpoint: Endpoint, key: str, wanted: Object) -> bool:
     return True
 
 
-async def _dropped(endpoint: Endpoint, key: str, wanted: Object) -> bool:
+async def _delete_if_role_differs(endpoint: Endpoint, key: str, wanted: Object) -> bool:
     """Delete a binding whose immutable ``roleRef`` differs, so that it can be recreated; return whether it is gone."""
     if "roleRef" not in wanted:
         return False
-    found = await endpoint.read_from_store(key)
-    if found is None:
+    stored = await endpoint.read_from_store(key)
+    if stored is None:
         return True
-    current, revision = found
+    current, revision = stored
     if current["roleRef"] == wanted["roleRef"] or reconciled(current, wanted) is current:
         return False
     try:

@@ -42,8 +42,9 @@ _BUILT_IN_GROUPS = frozenset(resource.group for resource in RESOURCES)
 #: Wire types.
 _VARINT = 0
 _FIXED64 = 1
-_SIZED = 2
-_FIXED_SIZES = {_FIXED64: 8, 5: 4}
+_LENGTH_DELIMITED = 2
+_FIXED32 = 5
+_FIXED_SIZES = {_FIXED64: 8, _FIXED32: 4}
 
 #: Converts a field's integer or bytes to its JSON value.
 _Read = Callable[[Any], Any]
@@ -121,13 +122,14 @@ def _unregistered(api_version: str, kind: str) -> MalformedBody:
 
 @functools.cache
 def _reader(kind: str) -> _Read:
+    """Return the function that decodes a scalar or message type."""
     if kind in _SCALARS:
         return _SCALARS[kind]
     if kind == _SCHEMA:
         # Through a view, because each level of a deep schema would otherwise hold a copy of the rest.
-        return lambda data: _message(_schema_fields(), memoryview(data))
+        return lambda data: _decode_message(_schema_fields(), memoryview(data))
     raw_bytes = kind.startswith(MACHINERY) or kind in _SPECIAL
-    read = functools.partial(_message, _fields(fields_of(kind), raw_bytes=raw_bytes))
+    read = functools.partial(_decode_message, _fields(fields_of(kind), raw_bytes=raw_bytes))
     convert = _only_field if kind.endswith(WRAPPERS) else _SPECIAL.get(kind)
     return read if convert is None else lambda data: convert(read(data))
 
@@ -138,21 +140,22 @@ def _schema_fields() -> _Fields:
 
 
 def _fields(declared: dict[str, list[str]], *, raw_bytes: bool = False) -> _Fields:
+    """Index a message's declared fields by tag. With ``raw_bytes``, bytes fields are not converted to base64."""
     fields: _Fields = {}
     for key, (name, label, kind) in declared.items():
         tag = int(key) << 3
         if label == "map":
-            fields[tag | _SIZED] = (name, label, _entry_reader(kind))
+            fields[tag | _LENGTH_DELIMITED] = (name, label, _entry_reader(kind))
         elif kind in _INTEGERS:
             fields[tag | _VARINT] = (name, label, _reader(kind))
             if label == "repeated":
-                fields[tag | _SIZED] = (name, "packed", _reader(kind))
+                fields[tag | _LENGTH_DELIMITED] = (name, "packed", _reader(kind))
         elif kind == "double":
             fields[tag | _FIXED64] = (name, label, _double)
         elif kind == "bytes" and raw_bytes:
-            fields[tag | _SIZED] = (name, label, bytes)
+            fields[tag | _LENGTH_DELIMITED] = (name, label, bytes)
         else:
-            fields[tag | _SIZED] = (name, label, _reader(kind))
+            fields[tag | _LENGTH_DELIMITED] = (name, label, _reader(kind))
     return fields
 
 
@@ -161,13 +164,13 @@ def _entry_reader(kind: str) -> _Read:
     fields = _fields({"1": ["key", "optional", "string"], "2": ["value", "optional", kind]})
 
     def read(data: bytes) -> tuple[str, Any]:
-        entry = _message(fields, data)
+        entry = _decode_message(fields, data)
         return entry.get("key", ""), entry["value"] if "value" in entry else _reader(kind)(b"")
 
     return read
 
 
-def _message(fields: _Fields, data: Any) -> Object:
+def _decode_message(fields: _Fields, data: Any) -> Object:
     """Decode one message from bytes or a view of them. Most tags and lengths are one byte, and reading those in place
     halves the time.
     """
@@ -191,7 +194,7 @@ def _message(fields: _Fields, data: Any) -> Object:
             position += 1
             if value >= 0x80:
                 value, position = varint(data, position - 1)
-        if tag & _SIZED:
+        if tag & _LENGTH_DELIMITED:
             start = position
             position += value
             value = data[start:position]
@@ -199,13 +202,13 @@ def _message(fields: _Fields, data: Any) -> Object:
         if label == "optional":
             obj[name] = read(value)
         else:
-            _add(obj, name, label, read, value)
+            _add_occurrence(obj, name, label, read, value)
     if position > end:
         raise MalformedBody("unexpected EOF")
     return obj
 
 
-def _add(obj: Object, name: str, label: str, read: _Read, value: Any) -> None:
+def _add_occurrence(obj: Object, name: str, label: str, read: _Read, value: Any) -> None:
     """Add one occurrence of a field that is a list, a map or an embedded struct."""
     if label == "inline":
         obj.update(read(value))
@@ -224,18 +227,21 @@ def _add(obj: Object, name: str, label: str, read: _Read, value: Any) -> None:
 def _skip(fields: _Fields, tag: int, data: bytes, position: int) -> int:
     """Return the position after an unknown field's value. Raise if the number is known with another wire type."""
     wire_type = tag & 7
-    for known in (tag & ~7 | _VARINT, tag & ~7 | _FIXED64, tag & ~7 | _SIZED):
-        if known in fields:
-            raise MalformedBody(f"proto: wrong wireType = {wire_type} for field {fields[known][0]}")
+    for other_type in (_VARINT, _FIXED64, _LENGTH_DELIMITED):
+        other_tag = tag - wire_type + other_type
+        if other_tag in fields:
+            name, _, _ = fields[other_tag]
+            raise MalformedBody(f"proto: wrong wireType = {wire_type} for field {name}")
     if wire_type in _FIXED_SIZES:
         return position + _FIXED_SIZES[wire_type]
-    if wire_type not in (_VARINT, _SIZED):
+    if wire_type not in (_VARINT, _LENGTH_DELIMITED):
         raise MalformedBody(f"proto: illegal wireType {wire_type}")
     value, position = varint(data, position)
-    return position + value if wire_type == _SIZED else position
+    return position + value if wire_type == _LENGTH_DELIMITED else position
 
 
 def _signed(bits: int) -> Callable[[int], int]:
+    """Return a reader of signed integers of this width. Negative ones are sent in 64-bit two's complement."""
     limit = 1 << (bits - 1)
 
     def signed(number: int) -> int:
@@ -273,14 +279,14 @@ def _only_field(fields: Object) -> list[str]:
 
 def _time(fields: Object) -> str | None:
     """Convert a ``Time``. The zero time is an empty message, and None in JSON."""
-    return utc_text(_moment(fields)) if fields else None
+    return utc_text(_to_datetime(fields)) if fields else None
 
 
 def _micro_time(fields: Object) -> str | None:
-    return utc_text(_moment(fields), "microseconds") if fields else None
+    return utc_text(_to_datetime(fields), "microseconds") if fields else None
 
 
-def _moment(fields: Object) -> datetime:
+def _to_datetime(fields: Object) -> datetime:
     return EPOCH + timedelta(seconds=fields.get("seconds", 0), microseconds=fields.get("nanos", 0) // 1000)
 
 

@@ -33,6 +33,9 @@ from minik8s.etcd_raft.varint import encode_varint
 Write = Callable[[Any], bytes]
 _INTEGERS = ("bool", "int32", "int64")
 _SECOND = timedelta(seconds=1)
+#: The tags of fields 1 and 2, if they are varints.
+_FIRST_VARINT = b"\x08"
+_SECOND_VARINT = b"\x10"
 
 
 def encode_body(obj: Object) -> bytes:
@@ -88,6 +91,7 @@ _heads = functools.cache(_Heads)
 
 
 def _length_heads(number: int) -> _Heads:
+    """Return the heads of the length-delimited field ``number``."""
     return _heads(number << 3 | 2)
 
 
@@ -96,6 +100,7 @@ _SECOND_FIELD = _length_heads(2)
 
 
 def _sized(number: int, data: bytes) -> bytes:
+    """Encode a length-delimited field."""
     return _length_heads(number)[len(data)] + data
 
 
@@ -105,10 +110,10 @@ _Field = tuple[_Heads | None, Write]
 
 @functools.cache
 def _writer(kind: str) -> Write:
-    if kind in _PLAIN:
-        return _PLAIN[kind]
+    if kind in _SPECIAL_WRITERS:
+        return _SPECIAL_WRITERS[kind]
     if kind.endswith(WRAPPERS):
-        return _repeated(1, "string")
+        return _repeated_writer(1, "string")
     if kind == _SCHEMA:  # it contains itself, so its writer is looked up on use
         return lambda schema: _message_writer(_SCHEMA)(schema)
     return _message_writer(kind)
@@ -139,31 +144,31 @@ def _fields(message: str) -> dict[str, _Field]:
         number = int(key)
         if label == "inline":
             # Each field of an embedded struct is written as an occurrence of that struct; decoders merge them.
-            fields |= {inner: (_length_heads(number), _alone(kind, inner)) for inner in _fields(kind)}
+            fields |= {inner: (_length_heads(number), _single_field_writer(kind, inner)) for inner in _fields(kind)}
         elif label == "repeated":
-            fields[name] = (None, _repeated(number, kind))
+            fields[name] = (None, _repeated_writer(number, kind))
         elif label == "map":
-            fields[name] = (None, _map(number, kind))
+            fields[name] = (None, _map_writer(number, kind))
         elif kind in _INTEGERS:
             fields[name] = (None, _heads(number << 3).__getitem__)
         elif kind == "double":
-            fields[name] = (None, _double(number))
+            fields[name] = (None, _double_writer(number))
         else:
             fields[name] = (_length_heads(number), _writer(kind))
     return fields
 
 
-def _alone(message: str, name: str) -> Write:
+def _single_field_writer(message: str, name: str) -> Write:
     write = _writer(message)
     return lambda value: write({name: value})
 
 
-def _double(number: int) -> Write:
+def _double_writer(number: int) -> Write:
     tag = encode_varint(number << 3 | _FIXED64)
     return lambda value: tag + _DOUBLE.pack(value)
 
 
-def _repeated(number: int, kind: str) -> Write:
+def _repeated_writer(number: int, kind: str) -> Write:
     if kind in _INTEGERS:
         values = _heads(number << 3)
         return lambda items: b"".join([values[item] for item in items])
@@ -180,7 +185,7 @@ def _repeated(number: int, kind: str) -> Write:
     return write
 
 
-def _map(number: int, kind: str) -> Write:
+def _map_writer(number: int, kind: str) -> Write:
     heads = _length_heads(number)
     encode = _writer(kind)
 
@@ -198,11 +203,16 @@ def _map(number: int, kind: str) -> Write:
 
 def _time(text: str) -> bytes:
     moment = datetime.fromisoformat(text)
-    return b"\x08%b\x10%b" % (encode_varint((moment - EPOCH) // _SECOND), encode_varint(moment.microsecond * 1000))
+    seconds = encode_varint((moment - EPOCH) // _SECOND)
+    nanos = encode_varint(moment.microsecond * 1000)
+    return b"".join((_FIRST_VARINT, seconds, _SECOND_VARINT, nanos))
 
 
 def _int_or_string(value: int | str) -> bytes:
-    return b"\x08\x01" + _sized(3, value.encode()) if isinstance(value, str) else b"\x10" + encode_varint(value)
+    """Encode an ``IntOrString``, whose fields are the type (1 for a string), the integer and the string."""
+    if isinstance(value, str):
+        return _FIRST_VARINT + b"\x01" + _sized(3, value.encode())
+    return _SECOND_VARINT + encode_varint(value)
 
 
 def _field_set(value: Any) -> bytes:
@@ -220,13 +230,13 @@ def _schema_or_list(item_kind: str) -> Write:
     def write(value: Any) -> bytes:
         if isinstance(value, dict):
             return _sized(1, _message_writer(_SCHEMA)(value))
-        return _repeated(2, item_kind)(value) if isinstance(value, list) else b""
+        return _repeated_writer(2, item_kind)(value) if isinstance(value, list) else b""
 
     return write
 
 
 def _schema_or_bool(value: Any) -> bytes:
-    allows = b"\x08\x00" if value is False else b"\x08\x01"
+    allows = _FIRST_VARINT + (b"\x00" if value is False else b"\x01")
     return allows + _sized(2, _message_writer(_SCHEMA)(value)) if isinstance(value, dict) else allows
 
 
@@ -235,12 +245,12 @@ def _quantity(value: Any) -> bytes:
     return _FIRST_FIELD[len(data)] + data
 
 
-_PLAIN: dict[str, Write] = {
+_SPECIAL_WRITERS: dict[str, Write] = {
     "string": str.encode,
     "bytes": base64.b64decode,
     MACHINERY + "apis.meta.v1.Time": _time,
     MACHINERY + "apis.meta.v1.MicroTime": _time,
-    MACHINERY + "apis.meta.v1.Duration": lambda text: b"\x08" + encode_varint(round(duration(text) * 1e9)),
+    MACHINERY + "apis.meta.v1.Duration": lambda text: _FIRST_VARINT + encode_varint(round(duration(text) * 1e9)),
     MACHINERY + "apis.meta.v1.FieldsV1": _field_set,
     MACHINERY + "runtime.RawExtension": _raw_json,
     MACHINERY + "util.intstr.IntOrString": _int_or_string,

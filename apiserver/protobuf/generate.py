@@ -22,9 +22,9 @@ HERE = Path(__file__).parent
 _MESSAGE = re.compile(r"^message (\w+) \{$(.*?)^\}", re.MULTILINE | re.DOTALL)
 _FIELD = re.compile(r"^  (?:(optional|repeated) ([\w.]+)|(map)<(\w+), ([\w.]+)>) (\w+) = (\d+)", re.MULTILINE)
 _SCALARS = frozenset(("string", "bytes", "bool", "int32", "int64", "double", "uint64", "uint32"))
-_MORE = ("pkg/api/resource", "pkg/apis/meta/v1", "pkg/runtime", "pkg/util/intstr")
+_MACHINERY_PACKAGES = ("pkg/api/resource", "pkg/apis/meta/v1", "pkg/runtime", "pkg/util/intstr")
 #: Served groups outside kubernetes/api, and their repositories.
-_ELSEWHERE = {"apiextensions/v1": "apiextensions-apiserver", "apiregistration/v1": "kube-aggregator"}
+_OTHER_REPOSITORIES = {"apiextensions/v1": "apiextensions-apiserver", "apiregistration/v1": "kube-aggregator"}
 
 Field = list[str]
 
@@ -34,13 +34,13 @@ def _messages(text: str) -> dict[str, dict[str, Field]]:
     match = re.search(r"^package ([\w.]+);", text, re.MULTILINE)
     assert match is not None, "every proto file names its package"
     package = match[1]
-    found: dict[str, dict[str, Field]] = {}
+    messages: dict[str, dict[str, Field]] = {}
     for name, body in _MESSAGE.findall(text):
         fields: dict[str, Field] = {}
-        found[f"{package}.{name}"] = fields
+        messages[f"{package}.{name}"] = fields
         for label, kind, is_map, _, value, field, number in _FIELD.findall(body):
             fields[number] = [field, is_map or label, _qualified(value or kind, package)]
-    return found
+    return messages
 
 
 def _qualified(kind: str, package: str) -> str:
@@ -50,30 +50,32 @@ def _qualified(kind: str, package: str) -> str:
 
 
 def _adapt_to_json(messages: dict[str, dict[str, Field]]) -> None:
-    for name, fields in messages.items():
-        known = "io.k8s." + name.removeprefix("k8s.io.").replace("_", "-")
+    """Give the fields their JSON spelling and mark embedded structs as inline, in place."""
+    for message, fields in messages.items():
         try:
-            schema = definition(known)
+            schema = definition("io.k8s." + message.removeprefix("k8s.io.").replace("_", "-"))
         except KeyError:
             continue
         if schema.kind != "object":
             continue
-        names = {*schema.fields, *schema.off}
-        spelling = {known.lower().replace("-", "").removeprefix("$"): known for known in names}
-        for field in fields.values():
-            if field[0] not in names:
-                field[0] = spelling.get(field[0].lower(), field[0])
-            if field[1] == "optional" and field[2] not in _SCALARS and field[0] not in names:
-                field[1] = "inline"
+        json_names = {*schema.fields, *schema.off}
+        spelling = {name.lower().replace("-", "").removeprefix("$"): name for name in json_names}
+        for number, (name, label, kind) in fields.items():
+            if name not in json_names:
+                name = spelling.get(name.lower(), name)
+            is_single_message = label == "optional" and kind not in _SCALARS
+            if is_single_message and name not in json_names:
+                label = "inline"
+            fields[number] = [name, label, kind]
 
 
 def generate(api: Path, apimachinery: Path, others: Iterable[Path] = ()) -> dict[str, dict[str, Field]]:
     """Return the messages of the two checkouts, and of the ``.proto`` files ``others``."""
     messages: dict[str, dict[str, Field]] = {}
     folders = {f"{(r.group or 'core').removesuffix('.k8s.io').split('.')[0]}/{r.version}" for r in RESOURCES}
-    for folder in sorted(folders - _ELSEWHERE.keys()):
+    for folder in sorted(folders - _OTHER_REPOSITORIES.keys()):
         messages |= _messages((api / folder / "generated.proto").read_text())
-    for folder in _MORE:
+    for folder in _MACHINERY_PACKAGES:
         messages |= _messages((apimachinery / folder / "generated.proto").read_text())
     for file in others:
         messages |= _messages(file.read_text())
@@ -84,7 +86,7 @@ def generate(api: Path, apimachinery: Path, others: Iterable[Path] = ()) -> dict
 def main(folders: Iterable[str]) -> int:
     """Write ``fields.json.gz`` from the checkouts in ``folders``, which have their repositories' names."""
     checkouts = {path.name: path for path in map(Path, folders)}
-    others = [checkouts[name] / "pkg/apis" / folder / "generated.proto" for folder, name in _ELSEWHERE.items()]
+    others = [checkouts[name] / "pkg/apis" / folder / "generated.proto" for folder, name in _OTHER_REPOSITORIES.items()]
     data = orjson.dumps(generate(checkouts["api"], checkouts["apimachinery"], others))
     with (HERE / "fields.json.gz").open("wb") as out, gzip.GzipFile("", "wb", 9, out, mtime=0) as packed:
         packed.write(data)

@@ -1,5 +1,7 @@
 """The router for ``/debug/faults``. It is a non-resource URL that only cluster-admin may use by default."""
 
+import re
+
 from fastapi import APIRouter
 
 from minik8s.apimachinery.errors import bad_request
@@ -10,6 +12,7 @@ from minik8s.apiserver.response import Response, json_response, not_allowed, pag
 from minik8s.apiserver.responsewriters import write_document
 from minik8s.apiserver.routes.base import PlainRoute
 
+_RULE_ID = re.compile(r"[0-9]{1,19}")
 _WRITES = {"write", *WRITES}
 #: The verbs that a rule may name, by its fault.
 _VERBS = {
@@ -47,10 +50,11 @@ class _Endpoint:
                 return json_response({})
             case "POST", ["rules"]:
                 rule = parse(Rule, await request.body())
-                if rule.verb and rule.verb not in (verbs := _VERBS[rule.fault]):
+                verbs = _VERBS[rule.fault]
+                if rule.verb and rule.verb not in verbs:
                     raise bad_request(f"{rule.fault} cannot apply to {rule.verb}, only to {', '.join(sorted(verbs))}")
                 return json_response({"id": self._injector.add(rule)}, status=201)
-            case "DELETE", ["rules", number] if number.isascii() and number.isdigit() and len(number) < 20:
+            case "DELETE", ["rules", number] if _RULE_ID.fullmatch(number):
                 self._injector.remove(int(number))
                 return json_response({})
             case _, [""] | ["rules"] | ["rules", _]:

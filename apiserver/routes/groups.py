@@ -63,20 +63,30 @@ def _document(document: Object, *headers: tuple[bytes, bytes]) -> Response:
 def _negotiated(request: Request, context: Context, groups: list[str], legacy: Callable[[], Object]) -> Response:
     """Return aggregated discovery, with an ETag, if the client accepts it; otherwise the legacy document."""
     vary = (b"vary", b"Accept")
-    for wanted in request.header(b"accept").split(","):
-        parts = dict(p.strip().partition("=")[::2] for p in wanted.split(";"))
-        if "application/json" not in parts:
+    version = _aggregated_version(request.header(b"accept"))
+    if version is None:
+        return _document(legacy(), vary)
+
+    body = documents.encode(context.aggregation.aggregated(groups, version))
+    tag = documents.etag(body)
+    headers = ((b"etag", tag.encode()), vary)
+    caching = (b"cache-control", b"public")
+    media = f"application/json;g={documents.AGGREGATED_GROUP};v={version};as=APIGroupDiscoveryList".encode()
+    if request.header(b"if-none-match") == tag:
+        # A 304 needs the content type too: caches apply its headers to the body that they hold.
+        return Response(b"", 304, media, headers, caching)
+    return Response(body, 200, media, headers, caching)
+
+
+def _aggregated_version(accept: str) -> str | None:
+    """Return the version of aggregated discovery that an Accept header prefers, or None for the legacy form."""
+    for clause in accept.split(","):
+        pairs = (part.strip().partition("=") for part in clause.split(";"))
+        parameters = {name: value for name, _, value in pairs}
+        if "application/json" not in parameters:
             continue
-        version = parts.get("v", "")
-        if parts.get("g") == documents.AGGREGATED_GROUP and version in ("v2", "v2beta1"):
-            body = documents.encode(context.aggregation.aggregated(groups, version))
-            tag = documents.etag(body)
-            headers = ((b"etag", tag.encode()), vary)
-            public = (b"cache-control", b"public")
-            media = f"application/json;g={documents.AGGREGATED_GROUP};v={version};as=APIGroupDiscoveryList".encode()
-            # A 304 needs the content type too: caches apply its headers to the body that they hold.
-            status, body = (304, b"") if request.header(b"if-none-match") == tag else (200, body)
-            return Response(body, status, media, headers, public)
-        if not parts.get("g"):
-            break
-    return _document(legacy(), vary)
+        if not parameters.get("g"):
+            return None
+        if parameters["g"] == documents.AGGREGATED_GROUP and parameters.get("v") in ("v2", "v2beta1"):
+            return parameters["v"]
+    return None

@@ -1,4 +1,4 @@
-"""Asks each member of the store for its Raft status. Upstream: ``etcdctl endpoint status --cluster``."""
+"""Queries each member of the store for its Raft status. Upstream: ``etcdctl endpoint status --cluster``."""
 
 import asyncio
 from typing import Any, NamedTuple
@@ -13,7 +13,7 @@ from minik8s.etcd_raft.proto import rpc_pb2 as pb
 _TIMEOUT = 1.5
 
 
-class _Answer(NamedTuple):
+class _Reply(NamedTuple):
     url: str
     status: Status | None = None
     members: tuple[Member, ...] = ()
@@ -25,23 +25,27 @@ async def members(options: Options) -> list[dict[str, Any]]:
 
     Needs no quorum. If no member answers, the result has one entry for each URL of ``--etcd-servers``.
     """
-    answers = await asyncio.gather(*(_query_member(options, url) for url in options.etcd_servers))
-    known = max(answers, key=lambda answer: answer.status.raft_applied_index if answer.status else -1).members
-    if not known:
-        return [{"name": a.url, "url": a.url, "role": "Unreachable", "error": a.error} for a in answers]
-    answered = {answer.status.member_id: answer for answer in answers if answer.status}
-    failed = {answer.url: answer for answer in answers if not answer.status}
+    replies = await asyncio.gather(*(_query_member(options, url) for url in options.etcd_servers))
+    most_recent = max(replies, key=lambda reply: reply.status.raft_applied_index if reply.status else -1)
+    membership = most_recent.members
+    if not membership:
+        return [
+            {"name": failure.url, "url": failure.url, "role": "Unreachable", "error": failure.error}
+            for failure in replies
+        ]
+    by_member_id = {reply.status.member_id: reply for reply in replies if reply.status}
+    failed = {reply.url: reply for reply in replies if not reply.status}
 
     async def describe(member: Member) -> dict[str, Any]:
-        answer = answered.get(member.id) or next((failed[url] for url in member.client_urls if url in failed), None)
-        if answer is None and member.client_urls:
-            answer = await _query_member(options, member.client_urls[0])
-        return _row(member, answer or _Answer("", error="it has not started yet"))
+        reply = by_member_id.get(member.id) or next((failed[url] for url in member.client_urls if url in failed), None)
+        if reply is None and member.client_urls:
+            reply = await _query_member(options, member.client_urls[0])
+        return _row(member, reply or _Reply("", error="it has not started yet"))
 
-    return await asyncio.gather(*map(describe, sorted(known, key=lambda member: member.name)))
+    return await asyncio.gather(*map(describe, sorted(membership, key=lambda member: member.name)))
 
 
-async def _query_member(options: Options, url: str) -> _Answer:
+async def _query_member(options: Options, url: str) -> _Reply:
     """Query one member over a connection of its own, so that a failure does not move the API server's watches."""
     files = (options.etcd_cafile or None, options.etcd_certfile or None, options.etcd_keyfile or None)
     # The member's own list: a linearizable one would fail without a quorum, when it is needed most.
@@ -49,19 +53,19 @@ async def _query_member(options: Options, url: str) -> _Answer:
     try:
         async with EtcdClient([url], *files) as client, asyncio.timeout(_TIMEOUT):
             status = await client.status(url)
-            reply = await client.connection.unary("/etcdserverpb.Cluster/MemberList", request, _TIMEOUT)
+            member_list = await client.connection.unary("/etcdserverpb.Cluster/MemberList", request, _TIMEOUT)
     except TimeoutError:
-        return _Answer(url, error=f"no answer within {_TIMEOUT:g} s")
+        return _Reply(url, error=f"no answer within {_TIMEOUT:g} s")
     except EtcdError as error:
-        return _Answer(url, error=str(error))
-    return _Answer(url, status, tuple(map(Member, pb.MemberListResponse.FromString(reply).members)))
+        return _Reply(url, error=str(error))
+    return _Reply(url, status, tuple(map(Member, pb.MemberListResponse.FromString(member_list).members)))
 
 
-def _row(member: Member, answer: _Answer) -> dict[str, Any]:
-    row = {"name": member.name or f"{member.id:x}", "id": f"{member.id:x}", "url": answer.url}
-    status = answer.status
+def _row(member: Member, reply: _Reply) -> dict[str, Any]:
+    row = {"name": member.name or f"{member.id:x}", "id": f"{member.id:x}", "url": reply.url}
+    status = reply.status
     if status is None or status.member_id != member.id:
-        return {**row, "role": "Unreachable", "error": answer.error or "another member answers at its URL"}
+        return {**row, "role": "Unreachable", "error": reply.error or "another member answers at its URL"}
     return {
         **row,
         "role": _role(status),

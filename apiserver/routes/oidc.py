@@ -37,8 +37,7 @@ def _key_set(keys: Keys) -> Claims:
 
 
 def answer(path: str, context: Context) -> Response | None:
-    """Return the OpenID configuration or the key set for a path; None for any other path, or if the server has no keys.
-    """
+    """Return the OpenID configuration or the key set for a path; None for any other path, or without keys."""
     if path not in (DISCOVERY, KEYS) or not context.tokens.enabled:
         return None
     keys = _key_set(context.tokens.keys)

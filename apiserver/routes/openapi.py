@@ -50,8 +50,8 @@ def router(context: Context) -> APIRouter:
         from minik8s.apiserver.openapi import v2_protobuf
         from minik8s.apiserver.openapi.rendered import V2, V2_PROTOBUF
 
-        wanted = request.headers.get("accept", "").split(",")[0].strip()
-        protobuf = wanted == v2_protobuf.MEDIA_TYPE
+        preferred = request.headers.get("accept", "").split(",")[0].strip()
+        protobuf = preferred == v2_protobuf.MEDIA_TYPE
         aggregator = context.aggregation
         if aggregator.documents():
             body = await aggregator.described(await rendered().get(V2), protobuf=protobuf)

@@ -34,7 +34,8 @@ class ResourceRoute(BaseRoute):
 
     def matches(self, scope: Scope) -> tuple[Match, Scope]:
         info = scope[REQUEST].info
-        return Match.FULL if info.is_resource or self._context.is_aggregated(info.path) else Match.NONE, {}
+        is_served = info.is_resource or self._context.is_aggregated(info.path)
+        return Match.FULL if is_served else Match.NONE, {}
 
     def url_path_for(self, name: str, /, **path_params: object) -> URLPath:
         raise NoMatchFound(name, path_params)
@@ -65,6 +66,6 @@ class ResourceRoute(BaseRoute):
         try:
             seconds = duration(requested)
         except ValueError:
-            why = f"time: invalid duration {quote(requested)}"
-            raise bad_request(f"invalid timeout specified in the request URL - {why}") from None
+            detail = f"time: invalid duration {quote(requested)}"
+            raise bad_request(f"invalid timeout specified in the request URL - {detail}") from None
         return seconds if 0 < seconds < limit else limit

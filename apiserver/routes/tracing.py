@@ -25,7 +25,7 @@ class LazyTracing:
         self._context = context
         self._on_switch = on_switch
         self._api: TracingApi | None = None
-        context.cacher.on_other_key.append(self._stored)
+        context.cacher.on_other_key.append(self._on_store_change)
 
     def router(self) -> APIRouter:
         """Return the router for ``/debug/tracing`` and the paths below it."""
@@ -34,14 +34,13 @@ class LazyTracing:
         return routes
 
     def filters(self) -> tuple[list[Middleware], list[Middleware]]:
-        """Return the filters to put after authentication and after authorization. Both are empty while tracing is off.
-        """
+        """Return the filters to put after authentication and after authorization; none while tracing is off."""
         return ([], []) if self._api is None else self._api.filters()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         await self._load().serve(scope[REQUEST])
 
-    def _stored(self, change: KeyValue) -> None:
+    def _on_store_change(self, change: KeyValue) -> None:
         if change.key.startswith("minik8s-tracing/" if self._api else "minik8s-tracing/on/"):
             self._load().tracer.observe(change)
 

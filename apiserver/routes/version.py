@@ -34,17 +34,17 @@ def document() -> dict[str, Any]:
         "minCompatibilityMajor": "1",
         "minCompatibilityMinor": str(MINOR - 1),
         "gitVersion": BUILD,
-        "gitCommit": _source(),
+        "gitCommit": _source_digest(),
         "gitTreeState": "clean",
         "buildDate": "1970-01-01T00:00:00Z",
         "goVersion": f"python{platform.python_version()}",
         "compiler": platform.python_implementation(),
-        "platform": f"{platform.system().lower()}/{_machine()}",
+        "platform": f"{platform.system().lower()}/{_go_architecture()}",
     }
 
 
 @functools.cache
-def _source() -> str:
+def _source_digest() -> str:
     """Return a digest of the API server's source to report as ``gitCommit``; it is the same for an installed and a
     cloned copy.
     """
@@ -55,5 +55,5 @@ def _source() -> str:
     return digest.hexdigest()[:40]
 
 
-def _machine() -> str:
+def _go_architecture() -> str:
     return {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())

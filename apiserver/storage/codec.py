@@ -21,7 +21,7 @@ from minik8s.apiserver._gojson import KINDS_WITH_RAW_FIELDS, escape_like_go
 _METADATA = b'"metadata":{'
 #: Templates had this before v1.34. Such objects are decoded like requests; otherwise every update would seem to change
 #: the template.
-_NO_TIME = b'"creationTimestamp":null'
+_NULL_CREATION_TIME = b'"creationTimestamp":null'
 
 
 class Codec:
@@ -42,8 +42,8 @@ class Codec:
         if "resourceVersion" in metadata:
             metadata = dict(metadata)
             del metadata["resourceVersion"]
-        first = {"kind": self.kind, "apiVersion": self.api_version, "metadata": metadata}
-        return orjson.dumps({**first, **obj, **first})  # a key keeps its first place and its last value
+        leading = {"kind": self.kind, "apiVersion": self.api_version, "metadata": metadata}
+        return orjson.dumps({**leading, **obj, **leading})  # a key keeps its first place and its last value
 
     def body(self, value: bytes, revision: int) -> bytes:
         """Convert a stored value to a response body: its JSON from ``"metadata"`` on, with ``revision`` inserted as the
@@ -61,16 +61,16 @@ class Codec:
         return b'"metadata":{"resourceVersion":"%d"%b' % (revision, body[end:])
 
     def decode(self, value: bytes, revision: int) -> Object:
-        obj = self._loaded(value)
+        obj = self._load(value)
         obj["metadata"]["resourceVersion"] = str(revision)
         return obj
 
     def decode_body(self, body: bytes) -> Object:
-        return self._loaded(self.header + body)
+        return self._load(self.header + body)
 
-    def _loaded(self, value: bytes) -> Object:
+    def _load(self, value: bytes) -> Object:
         obj: Object = orjson.loads(value)
-        if _NO_TIME not in value:
+        if _NULL_CREATION_TIME not in value:
             return obj
         group, _, version = self.api_version.rpartition("/")
         built_in = schema_of_kind(group, version, self.kind)

@@ -43,8 +43,7 @@ class TracingApi:
         self._store = context.store
 
     def filters(self) -> tuple[list[Middleware], list[Middleware]]:
-        """Return the filters to put after authentication and after authorization. Both are empty while tracing is off.
-        """
+        """Return the filters to put after authentication and after authorization; none while tracing is off."""
         tracer = self.tracer
         if not tracer.is_on:
             return [], []
@@ -52,6 +51,7 @@ class TracingApi:
         return [tracing], [Middleware(FiltersPassed)]
 
     def _component_upload(self, request: Request) -> Awaitable[None] | None:
+        """Serve a component's upload of spans without authorization. Return None for any other request."""
         is_component = request.user.name in _COMPONENTS or node_name(request.user) is not None
         is_upload = request.method == "POST" and request.info.path == f"{_ROOT}/spans"
         return self.serve(request) if is_component and is_upload else None
@@ -69,13 +69,13 @@ class TracingApi:
             case "GET", [""]:
                 pass
             case "PUT", [""]:
-                await self._set(parse(Settings, await request.body()))
+                await self._put_settings(parse(Settings, await request.body()))
             case "PUT" | "DELETE", ["sessions", name]:
-                await self._session(name, keep=request.method == "PUT")
+                await self._update_session(name, keep=request.method == "PUT")
             case "GET", ["traces"]:
                 return json_response({"items": self.tracer.buffer.listed()}, request)
             case "GET", ["traces", trace_id]:
-                return self._trace(trace_id)
+                return self._get_trace(trace_id)
             case "POST", ["spans"]:
                 self._upload(request, parse(Upload, await request.body()))
                 return json_response({})
@@ -86,7 +86,7 @@ class TracingApi:
         await self._context.cacher.consistent()  # the tracer learns of the switch through the watch cache
         return json_response(self.tracer.status(), request)
 
-    async def _set(self, settings: Settings) -> None:
+    async def _put_settings(self, settings: Settings) -> None:
         store = self._store
         if not settings.enabled:
             await store.client.delete(store.full(SETTINGS_KEY))
@@ -99,7 +99,7 @@ class TracingApi:
             raise bad_request(f"the API server cannot export: {error}") from None
         await store.client.put(store.full(SETTINGS_KEY), settings.model_dump_json().encode())
 
-    async def _session(self, name: str, *, keep: bool) -> None:
+    async def _update_session(self, name: str, *, keep: bool) -> None:
         if not _SESSION_NAME.fullmatch(name):
             raise bad_request(f"a session name has up to 63 lower-case letters, digits and dashes: {quote(name[:80])}")
         store = self._store
@@ -109,11 +109,11 @@ class TracingApi:
         else:
             await store.client.delete(key)
 
-    def _trace(self, trace_id: str) -> Response:
-        found = self.tracer.buffer.encoded(trace_id)
-        if found is None:
+    def _get_trace(self, trace_id: str) -> Response:
+        trace = self.tracer.buffer.encoded(trace_id)
+        if trace is None:
             raise StatusError(404, "NotFound", f"trace {quote(trace_id[:80])} not found", {})
-        return Response(found)
+        return Response(trace)
 
     def _upload(self, request: Request, upload: Upload) -> None:
         if not self.tracer.is_on:

@@ -41,8 +41,8 @@ class TraceBuffer:
         if trace.size >= MAX_TRACE_BYTES and span["parentSpanId"]:  # the root span ends late, and names the trace
             trace.dropped += 1
             return
-        # orjson's result keeps the larger buffer that it was written into.
         start = span["startMicros"]
+        # Copy, because orjson's result keeps the larger buffer that it was written into.
         encoded = bytes(memoryview(orjson.dumps(span)))
         if start < trace.start:
             trace.start = start
@@ -54,10 +54,11 @@ class TraceBuffer:
         trace.size += len(encoded)
         self._size += len(encoded)
         while len(self._traces) > MAX_TRACES or self._size > MAX_BYTES:
-            self._size -= self._traces.pop(next(iter(self._traces))).size
+            oldest = self._traces.pop(next(iter(self._traces)))
+            self._size -= oldest.size
 
     def count_dropped(self, dropped: dict[str, int]) -> None:
-        """Add to the numbers of spans that were lost on the way here, given by trace ID."""
+        """Add to each trace's count of spans that were dropped before they reached this buffer."""
         for trace_id, count in dropped.items():
             if trace_id in self._traces:
                 self._traces[trace_id].dropped += count

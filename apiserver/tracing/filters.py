@@ -22,6 +22,7 @@ from minik8s.componentbase.world import current_world
 #: How many writes by people start a trace each second, and how many in a burst.
 WRITES_PER_SECOND = 5
 _BURST = 20
+_MAX_STATE_MEMBERS = 32
 #: The ``tracestate`` key whose value is the Unix time after which requests no longer join the trace.
 _DEADLINE = "minik8s"
 _SPAN = "minik8s.span"
@@ -47,18 +48,17 @@ class Sampler:
         """Return the trace ID, parent span ID and trace state for the request's span, or None if it is not traced."""
         if request.header(b"traceparent"):
             carrier = {name: request.header(name.encode()) for name in ("traceparent", "tracestate")}
-            given = get_current_span(_PROPAGATOR.extract(carrier)).get_span_context()
-            if given.is_valid:
-                if not given.trace_flags.sampled or _is_over(given.trace_state):
+            parent_context = get_current_span(_PROPAGATOR.extract(carrier)).get_span_context()
+            if parent_context.is_valid:
+                if not parent_context.trace_flags.sampled or _is_expired(parent_context.trace_state):
                     return None
-                return f"{given.trace_id:032x}", f"{given.span_id:016x}", given.trace_state
-        if (self.writes and request.method != "GET" and self._takes_write(request)) or (
-            self.per_million and current_world().random.random() * 1e6 < self.per_million
-        ):
-            return new_trace_id(), "", TraceState()
-        return None
+                return f"{parent_context.trace_id:032x}", f"{parent_context.span_id:016x}", parent_context.trace_state
+        is_sampled = self.writes and request.method != "GET" and self._samples_write(request)
+        if self.per_million and not is_sampled:
+            is_sampled = current_world().random.random() * 1e6 < self.per_million
+        return (new_trace_id(), "", TraceState()) if is_sampled else None
 
-    def _takes_write(self, request: Request) -> bool:
+    def _samples_write(self, request: Request) -> bool:
         resource = request.info.resource
         if resource is None or not resource.stored or resource.plural in ("events", "leases"):
             return False
@@ -67,19 +67,19 @@ class Sampler:
         return self._budget.take(time.monotonic())
 
 
-def _is_over(state: TraceState) -> bool:
+def _is_expired(state: TraceState) -> bool:
     deadline = state.get(_DEADLINE, "")
     return deadline.isdigit() and int(deadline) < time.time()
 
 
 def _with_deadline(state: TraceState) -> str:
     """Return the ``tracestate`` header to pass on, with a deadline if this request is the first of its trace."""
-    if len(state.to_header()) > MAX_TEXT or len(state) >= 32:  # W3C's limits
+    if len(state.to_header()) > MAX_TEXT or len(state) >= _MAX_STATE_MEMBERS:  # W3C's limits
         state = TraceState([(key, value) for key, value in state.items() if key == _DEADLINE])
     if not state.get(_DEADLINE, "").isdigit():
-        state = TraceState([(_DEADLINE, str(int(time.time()) + TRACE_SECONDS))] + [
-            (key, value) for key, value in state.items() if key != _DEADLINE
-        ])  # fmt: skip
+        deadline = int(time.time()) + TRACE_SECONDS
+        others = [(key, value) for key, value in state.items() if key != _DEADLINE]
+        state = TraceState([(_DEADLINE, str(deadline)), *others])
     return state.to_header()
 
 

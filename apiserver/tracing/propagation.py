@@ -19,7 +19,7 @@ from minik8s.etcd_raft.client.timed import TimedTransactions
 
 CONTEXT_KEY = "minik8s-tracing/context"
 #: How many revisions' contexts are kept, for watches that resume.
-_REMEMBERED = 1024
+_MAX_REVISIONS = 1024
 _RAFT_LOOP = "minik8s.etcd_raft.server.node"
 
 
@@ -30,7 +30,7 @@ class Propagation:
         self._store = store
         self._store_spans = store_spans
         self._timed = TimedTransactions(store.client)
-        self._endings: dict[int, bytes] = {}
+        self._event_suffixes: dict[int, bytes] = {}
 
     def txn(self, compare: Sequence[Any], success: Sequence[Any], failure: Sequence[Any]) -> Awaitable[Any]:
         """Run a transaction like ``EtcdClient.txn``, as part of the active span if there is one."""
@@ -64,8 +64,8 @@ class Propagation:
         commit.attributes = {f"raft.{key}": times[key] for key in ("index", "term", "member", "leader", "voters")}
         steps: list[tuple[Any, ...]] = [("Apply", "", "minik8s.etcd_raft.server.apply", *times["apply"])]
         if "wal" in times:
-            shared = f"{times['batch']} entries" if times["batch"] > 1 else ""
-            steps.append(("WAL write and fsync", shared, "minik8s.etcd_raft.wal", *times["wal"]))
+            batch = f"{times['batch']} entries" if times["batch"] > 1 else ""
+            steps.append(("WAL write and fsync", batch, "minik8s.etcd_raft.wal", *times["wal"]))
             if times["voters"] > 1:
                 quorum = f"{times['voters'] // 2 + 1} of {times['voters']} members"
                 waited = times["wal"][1], times["apply"][0]
@@ -79,11 +79,11 @@ class Propagation:
 
     def remember(self, revision: int, context: bytes) -> None:
         """Note that the changes at ``revision`` belong to a trace. ``context`` is the value of ``CONTEXT_KEY``."""
-        self._endings[revision] = b",%b\n" % context[1:]
-        if len(self._endings) > _REMEMBERED:
-            del self._endings[next(iter(self._endings))]
+        self._event_suffixes[revision] = b",%b\n" % context[1:]
+        if len(self._event_suffixes) > _MAX_REVISIONS:
+            del self._event_suffixes[next(iter(self._event_suffixes))]
 
     def stamp(self, event: bytes, revision: int) -> bytes:
         """Return a watch event's line of JSON with the trace context of its revision, if that has one."""
-        ending = self._endings.get(revision)
-        return event if ending is None else event.rstrip()[:-1] + ending
+        suffix = self._event_suffixes.get(revision)
+        return event if suffix is None else event.rstrip()[:-1] + suffix

@@ -41,6 +41,7 @@ RETENTION_SECONDS = 900.0
 #: The pause between two puts of spans, and the most bytes of JSON in one; spans beyond that stay on this server.
 _SHARE_SECONDS = 0.2
 _SHARE_BYTES = 1 << 20
+_MAX_DROPPED_TRACES = 1000
 #: How often the switch is read again while it is on: a relist of the watch cache does not report deletions.
 _RECHECK_SECONDS = 30.0
 _OFF = Settings.model_construct(enabled=False)
@@ -63,7 +64,9 @@ class Tracer:
     """One API server's tracing. ``on_switch`` is called after ``is_on`` has changed."""
 
     def __init__(self, context: Context, on_switch: Callable[[], None]) -> None:
-        self.buffer, self.sampler, self.recorder = TraceBuffer(), Sampler(), _Service(self, "apiserver")
+        self.buffer = TraceBuffer()
+        self.sampler = Sampler()
+        self.recorder = _Service(self, "apiserver")
         self._context = context
         self._on_switch = on_switch
         self._switches: dict[str, bytes] = {}
@@ -149,7 +152,7 @@ class Tracer:
             self._unshared = []
             self._unshared_bytes = 0
             self._dropped = {}
-            self._timer = asyncio.get_running_loop().call_later(RETENTION_SECONDS, self._forget)
+            self._timer = asyncio.get_running_loop().call_later(RETENTION_SECONDS, self._clear_buffer)
             self._start(self._delete_keys())
 
     def _start(self, work: Coroutine[Any, Any, None]) -> "asyncio.Task[None]":
@@ -158,7 +161,7 @@ class Tracer:
         task.add_done_callback(self._tasks.discard)
         return task
 
-    def _forget(self) -> None:
+    def _clear_buffer(self) -> None:
         self.buffer = TraceBuffer()
 
     async def _delete_keys(self) -> None:
@@ -176,7 +179,8 @@ class Tracer:
             span["node"] = node
             self.buffer.add(span)
             if self._unshared_bytes < _SHARE_BYTES:
-                self._unshared.append(encoded := orjson.dumps(span))
+                encoded = orjson.dumps(span)
+                self._unshared.append(encoded)
                 self._unshared_bytes += len(encoded)
             else:
                 self._note_dropped({span["traceId"]: 1})
@@ -191,12 +195,11 @@ class Tracer:
 
     def _note_dropped(self, dropped: dict[str, int]) -> None:
         for trace_id, count in dropped.items():
-            if trace_id in self._dropped or len(self._dropped) < 1000:
+            if trace_id in self._dropped or len(self._dropped) < _MAX_DROPPED_TRACES:
                 self._dropped[trace_id] = self._dropped.get(trace_id, 0) + count
 
     async def _share(self) -> None:
-        """Write new spans to the store, where the other API servers read them. When idle, reload the tracing setting.
-        """
+        """Write new spans to the store, for the other API servers. When idle, reload the tracing setting."""
         tracehooks.current.set(None)
         while True:
             with contextlib.suppress(TimeoutError):
@@ -220,15 +223,15 @@ class Tracer:
     async def _recheck(self) -> None:
         before = self._switches
         page = await self._context.store.range(SWITCHES)
-        if before is self._switches:  # else the watch has told us more since
+        if before is self._switches:  # otherwise the watch has delivered a newer state meanwhile
             self._switch({item.key: item.value for item in page.items if item.key in before})
 
     # --- export
 
     def _connect_exporter(self) -> None:
         settings = self._settings
-        wanted = self.is_on and (settings.endpoint or otlp.is_configured())
-        destination = (settings.endpoint, settings.protocol) if wanted else None
+        should_export = self.is_on and (settings.endpoint or otlp.is_configured())
+        destination = (settings.endpoint, settings.protocol) if should_export else None
         if destination == self._destination:
             return
         if self._exporter is not None:

@@ -14,7 +14,7 @@ from minik8s.apiserver.discovery import conversion
 from minik8s.apiserver.endpoint import Endpoint
 from minik8s.apiserver.negotiation import Form, negotiate
 from minik8s.apiserver.request import Request
-from minik8s.apiserver.response import Response, json_response, not_found_response
+from minik8s.apiserver.response import Response, json_response, not_allowed, not_found_response
 from minik8s.apiserver.selection import select
 from minik8s.apiserver.usage import metrics
 
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 GROUP = "metrics.k8s.io"
 VERSION = "v1beta1"
 _T = TypeVar("_T")
-_SLICE = 200
+_SLICE_SIZE = 200
 _VERBS = ["get", "list"]
 _RESOURCES = {
     "kind": "APIResourceList",
@@ -62,7 +62,7 @@ class ResourceMetricsApi:
         if change is not None and change.entry is None and self._collector is not None:
             self._collector.forget(change.key)
 
-    def look(self) -> None:
+    def recheck(self) -> None:
         """Do nothing: a built-in API needs no availability check."""
 
     def close(self) -> None:
@@ -72,30 +72,33 @@ class ResourceMetricsApi:
         info = request.info
         if info.path.rstrip("/") == self.root:
             return json_response(_RESOURCES, request)
-        if info.plural not in ("nodes", "pods") or info.subresource or (info.plural == "nodes" and info.namespace):
+        is_served = info.plural == "pods" or (info.plural == "nodes" and not info.namespace)
+        if not is_served or info.subresource:
             return not_found_response(request)
-        if info.verb not in _VERBS or (info.name and info.plural == "pods" and not info.namespace):
-            raise StatusError(
-                405, "MethodNotAllowed", "the server does not allow this method on the requested resource", {}
-            )
+        lacks_namespace = info.name and info.plural == "pods" and not info.namespace
+        if info.verb not in _VERBS or lacks_namespace:
+            raise not_allowed()
+
         form = negotiate(request.header(b"accept"), collection=not info.name)
         await self._context.cacher.consistent()
-        found = await (self._node_metrics(request) if info.plural == "nodes" else self._pod_metrics(request))
-        if info.name and not found:
+        items = await (self._node_metrics(request) if info.plural == "nodes" else self._pod_metrics(request))
+        if info.name and not items:
             raise _not_found(f"{info.plural[:-1]}metrics", f"{info.namespace}/{info.name}".lstrip("/"))
-        return json_response(_shaped(found, form, request), request)
+        return json_response(_in_form(items, form, request), request)
 
     async def _node_metrics(self, request: Request) -> list[Object]:
-        nodes = await _selected(request, self._nodes, _of_node)
+        nodes = await _selected(request, self._nodes, _trim_node)
         pairs = await self._collect(nodes)
         return await _metrics_objects(nodes, pairs, lambda node: str(node["metadata"]["name"]), metrics.of_node)
 
     async def _pod_metrics(self, request: Request) -> list[Object]:
         """Return the metrics of the selected running pods, trusting each kubelet only for pods bound to its node."""
-        pods = [pod for pod in await _selected(request, self._pods, _of_pod) if pod["status"].get("phase") == "Running"]
+        pods = [
+            pod for pod in await _selected(request, self._pods, _trim_pod) if pod["status"].get("phase") == "Running"
+        ]
         names = sorted({pod["spec"]["nodeName"] for pod in pods})
         entries = [entry for name in names if (entry := self._nodes.cache.get(name)) is not None]
-        pairs = await self._collect(await _in_slices(entries, lambda e: _of_node(self._nodes.decode_entry(e))))
+        pairs = await self._collect(await _in_slices(entries, lambda e: _trim_node(self._nodes.decode_entry(e))))
         return await _metrics_objects(pods, pairs, lambda pod: str(pod["spec"]["nodeName"]), metrics.of_pod)
 
     async def _collect(self, nodes: Iterable[Object]) -> "dict[str, Pair]":
@@ -112,12 +115,12 @@ def _not_found(kind: str, name: str) -> StatusError:
 
 
 async def _in_slices(items: Sequence[_T], convert: Callable[[_T], Object | None]) -> list[Object]:
-    """Return what ``convert`` makes of each item, except None, letting other requests run meanwhile."""
-    found: list[Object] = []
-    for first in range(0, len(items), _SLICE):
-        found += filter(None, map(convert, items[first : first + _SLICE]))
+    """Convert each item and drop the Nones, yielding to other requests between slices."""
+    converted: list[Object] = []
+    for first in range(0, len(items), _SLICE_SIZE):
+        converted += filter(None, map(convert, items[first : first + _SLICE_SIZE]))
         await asyncio.sleep(0)
-    return found
+    return converted
 
 
 async def _selected(request: Request, endpoint: Endpoint, trim: Callable[[Object], Object]) -> list[Object]:
@@ -130,12 +133,12 @@ async def _selected(request: Request, endpoint: Endpoint, trim: Callable[[Object
     return await _in_slices(entries, lambda entry: trim(endpoint.decode_entry(entry)))
 
 
-def _of_node(node: Object) -> Object:
+def _trim_node(node: Object) -> Object:
     status = node.get("status") or {}
     return {"metadata": _identity(node), "status": {k: v for k, v in status.items() if k != "images"}}
 
 
-def _of_pod(pod: Object) -> Object:
+def _trim_pod(pod: Object) -> Object:
     node = pod["spec"].get("nodeName")
     phase = (pod.get("status") or {}).get("phase")
     return {"metadata": _identity(pod), "spec": {"nodeName": node}, "status": {"phase": phase}}
@@ -149,29 +152,36 @@ async def _metrics_objects(
     objects: list[Object],
     pairs: "dict[str, Pair]",
     node_of: Callable[[Object], str],
-    make: Callable[..., Object | None],
+    build: Callable[..., Object | None],
 ) -> list[Object]:
-    return await _in_slices(objects, lambda obj: make(obj, *pairs[node_of(obj)]) if node_of(obj) in pairs else None)
+    return await _in_slices(objects, lambda obj: build(obj, *pairs[node_of(obj)]) if node_of(obj) in pairs else None)
 
 
-def _shaped(found: list[Object], form: Form, request: Request) -> Object:
+def _in_form(items: list[Object], form: Form, request: Request) -> Object:
     if form.as_kind == "Table":
-        return _table(found, form.version, request.query.get("includeObject", ""))
+        return _table(items, form.version, request.query.get("includeObject", ""))
     if form.as_kind:
-        shown = [partial_metadata(one) for one in found]
+        partials = [partial_metadata(item) for item in items]
         kind = {"kind": "PartialObjectMetadataList", "apiVersion": f"meta.k8s.io/{form.version}"}
-        return shown[0] if request.info.name else {**kind, "metadata": {}, "items": shown}
+        return partials[0] if request.info.name else {**kind, "metadata": {}, "items": partials}
     if request.info.name:
-        return found[0]
-    kind_ = "NodeMetricsList" if request.info.plural == "nodes" else "PodMetricsList"
-    return {"kind": kind_, "apiVersion": metrics.API_VERSION, "metadata": {}, "items": found}
+        return items[0]
+    list_kind = "NodeMetricsList" if request.info.plural == "nodes" else "PodMetricsList"
+    return {"kind": list_kind, "apiVersion": metrics.API_VERSION, "metadata": {}, "items": items}
 
 
-def _table(found: list[Object], version: str, include: str) -> Object:
+def _row_object(item: Object, include: str) -> Object | None:
+    if include == "None":
+        return None
+    return item if include == "Object" else partial_metadata(item)
+
+
+def _table(items: list[Object], version: str, include: str) -> Object:
     columns = [_NAME, *(Column(name, type="string", format="quantity") for name in ("cpu", "memory")), _WINDOW]
     rows = []
-    for one in found:
-        used = metrics.total(one)
-        obj = None if include == "None" else one if include == "Object" else partial_metadata(one)
-        rows.append(Row([one["metadata"]["name"], used["cpu"], used["memory"], one["window"]], obj))
+    for item in items:
+        usage = metrics.total(item)
+        rows.append(
+            Row([item["metadata"]["name"], usage["cpu"], usage["memory"], item["window"]], _row_object(item, include))
+        )
     return table(columns, rows) | {"apiVersion": f"meta.k8s.io/{version}"}

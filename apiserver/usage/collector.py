@@ -18,12 +18,12 @@ from minik8s.componentbase.world import current_world
 
 log = logging.getLogger(__name__)
 #: The scrape timeout; a slower node is left out of the result.
-_SECONDS = 10.0
+_TIMEOUT_SECONDS = 10.0
 #: How long a failed node is skipped, so that queued requests do not each wait for it in turn.
-_REST_SECONDS = 5.0
+_BACKOFF_SECONDS = 5.0
 #: Each scrape is a TLS handshake, so thousands at once would hold up all other requests.
 _CONCURRENT = 32
-_LONGEST = 8 << 20  # response size limit; a few thousand containers take 1 MiB
+_MAX_RESPONSE_BYTES = 8 << 20  # response size limit; a few thousand containers take 1 MiB
 _PATH = "/metrics/resource"
 Pair = tuple[Scrape, Scrape]
 
@@ -37,56 +37,56 @@ class Collector:
 
     def __init__(self, kubelets: Kubelets) -> None:
         self._kubelets = kubelets
-        self._turns = asyncio.Semaphore(_CONCURRENT)
-        self._resting: dict[str, float] = {}  # failed nodes by name -> time until which they are skipped
-        self._looks: dict[str, tuple[Object, RateSampler[Scrape]]] = {}  # by node name, with the Node as it was then
+        self._concurrency = asyncio.Semaphore(_CONCURRENT)
+        self._backoff_until: dict[str, float] = {}  # failed nodes by name -> time until which they are skipped
+        self._samplers: dict[str, tuple[Object, RateSampler[Scrape]]] = {}  # by node name, with the Node as it was then
 
     async def collect(self, nodes: Iterable[Object]) -> dict[str, Pair]:
         """Scrape the nodes' kubelets concurrently. Return, by node name, an earlier and a later scrape, from which CPU
         rates are computed. Nodes that are unreachable or whose scrape fails are omitted.
         """
-        asked = [node for node in nodes if not _is_unreachable(node)]
-        found = await asyncio.gather(*(self._scrape_node(node) for node in asked))
-        return {node["metadata"]["name"]: pair for node, pair in zip(asked, found, strict=True) if pair is not None}
+        reachable = [node for node in nodes if not _is_unreachable(node)]
+        pairs = await asyncio.gather(*(self._scrape_node(node) for node in reachable))
+        return {node["metadata"]["name"]: pair for node, pair in zip(reachable, pairs, strict=True) if pair is not None}
 
     def forget(self, node: str) -> None:
         """Drop the state of a deleted node."""
-        self._looks.pop(node, None)
-        self._resting.pop(node, None)
+        self._samplers.pop(node, None)
+        self._backoff_until.pop(node, None)
 
     async def _scrape_node(self, node: Object) -> Pair | None:
         name = node["metadata"]["name"]
-        known = self._looks.get(name)
-        if known is None or _scrape_target(known[0]) != _scrape_target(node):
-            known = node, RateSampler(partial(self._scrape, node))
-            self._looks[name] = known
+        sampled_node, sampler = self._samplers.get(name, (node, None))
+        if sampler is None or _scrape_target(sampled_node) != _scrape_target(node):
+            sampler = RateSampler(partial(self._scrape, node))
+            self._samplers[name] = node, sampler
         try:
-            return await known[1]()
+            return await sampler()
         except ScrapeError as error:
             log.warning("cannot scrape resource metrics from node %s: %s", name, error)
             return None
 
     async def _scrape(self, node: Object) -> Scrape:
         name = node["metadata"]["name"]
-        if self._resting.get(name, 0.0) > current_world().monotonic():
+        if self._backoff_until.get(name, 0.0) > current_world().monotonic():
             raise ScrapeError("skipped after a recent failure")
         try:
             return await self._read(node)
         except ScrapeError:
-            self._resting[name] = current_world().monotonic() + _REST_SECONDS
+            self._backoff_until[name] = current_world().monotonic() + _BACKOFF_SECONDS
             raise
 
     async def _read(self, node: Object) -> Scrape:
         try:
-            async with self._turns, asyncio.timeout(_SECONDS):
-                answer = await self._kubelets.request(node, "GET", _PATH, [("Connection", "close")])
+            async with self._concurrency, asyncio.timeout(_TIMEOUT_SECONDS):
+                response = await self._kubelets.request(node, "GET", _PATH, [("Connection", "close")])
                 try:
-                    body = await read(answer, _LONGEST)
+                    body = await read(response, _MAX_RESPONSE_BYTES)
                 finally:
-                    answer.close()
-            if answer.status != 200:
+                    response.close()
+            if response.status != 200:
                 raise ScrapeError(
-                    f"the kubelet responded with {answer.status} {body[:200].decode(errors='replace').strip()}"
+                    f"the kubelet responded with {response.status} {body[:200].decode(errors='replace').strip()}"
                 )
             return scrape.read(body, current_world().time())
         except (StatusError, HttpError, ValueError, TimeoutError) as error:

@@ -10,7 +10,7 @@ from minik8s.componentbase.formats.duration import format_seconds
 
 API_VERSION = "metrics.k8s.io/v1beta1"
 #: The shortest window, in seconds, that gives a meaningful CPU rate.
-_SHORTEST = 0.5
+_MIN_WINDOW = 0.5
 
 
 class _Usage(NamedTuple):
@@ -33,8 +33,8 @@ def of_pod(pod: Object, before: Scrape, now: Scrape) -> Object | None:
     """
     key = pod["metadata"]["namespace"], pod["metadata"]["name"]
     earlier = before.pods.get(key, {})
-    found = now.pods.get(key, {})
-    used = {name: _usage(earlier.get(name), sample) for name, sample in found.items()}
+    latest = now.pods.get(key, {})
+    used = {name: _usage(earlier.get(name), sample) for name, sample in latest.items()}
     complete = {name: usage for name, usage in used.items() if usage is not None}
     if not used or len(complete) < len(used):
         return None
@@ -50,21 +50,21 @@ def _usage(before: Sample | None, now: Sample) -> _Usage | None:
             return None
         before = Sample(at=now.started)
     window = now.at - before.at
-    if window < _SHORTEST:
+    if window < _MIN_WINDOW:
         return None
     cpu = Quantity(round((now.cpu - before.cpu) / window * 1e9), -9)
     return _Usage({"cpu": str(cpu), "memory": str(Quantity(int(now.memory), format=BINARY_SI))}, now.at, window)
 
 
-def _object(kind: str, of: Object, used: _Usage) -> Object:
-    meta = of["metadata"]
-    kept = {field: meta[field] for field in ("name", "namespace", "labels") if meta.get(field)}
-    at = format_time(used.at)
+def _object(kind: str, subject: Object, used: _Usage) -> Object:
+    meta = subject["metadata"]
+    identity = {field: meta[field] for field in ("name", "namespace", "labels") if meta.get(field)}
+    timestamp = format_time(used.at)
     return {
         "kind": kind,
         "apiVersion": API_VERSION,
-        "metadata": {**kept, "creationTimestamp": at},
-        "timestamp": at,
+        "metadata": {**identity, "creationTimestamp": timestamp},
+        "timestamp": timestamp,
         "window": format_seconds(used.window),
     }
 

@@ -13,7 +13,7 @@ _NODE = re.compile(
     rb"^node_(cpu_usage_seconds_total|memory_working_set_bytes) ((?:e-|[\d.e+]){1,40})(?: (\d{1,19}))?$", re.MULTILINE
 )
 _FIELDS = {b"cpu_usage_seconds_total": "cpu", b"memory_working_set_bytes": "memory", b"start_time_seconds": "started"}
-_MOST = 1e18
+_MAX_VALUE = 1e18
 Key = tuple[str, str]  # namespace and name
 
 
@@ -43,17 +43,22 @@ def read(text: bytes, now: float) -> Scrape:
     """
     node = Sample()
     pods = dict[Key, dict[str, Sample]]()
-    for name, value, at in _NODE.findall(text):
-        node = _with(node, name, value, at, now)
-    for name, container, namespace, pod, value, at in _CONTAINER.findall(text):
+    for name, value, millis in _NODE.findall(text):
+        node = _with_metric(node, name, value, millis, now)
+    for name, container, namespace, pod, value, millis in _CONTAINER.findall(text):
         containers = pods.setdefault((namespace.decode(), pod.decode()), {})
-        containers[container.decode()] = _with(containers.get(container.decode(), Sample()), name, value, at, now)
+        containers[container.decode()] = _with_metric(
+            containers.get(container.decode(), Sample()), name, value, millis, now
+        )
     return Scrape(node, pods)
 
 
-def _with(sample: Sample, name: bytes, value: bytes, at: bytes, now: float) -> Sample:
+def _with_metric(sample: Sample, name: bytes, value: bytes, millis: bytes, now: float) -> Sample:
+    """Return the sample with one more metric set. The CPU metric also gives the sample its time."""
     amount = float(value)
-    if not amount < _MOST:
+    if not amount < _MAX_VALUE:
         raise ValueError(f"{value.decode()} is out of range")
     sample = sample._replace(**{_FIELDS[name]: amount})
-    return sample._replace(at=int(at) / 1000 if at else now) if name == b"cpu_usage_seconds_total" else sample
+    if name != b"cpu_usage_seconds_total":
+        return sample
+    return sample._replace(at=int(millis) / 1000 if millis else now)

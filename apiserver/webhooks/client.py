@@ -12,6 +12,7 @@ import ssl
 from collections import OrderedDict
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from typing import Any
 from urllib.parse import quote as url_quote
 from urllib.parse import urlsplit
@@ -34,8 +35,8 @@ MAX_ANSWER = 5 * 1024 * 1024
 #: How many bytes of an error response are quoted.
 _MAX_ERROR = 2048
 #: The most servers cached, and the most idle connections per server.
-_SERVERS = 200
-_IDLE = 25
+_MAX_SERVERS = 200
+_MAX_IDLE = 25
 _IDLE_SECONDS = 60.0
 _MESSAGES = {
     400: "the server rejected our request for an unknown reason",
@@ -74,12 +75,12 @@ class WebhookClient:
         post = f"Post {quote(server.origin + target)}"
         try:
             async with asyncio.timeout(seconds):
-                answer, body = await server.post(target, orjson.dumps(question))
+                response, body = await server.post(target, orjson.dumps(question))
         except TimeoutError:
             raise CallFailed(f"{post}: context deadline exceeded") from None
         except (HttpError, StatusError) as error:
             raise CallFailed(f"{post}: {error}") from None
-        return _decode(answer, body)
+        return _decode(response, body)
 
     def _server(self, config: Object) -> tuple["_Server", str]:
         """Return the connection pool and the URL path for a ``clientConfig``."""
@@ -92,26 +93,26 @@ class WebhookClient:
             path = "/" + (service.get("path") or "").lstrip("/")
             origin = f"{name}.{namespace}.svc"
             key: tuple[object, ...] = (origin, port, bundle)
-            return self._known(
-                key, f"{origin}:{port}", origin, lambda: resolve(self._context, namespace, name, port)
-            ), path
+            resolve_service = partial(resolve, self._context, namespace, name, port)
+            return self._cached_server(key, f"{origin}:{port}", origin, resolve_service), path
         try:
             parts = urlsplit(config.get("url") or "")
             host = parts.hostname or ""
             port = parts.port or 443
         except ValueError as error:
             raise CallFailed(f"Unparsable URL: {error}") from None
-        return self._known((parts.netloc, bundle), parts.netloc, host, lambda: (host, port)), parts.path
+        return self._cached_server((parts.netloc, bundle), parts.netloc, host, lambda: (host, port)), parts.path
 
-    def _known(
-        self, key: tuple[object, ...], authority: str, name: str, find: Callable[[], tuple[str, int]]
+    def _cached_server(
+        self, key: tuple[object, ...], authority: str, name: str, resolve_address: Callable[[], tuple[str, int]]
     ) -> "_Server":
         server = self._servers.get(key)
         if server is None:
-            server = _Server(authority, name, find, trust(str(key[-1])))
+            server = _Server(authority, name, resolve_address, trust(str(key[-1])))
             self._servers[key] = server
-            if len(self._servers) > _SERVERS:
-                self._servers.popitem(last=False)[1].close()
+            if len(self._servers) > _MAX_SERVERS:
+                _, least_recent = self._servers.popitem(last=False)
+                least_recent.close()
         self._servers.move_to_end(key)
         return server
 
@@ -134,35 +135,37 @@ def trust(bundle: str) -> ssl.SSLContext:
 class _Server:
     """One webhook server's address and TLS settings, and its idle connections."""
 
-    def __init__(self, authority: str, name: str, find: Callable[[], tuple[str, int]], tls: ssl.SSLContext) -> None:
+    def __init__(
+        self, authority: str, name: str, resolve_address: Callable[[], tuple[str, int]], tls: ssl.SSLContext
+    ) -> None:
         self.origin = f"https://{authority}"
         self._authority = authority
         self._name = name
-        self._find = find
+        self._resolve = resolve_address
         self._tls = tls
         self._idle: list[tuple[Connection, asyncio.TimerHandle]] = []
 
     async def post(self, target: str, body: bytes) -> tuple[StreamedResponse, bytes]:
-        connection = self._kept()
-        answer = None
+        connection = self._take_idle()
+        response = None
         if connection is not None:
             with suppress(HttpError):  # the idle connection was probably closed meanwhile
-                answer = await self._send(connection, target, body)
-        if connection is None or answer is None:
-            host, port = self._find()
+                response = await self._send(connection, target, body)
+        if connection is None or response is None:
+            host, port = self._resolve()
             connection = await httpstream.connect(Location(host, port, self._tls, self._name))
-            answer = await self._send(connection, target, body)
-        answer.keep = answer.headers.get("connection", "").lower() != "close" and answer.status != 101
+            response = await self._send(connection, target, body)
+        response.keep = response.headers.get("connection", "").lower() != "close" and response.status != 101
         try:
-            whole = await read(answer)
+            response_body = await read(response)
         except BaseException:
-            answer.close()
+            response.close()
             raise
-        if answer.keep and answer.sending is not None and answer.sending.done():
-            self._keep(connection)
+        if response.keep and response.sending is not None and response.sending.done():
+            self._return_idle(connection)
         else:
-            answer.close()
-        return answer, whole
+            response.close()
+        return response, response_body
 
     async def _send(self, connection: Connection, target: str, body: bytes) -> StreamedResponse:
         headers = [
@@ -173,31 +176,37 @@ class _Server:
             headers += span.headers().items()
         return await httpstream.exchange(connection, "POST", target, headers, body)
 
-    def _kept(self) -> Connection | None:
+    def _take_idle(self) -> Connection | None:
         while self._idle:
             connection, timer = self._idle.pop()
             timer.cancel()
-            if not connection[0].at_eof() and not connection[1].is_closing():
+            reader, writer = connection
+            if not reader.at_eof() and not writer.is_closing():
                 return connection
-            connection[1].close()
+            writer.close()
         return None
 
-    def _keep(self, connection: Connection) -> None:
-        if len(self._idle) >= _IDLE:
-            connection[1].close()
+    def _return_idle(self, connection: Connection) -> None:
+        if len(self._idle) >= _MAX_IDLE:
+            _close(connection)
             return
-        timer = asyncio.get_running_loop().call_later(_IDLE_SECONDS, self._drop, connection)
+        timer = asyncio.get_running_loop().call_later(_IDLE_SECONDS, self._close_idle, connection)
         self._idle.append((connection, timer))
 
-    def _drop(self, connection: Connection) -> None:
+    def _close_idle(self, connection: Connection) -> None:
         self._idle = [idle for idle in self._idle if idle[0] is not connection]
-        connection[1].close()
+        _close(connection)
 
     def close(self) -> None:
         for connection, timer in self._idle:
             timer.cancel()
-            connection[1].close()
+            _close(connection)
         self._idle.clear()
+
+
+def _close(connection: Connection) -> None:
+    _, writer = connection
+    writer.close()
 
 
 async def read(answer: StreamedResponse, most: int = MAX_ANSWER) -> bytes:
@@ -212,12 +221,12 @@ async def read(answer: StreamedResponse, most: int = MAX_ANSWER) -> bytes:
     return b"".join(parts)
 
 
-def _decode(answer: StreamedResponse, body: bytes) -> Any:
-    if not 200 <= answer.status <= 206:
-        raise CallFailed(_error_message(answer.status, body), answer.status)
+def _decode(response: StreamedResponse, body: bytes) -> Any:
+    if not 200 <= response.status <= 206:
+        raise CallFailed(_error_message(response.status, body), response.status)
     if not body:
-        media = answer.headers.get("content-type", "")
-        raise CallFailed(f"0-length response with status code: {answer.status} and content type: {media}")
+        media = response.headers.get("content-type", "")
+        raise CallFailed(f"0-length response with status code: {response.status} and content type: {media}")
     try:
         return parse_json(body)[0]
     except DecodeError as error:
@@ -230,5 +239,5 @@ def _error_message(status: int, body: bytes) -> str:
         return text
     if status >= 500 and status not in _MESSAGES:
         return f"an error on the server ({quote(text)}) has prevented the request from succeeding"
-    plain = f"the server responded with the status code {status} but did not return more information"
-    return _MESSAGES.get(status, plain)
+    default = f"the server responded with the status code {status} but did not return more information"
+    return _MESSAGES.get(status, default)

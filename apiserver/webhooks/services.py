@@ -20,22 +20,22 @@ def resolve(context: Context, namespace: str, name: str, port: int) -> tuple[str
     spec = service["spec"]
     if spec.get("type") == "ExternalName":
         return spec["externalName"], port
-    wanted = next((p.get("name", "") for p in spec.get("ports") or () if p["port"] == port), None)
-    if wanted is None:
+    port_name = next((p.get("name", "") for p in spec.get("ports") or () if p["port"] == port), None)
+    if port_name is None:
         raise errors.service_unavailable(f"no service port {port} found for service {quote(name)}")
     endpoints = find(context, "endpoints", namespace, name)
     if endpoints is None:
         raise StatusError(404, "NotFound", f"endpoints {quote(name)} not found")
-    found = [
-        (address["ip"], number["port"])
+    backends = [
+        (address["ip"], endpoint_port["port"])
         for subset in endpoints.get("subsets") or ()
-        for number in subset.get("ports") or ()
-        if number.get("name", "") == wanted
+        for endpoint_port in subset.get("ports") or ()
+        if endpoint_port.get("name", "") == port_name
         for address in subset.get("addresses") or ()
     ]
-    if not found:
+    if not backends:
         raise errors.service_unavailable(f"no endpoints available for service {quote(name)}")
-    return current_world().random.choice(found)
+    return current_world().random.choice(backends)
 
 
 def find(context: Context, plural: str, namespace: str, name: str) -> Object | None:

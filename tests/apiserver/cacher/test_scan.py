@@ -30,7 +30,7 @@ def disturb(cache, rng):
 
 @pytest.mark.parametrize("query", QUERIES.values(), ids=QUERIES)
 async def test_pages_show_one_revision_while_objects_change(query, monkeypatch):
-    for name, value in (("_DECODED", 5), ("_PLAIN", 3), ("_INDEXED_FROM", 0)):
+    for name, value in (("_DECODED_SLICE", 5), ("_PLAIN_SLICE", 3), ("_INDEX_THRESHOLD", 0)):
         monkeypatch.setattr(scanning, name, value)
     cache, rng = Pods(), random.Random(2)
 

@@ -4,7 +4,7 @@ from minik8s.apiserver.cacher import sortedkeys
 
 
 def test_ranges_agree_with_a_sorted_set(monkeypatch):
-    monkeypatch.setattr(sortedkeys, "_CHUNK", 4)
+    monkeypatch.setattr(sortedkeys, "_MAX_CHUNK", 4)
     rng, keys, model = random.Random(1), sortedkeys.SortedKeys(), set()
     for step in range(3000):
         key, start, stop = (f"{rng.randrange(80):02}" for _ in range(3))
