@@ -108,7 +108,7 @@ class OpenIdTokens:
         return [] if key_id else list(self._keys.values())
 
     async def _fetch_keys(self, key_id: str) -> None:
-        """Refetch the provider's keys, unless the key ``named`` is known or they were fetched recently."""
+        """Refetch the provider's keys, unless the key ``key_id`` is known or they were fetched recently."""
         import jwt
 
         async with self._fetch_lock:

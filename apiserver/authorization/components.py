@@ -4,7 +4,7 @@ Upstream leaves the pod network and NetworkPolicies to a plugin with its own acc
 routes to other nodes, and the proxy enforces the policies.
 """
 
-from minik8s.apiserver.authorization.roles import EVENTS, Role, RoleBinding, allow, allow_get
+from minik8s.apiserver.authorization.roles import EVENTS, Role, RoleBinding, may, may_get
 
 _LOCAL_VOLUMES = "minik8s:local-volumes"
 _INGRESS = "minik8s:ingress-controller"
@@ -14,22 +14,22 @@ _MACHINES = "minik8s:machines"
 _CERTIFICATES = "certificates.k8s.io"
 _HOLLOW = "minik8s:hollow-kubelet"
 ROLES: tuple[Role, ...] = (
-    Role("minik8s:node-routes", (allow("get list watch", "nodes"),)),
+    Role("minik8s:node-routes", (may("get list watch", "nodes"),)),
     Role(
         "minik8s:network-policies",
-        (allow("list watch", "namespaces pods"), allow("list watch", "networkpolicies", "networking.k8s.io")),
+        (may("list watch", "namespaces pods"), may("list watch", "networkpolicies", "networking.k8s.io")),
     ),
     Role(
         _INGRESS,
         (
-            allow("list watch", "services secrets"),
-            allow("list watch", "endpointslices", "discovery.k8s.io"),
-            allow("list watch", "ingresses ingressclasses", "networking.k8s.io"),
-            allow("patch", "ingresses/status", "networking.k8s.io"),
-            allow("list watch", "customresourcedefinitions", "apiextensions.k8s.io"),
-            allow("list watch", "namespaces"),
-            allow("list watch", "gatewayclasses gateways httproutes referencegrants", _GATEWAYS),
-            allow("patch", "gatewayclasses/status gateways/status httproutes/status", _GATEWAYS),
+            may("list watch", "services secrets"),
+            may("list watch", "endpointslices", "discovery.k8s.io"),
+            may("list watch", "ingresses ingressclasses", "networking.k8s.io"),
+            may("patch", "ingresses/status", "networking.k8s.io"),
+            may("list watch", "customresourcedefinitions", "apiextensions.k8s.io"),
+            may("list watch", "namespaces"),
+            may("list watch", "gatewayclasses gateways httproutes referencegrants", _GATEWAYS),
+            may("patch", "gatewayclasses/status gateways/status httproutes/status", _GATEWAYS),
             EVENTS,
         ),
     ),
@@ -37,12 +37,12 @@ ROLES: tuple[Role, ...] = (
     Role(
         _CLOUD,
         (
-            allow("delete list patch watch", "nodes"),
-            allow("patch", "nodes/status"),
-            allow("list patch watch", "services"),
-            allow("patch", "services/status"),
-            allow("list watch", "endpointslices", "discovery.k8s.io"),
-            allow("create get update", "leases", "coordination.k8s.io"),
+            may("delete list patch watch", "nodes"),
+            may("patch", "nodes/status"),
+            may("list patch watch", "services"),
+            may("patch", "services/status"),
+            may("list watch", "endpointslices", "discovery.k8s.io"),
+            may("create get update", "leases", "coordination.k8s.io"),
             EVENTS,
         ),
     ),
@@ -51,10 +51,10 @@ ROLES: tuple[Role, ...] = (
     Role(
         _MACHINES,
         (
-            allow("delete list watch", "nodes"),
-            allow("list watch", "certificatesigningrequests", _CERTIFICATES),
-            allow("update", "certificatesigningrequests/approval", _CERTIFICATES),
-            allow(
+            may("delete list watch", "nodes"),
+            may("list watch", "certificatesigningrequests", _CERTIFICATES),
+            may("update", "certificatesigningrequests/approval", _CERTIFICATES),
+            may(
                 "approve", "signers", _CERTIFICATES, "kubernetes.io/kubelet-serving kubernetes.io/kube-apiserver-client"
             ),
         ),
@@ -63,25 +63,25 @@ ROLES: tuple[Role, ...] = (
     Role(
         _HOLLOW,
         (
-            allow("create get list patch watch", "nodes"),
-            allow("delete list watch", "pods"),
-            allow("patch", "nodes/status pods/status"),
-            allow("list watch", "configmaps secrets"),
-            allow("create get update", "leases", "coordination.k8s.io"),
-            allow("get", "runtimeclasses", "node.k8s.io"),
-            allow("create", "tokenreviews", "authentication.k8s.io"),
-            allow("create", "subjectaccessreviews", "authorization.k8s.io"),
+            may("create get list patch watch", "nodes"),
+            may("delete list watch", "pods"),
+            may("patch", "nodes/status pods/status"),
+            may("list watch", "configmaps secrets"),
+            may("create get update", "leases", "coordination.k8s.io"),
+            may("get", "runtimeclasses", "node.k8s.io"),
+            may("create", "tokenreviews", "authentication.k8s.io"),
+            may("create", "subjectaccessreviews", "authorization.k8s.io"),
             EVENTS,
         ),
     ),
     # Upstream, metrics-server installs this role.
-    Role("minik8s:usage", (allow("get list", "nodes pods", "metrics.k8s.io"),), joins="view"),
+    Role("minik8s:usage", (may("get list", "nodes pods", "metrics.k8s.io"),), joins="view"),
     # The dashboard's own files. They hold no cluster data: the page reads that with the user's rights.
-    Role("minik8s:dashboard", (allow_get("/dashboard/*"),)),
+    Role("minik8s:dashboard", (may_get("/dashboard/*"),)),
     # The provisioner asks kubelets to create and remove directories. No other kubelet call uses PUT or DELETE.
     Role(
         _LOCAL_VOLUMES,
-        (allow("delete update", "nodes/proxy"), allow("update", "persistentvolumes persistentvolumeclaims/status")),
+        (may("delete update", "nodes/proxy"), may("update", "persistentvolumes persistentvolumeclaims/status")),
     ),
 )
 BINDINGS: tuple[RoleBinding, ...] = (

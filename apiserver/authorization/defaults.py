@@ -8,12 +8,12 @@
 from collections.abc import Iterable
 
 from minik8s.apiserver.authorization import components, controllerroles
-from minik8s.apiserver.authorization.roles import EVENTS, READ, READ_WRITE, WRITE, Role, RoleBinding, allow, allow_get
+from minik8s.apiserver.authorization.roles import EVENTS, READ, READ_WRITE, WRITE, Role, RoleBinding, may, may_get
 from minik8s.apiserver.authorization.rules import Rule
 
 _DELEGATED_AUTH = (
-    allow("create", "tokenreviews", "authentication.k8s.io"),
-    allow("create", "subjectaccessreviews", "authorization.k8s.io"),
+    may("create", "tokenreviews", "authentication.k8s.io"),
+    may("create", "subjectaccessreviews", "authorization.k8s.io"),
 )
 _DEVICES = "resource.k8s.io"
 _PUBLIC_URLS = "/healthz /livez /readyz /version /version/"
@@ -21,172 +21,172 @@ _ISSUER_URLS = "/.well-known/openid-configuration /.well-known/openid-configurat
 _SIGNERS = "kube-apiserver-client kube-apiserver-client-kubelet kubelet-serving legacy-unknown"
 
 _VIEW = (
-    allow(
+    may(
         READ,
         "configmaps endpoints persistentvolumeclaims persistentvolumeclaims/status pods replicationcontrollers "
         "replicationcontrollers/scale serviceaccounts services services/status",
     ),
-    allow(
+    may(
         READ,
         "bindings events limitranges namespaces/status pods/log pods/status replicationcontrollers/status "
         "resourcequotas resourcequotas/status",
     ),
-    allow(READ, "namespaces"),
-    allow(READ, "endpointslices", "discovery.k8s.io"),
-    allow(
+    may(READ, "namespaces"),
+    may(READ, "endpointslices", "discovery.k8s.io"),
+    may(
         READ,
         "controllerrevisions daemonsets daemonsets/status deployments deployments/scale deployments/status replicasets "
         "replicasets/scale replicasets/status statefulsets statefulsets/scale statefulsets/status",
         "apps",
     ),
-    allow(READ, "horizontalpodautoscalers horizontalpodautoscalers/status", "autoscaling"),
-    allow(READ, "cronjobs cronjobs/status jobs jobs/status", "batch"),
-    allow(
+    may(READ, "horizontalpodautoscalers horizontalpodautoscalers/status", "autoscaling"),
+    may(READ, "cronjobs cronjobs/status jobs jobs/status", "batch"),
+    may(
         READ,
         "daemonsets daemonsets/status deployments deployments/scale deployments/status ingresses ingresses/status "
         "networkpolicies replicasets replicasets/scale replicasets/status replicationcontrollers/scale",
         "extensions",
     ),
-    allow(READ, "poddisruptionbudgets poddisruptionbudgets/status", "policy"),
-    allow(READ, "ingresses ingresses/status networkpolicies", "networking.k8s.io"),
-    allow(READ, "resourceclaims resourceclaims/status resourceclaimtemplates", _DEVICES),
+    may(READ, "poddisruptionbudgets poddisruptionbudgets/status", "policy"),
+    may(READ, "ingresses ingresses/status networkpolicies", "networking.k8s.io"),
+    may(READ, "resourceclaims resourceclaims/status resourceclaimtemplates", _DEVICES),
 )
 _EDIT = (
-    allow(READ, "pods/attach pods/exec pods/portforward pods/proxy secrets services/proxy"),
-    allow("impersonate", "serviceaccounts"),
-    allow(WRITE, "pods pods/attach pods/exec pods/portforward pods/proxy"),
-    allow("create", "pods/eviction"),
-    allow(
+    may(READ, "pods/attach pods/exec pods/portforward pods/proxy secrets services/proxy"),
+    may("impersonate", "serviceaccounts"),
+    may(WRITE, "pods pods/attach pods/exec pods/portforward pods/proxy"),
+    may("create", "pods/eviction"),
+    may(
         WRITE,
         "configmaps persistentvolumeclaims replicationcontrollers replicationcontrollers/scale secrets "
         "serviceaccounts services services/proxy",
     ),
-    allow("create", "serviceaccounts/token"),
-    allow(WRITE, "events", "core events.k8s.io"),
-    allow(
+    may("create", "serviceaccounts/token"),
+    may(WRITE, "events", "core events.k8s.io"),
+    may(
         WRITE,
         "daemonsets deployments deployments/rollback deployments/scale replicasets replicasets/scale statefulsets "
         "statefulsets/scale",
         "apps",
     ),
-    allow(WRITE, "horizontalpodautoscalers", "autoscaling"),
-    allow(WRITE, "cronjobs jobs", "batch"),
-    allow(
+    may(WRITE, "horizontalpodautoscalers", "autoscaling"),
+    may(WRITE, "cronjobs jobs", "batch"),
+    may(
         WRITE,
         "daemonsets deployments deployments/rollback deployments/scale ingresses networkpolicies replicasets "
         "replicasets/scale replicationcontrollers/scale",
         "extensions",
     ),
-    allow(WRITE, "poddisruptionbudgets", "policy"),
-    allow(WRITE, "ingresses networkpolicies", "networking.k8s.io"),
-    allow(WRITE, "resourceclaims resourceclaimtemplates", _DEVICES),
-    allow(READ_WRITE, "leases", "coordination.k8s.io"),
+    may(WRITE, "poddisruptionbudgets", "policy"),
+    may(WRITE, "ingresses networkpolicies", "networking.k8s.io"),
+    may(WRITE, "resourceclaims resourceclaimtemplates", _DEVICES),
+    may(READ_WRITE, "leases", "coordination.k8s.io"),
 )
 _ADMIN = (
-    allow("create", "localsubjectaccessreviews", "authorization.k8s.io"),
-    allow(READ_WRITE, "rolebindings roles", "rbac.authorization.k8s.io"),
+    may("create", "localsubjectaccessreviews", "authorization.k8s.io"),
+    may(READ_WRITE, "rolebindings roles", "rbac.authorization.k8s.io"),
 )
 _NODE = (
-    allow("create", "tokenreviews", "authentication.k8s.io"),
-    allow("create", "localsubjectaccessreviews subjectaccessreviews", "authorization.k8s.io"),
-    allow(READ, "services"),
-    allow("create get list watch", "nodes"),
-    allow("patch update", "nodes/status"),
-    allow("patch update", "nodes"),
+    may("create", "tokenreviews", "authentication.k8s.io"),
+    may("create", "localsubjectaccessreviews subjectaccessreviews", "authorization.k8s.io"),
+    may(READ, "services"),
+    may("create get list watch", "nodes"),
+    may("patch update", "nodes/status"),
+    may("patch update", "nodes"),
     EVENTS,
-    allow(READ, "pods"),
-    allow("create delete", "pods"),
-    allow("patch update", "pods/status"),
-    allow("create", "pods/eviction"),
-    allow(READ, "configmaps secrets"),
-    allow("get", "persistentvolumeclaims persistentvolumes"),
-    allow("get", "endpoints"),
-    allow("create get list watch", "certificatesigningrequests", "certificates.k8s.io"),
-    allow("create delete get patch update", "leases", "coordination.k8s.io"),
-    allow("get", "volumeattachments", "storage.k8s.io"),
-    allow("create", "serviceaccounts/token"),
-    allow("get patch update", "persistentvolumeclaims/status"),
-    allow(READ, "csidrivers", "storage.k8s.io"),
-    allow("create delete get patch update", "csinodes", "storage.k8s.io"),
-    allow(READ, "runtimeclasses", "node.k8s.io"),
-    allow("get", "resourceclaims", _DEVICES),
-    allow("deletecollection", "resourceslices", _DEVICES),
-    allow(READ, "clustertrustbundles", "certificates.k8s.io"),
-    allow("get", "serviceaccounts"),
-    allow("create get list watch", "podcertificaterequests", "certificates.k8s.io"),
+    may(READ, "pods"),
+    may("create delete", "pods"),
+    may("patch update", "pods/status"),
+    may("create", "pods/eviction"),
+    may(READ, "configmaps secrets"),
+    may("get", "persistentvolumeclaims persistentvolumes"),
+    may("get", "endpoints"),
+    may("create get list watch", "certificatesigningrequests", "certificates.k8s.io"),
+    may("create delete get patch update", "leases", "coordination.k8s.io"),
+    may("get", "volumeattachments", "storage.k8s.io"),
+    may("create", "serviceaccounts/token"),
+    may("get patch update", "persistentvolumeclaims/status"),
+    may(READ, "csidrivers", "storage.k8s.io"),
+    may("create delete get patch update", "csinodes", "storage.k8s.io"),
+    may(READ, "runtimeclasses", "node.k8s.io"),
+    may("get", "resourceclaims", _DEVICES),
+    may("deletecollection", "resourceslices", _DEVICES),
+    may(READ, "clustertrustbundles", "certificates.k8s.io"),
+    may("get", "serviceaccounts"),
+    may("create get list watch", "podcertificaterequests", "certificates.k8s.io"),
 )
 _SCHEDULER = (
     EVENTS,
-    allow("create", "leases", "coordination.k8s.io"),
-    allow("get list update watch", "leases", "coordination.k8s.io", "kube-scheduler"),
-    allow(READ_WRITE, "leasecandidates", "coordination.k8s.io"),
-    allow(READ, "nodes"),
-    allow("delete get list watch", "pods"),
-    allow("create", "bindings pods/binding"),
-    allow("patch update", "pods/status"),
-    allow(READ, "replicationcontrollers services"),
-    allow(READ, "replicasets", "apps extensions"),
-    allow(READ, "statefulsets", "apps"),
-    allow(READ, "poddisruptionbudgets", "policy"),
-    allow(READ, "persistentvolumeclaims persistentvolumes"),
+    may("create", "leases", "coordination.k8s.io"),
+    may("get list update watch", "leases", "coordination.k8s.io", "kube-scheduler"),
+    may(READ_WRITE, "leasecandidates", "coordination.k8s.io"),
+    may(READ, "nodes"),
+    may("delete get list watch", "pods"),
+    may("create", "bindings pods/binding"),
+    may("patch update", "pods/status"),
+    may(READ, "replicationcontrollers services"),
+    may(READ, "replicasets", "apps extensions"),
+    may(READ, "statefulsets", "apps"),
+    may(READ, "poddisruptionbudgets", "policy"),
+    may(READ, "persistentvolumeclaims persistentvolumes"),
     *_DELEGATED_AUTH,
-    allow(READ, "csinodes", "storage.k8s.io"),
-    allow(READ, "namespaces"),
-    allow(READ, "csidrivers", "storage.k8s.io"),
-    allow(READ, "csistoragecapacities", "storage.k8s.io"),
-    allow(READ, "volumeattachments", "storage.k8s.io"),
-    allow(READ, "deviceclasses devicetaintrules resourceslices", _DEVICES),
-    allow("create delete get list patch update watch", "resourceclaims", _DEVICES),
-    allow("get list patch update watch", "resourceclaims/status", _DEVICES),
-    allow("patch update", "resourceclaims/binding", _DEVICES),
-    allow("update", "pods/finalizers"),
+    may(READ, "csinodes", "storage.k8s.io"),
+    may(READ, "namespaces"),
+    may(READ, "csidrivers", "storage.k8s.io"),
+    may(READ, "csistoragecapacities", "storage.k8s.io"),
+    may(READ, "volumeattachments", "storage.k8s.io"),
+    may(READ, "deviceclasses devicetaintrules resourceslices", _DEVICES),
+    may("create delete get list patch update watch", "resourceclaims", _DEVICES),
+    may("get list patch update watch", "resourceclaims/status", _DEVICES),
+    may("patch update", "resourceclaims/binding", _DEVICES),
+    may("update", "pods/finalizers"),
 )
 _CONTROLLER_MANAGER = (
     EVENTS,
-    allow("create", "leases", "coordination.k8s.io"),
-    allow("get update", "leases", "coordination.k8s.io", "kube-controller-manager"),
-    allow("create", "secrets serviceaccounts"),
-    allow("delete", "secrets"),
-    allow("get", "configmaps namespaces secrets serviceaccounts"),
-    allow("update", "secrets serviceaccounts"),
+    may("create", "leases", "coordination.k8s.io"),
+    may("get update", "leases", "coordination.k8s.io", "kube-controller-manager"),
+    may("create", "secrets serviceaccounts"),
+    may("delete", "secrets"),
+    may("get", "configmaps namespaces secrets serviceaccounts"),
+    may("update", "secrets serviceaccounts"),
     *_DELEGATED_AUTH,
-    allow("list watch", "*", "*"),
-    allow("create", "serviceaccounts/token"),
+    may("list watch", "*", "*"),
+    may("create", "serviceaccounts/token"),
 )
 
 CLUSTER_ROLES: tuple[Role, ...] = (
-    Role("cluster-admin", (allow("*", "*", "*"), Rule(("*",), urls=("*",)))),
-    Role("system:discovery", (allow_get(f"/api /api/* /apis /apis/* /openapi /openapi/* {_PUBLIC_URLS}"),)),
+    Role("cluster-admin", (may("*", "*", "*"), Rule(("*",), urls=("*",)))),
+    Role("system:discovery", (may_get(f"/api /api/* /apis /apis/* /openapi /openapi/* {_PUBLIC_URLS}"),)),
     Role(
         "system:monitoring",
         (
-            allow_get("/flagz /healthz /healthz/* /livez /livez/* /metrics /metrics/slis /readyz /readyz/* /statusz"),
-            allow("get", "nodes/metrics"),
+            may_get("/flagz /healthz /healthz/* /livez /livez/* /metrics /metrics/slis /readyz /readyz/* /statusz"),
+            may("get", "nodes/metrics"),
         ),
     ),
     Role(
         "system:basic-user",
         (
-            allow("create", "selfsubjectaccessreviews selfsubjectrulesreviews", "authorization.k8s.io"),
-            allow("create", "selfsubjectreviews", "authentication.k8s.io"),
+            may("create", "selfsubjectaccessreviews selfsubjectrulesreviews", "authorization.k8s.io"),
+            may("create", "selfsubjectreviews", "authentication.k8s.io"),
         ),
     ),
-    Role("system:public-info-viewer", (allow_get(_PUBLIC_URLS),)),
+    Role("system:public-info-viewer", (may_get(_PUBLIC_URLS),)),
     Role("admin", gathers="admin"),
     Role("edit", gathers="edit", joins="admin"),
     Role("view", gathers="view", joins="edit"),
     Role("system:aggregate-to-admin", _ADMIN, joins="admin"),
     Role("system:aggregate-to-edit", _EDIT, joins="edit"),
     Role("system:aggregate-to-view", _VIEW, joins="view"),
-    Role("system:heapster", (allow(READ, "events namespaces nodes pods"), allow(READ, "deployments", "extensions"))),
+    Role("system:heapster", (may(READ, "events namespaces nodes pods"), may(READ, "deployments", "extensions"))),
     Role("system:node", _NODE),
-    Role("system:node-problem-detector", (allow("get", "nodes"), allow("patch", "nodes/status"), EVENTS)),
+    Role("system:node-problem-detector", (may("get", "nodes"), may("patch", "nodes/status"), EVENTS)),
     Role(
         "system:kubelet-api-admin",
         (
-            allow(READ, "nodes"),
-            allow("proxy", "nodes"),
-            allow(
+            may(READ, "nodes"),
+            may("proxy", "nodes"),
+            may(
                 "*",
                 "nodes/configz nodes/healthz nodes/log nodes/metrics nodes/pods nodes/proxy nodes/stats",
             ),
@@ -194,56 +194,56 @@ CLUSTER_ROLES: tuple[Role, ...] = (
     ),
     Role(
         "system:node-bootstrapper",
-        (allow("create get list watch", "certificatesigningrequests", "certificates.k8s.io"),),
+        (may("create get list watch", "certificatesigningrequests", "certificates.k8s.io"),),
     ),
     Role("system:auth-delegator", _DELEGATED_AUTH),
-    Role("system:kube-aggregator", (allow(READ, "endpoints services"),)),
+    Role("system:kube-aggregator", (may(READ, "endpoints services"),)),
     Role("system:kube-controller-manager", _CONTROLLER_MANAGER),
-    Role("system:kube-dns", (allow("list watch", "endpoints services"),)),
+    Role("system:kube-dns", (may("list watch", "endpoints services"),)),
     Role(
         "system:persistent-volume-provisioner",
         (
-            allow("create delete get list watch", "persistentvolumes"),
-            allow("get list update watch", "persistentvolumeclaims"),
-            allow(READ, "storageclasses", "storage.k8s.io"),
-            allow("watch", "events"),
+            may("create delete get list watch", "persistentvolumes"),
+            may("get list update watch", "persistentvolumeclaims"),
+            may(READ, "storageclasses", "storage.k8s.io"),
+            may("watch", "events"),
             EVENTS,
         ),
     ),
     Role(
         "system:volume-scheduler",
         (
-            allow("get list patch update watch", "persistentvolumes"),
-            allow(READ, "storageclasses", "storage.k8s.io"),
-            allow("get list patch update watch", "persistentvolumeclaims"),
+            may("get list patch update watch", "persistentvolumes"),
+            may(READ, "storageclasses", "storage.k8s.io"),
+            may("get list patch update watch", "persistentvolumeclaims"),
         ),
     ),
     Role(
         "system:certificates.k8s.io:certificatesigningrequests:nodeclient",
-        (allow("create", "certificatesigningrequests/nodeclient", "certificates.k8s.io"),),
+        (may("create", "certificatesigningrequests/nodeclient", "certificates.k8s.io"),),
     ),
     Role(
         "system:certificates.k8s.io:certificatesigningrequests:selfnodeclient",
-        (allow("create", "certificatesigningrequests/selfnodeclient", "certificates.k8s.io"),),
+        (may("create", "certificatesigningrequests/selfnodeclient", "certificates.k8s.io"),),
     ),
     *(
         Role(
             f"system:certificates.k8s.io:{signer}-approver",
-            (allow("approve", "signers", "certificates.k8s.io", f"kubernetes.io/{signer}"),),
+            (may("approve", "signers", "certificates.k8s.io", f"kubernetes.io/{signer}"),),
         )
         for signer in _SIGNERS.split()
     ),
-    Role("system:service-account-issuer-discovery", (allow_get(_ISSUER_URLS),)),
+    Role("system:service-account-issuer-discovery", (may_get(_ISSUER_URLS),)),
     Role("system:kube-scheduler", _SCHEDULER),
-    Role("system:cluster-trust-bundle-discovery", (allow(READ, "clustertrustbundles", "certificates.k8s.io"),)),
+    Role("system:cluster-trust-bundle-discovery", (may(READ, "clustertrustbundles", "certificates.k8s.io"),)),
     Role(
         "system:node-proxier",
         (
-            allow("list watch", "endpoints services"),
-            allow(READ, "nodes"),
+            may("list watch", "endpoints services"),
+            may(READ, "nodes"),
             EVENTS,
-            allow("list watch", "endpointslices", "discovery.k8s.io"),
-            allow("list watch", "servicecidrs", "networking.k8s.io"),
+            may("list watch", "endpointslices", "discovery.k8s.io"),
+            may("list watch", "servicecidrs", "networking.k8s.io"),
         ),
     ),
 )
@@ -273,23 +273,21 @@ _SIGNER = "system:controller:bootstrap-signer"
 _READER = "extension-apiserver-authentication-reader"
 
 NAMESPACE_ROLES: tuple[Role, ...] = (
-    Role(_READER, (allow(READ, "configmaps", names="extension-apiserver-authentication"),), _KUBE_SYSTEM),
-    Role(_SIGNER, (allow(READ, "secrets"),), _KUBE_SYSTEM),
-    Role("system:controller:cloud-provider", (allow("create get list watch", "configmaps"),), _KUBE_SYSTEM),
-    Role("system:controller:token-cleaner", (allow("delete get list watch", "secrets"), EVENTS), _KUBE_SYSTEM),
+    Role(_READER, (may(READ, "configmaps", names="extension-apiserver-authentication"),), _KUBE_SYSTEM),
+    Role(_SIGNER, (may(READ, "secrets"),), _KUBE_SYSTEM),
+    Role("system:controller:cloud-provider", (may("create get list watch", "configmaps"),), _KUBE_SYSTEM),
+    Role("system:controller:token-cleaner", (may("delete get list watch", "secrets"), EVENTS), _KUBE_SYSTEM),
     Role(
         _LOCK_CONTROLLERS,
-        (allow("watch", "configmaps"), allow("get update", "configmaps", names="kube-controller-manager")),
+        (may("watch", "configmaps"), may("get update", "configmaps", names="kube-controller-manager")),
         _KUBE_SYSTEM,
     ),
     Role(
         _LOCK_SCHEDULER,
-        (allow("watch", "configmaps"), allow("get update", "configmaps", names="kube-scheduler")),
+        (may("watch", "configmaps"), may("get update", "configmaps", names="kube-scheduler")),
         _KUBE_SYSTEM,
     ),
-    Role(
-        _SIGNER, (allow(READ, "configmaps"), allow("update", "configmaps", names="cluster-info"), EVENTS), _KUBE_PUBLIC
-    ),
+    Role(_SIGNER, (may(READ, "configmaps"), may("update", "configmaps", names="cluster-info"), EVENTS), _KUBE_PUBLIC),
 )
 NAMESPACE_BINDINGS: tuple[RoleBinding, ...] = (
     RoleBinding(

@@ -43,7 +43,7 @@ class RoleBinding(NamedTuple):
     name: str = ""
 
 
-def allow(verbs: str, resources: str, groups: str = "core", names: str = "") -> Rule:
+def may(verbs: str, resources: str, groups: str = "core", names: str = "") -> Rule:
     """Build a rule from space-separated lists, sorted as upstream's builder sorts them. ``core`` means the core API
     group.
     """
@@ -51,7 +51,7 @@ def allow(verbs: str, resources: str, groups: str = "core", names: str = "") -> 
     return Rule(_sorted(verbs), tuple(sorted(api_groups)), _sorted(resources), _sorted(names))
 
 
-def allow_get(urls: str) -> Rule:
+def may_get(urls: str) -> Rule:
     """Build a rule that allows GET on space-separated non-resource URLs."""
     return Rule(("get",), urls=_sorted(urls))
 
@@ -60,4 +60,4 @@ def _sorted(words: str) -> tuple[str, ...]:
     return tuple(sorted(words.split()))
 
 
-EVENTS = allow("create patch update", "events", "core events.k8s.io")
+EVENTS = may("create patch update", "events", "core events.k8s.io")

@@ -352,7 +352,7 @@ def _iterate(items: Any, pairs: bool) -> Iterable[Any]:
 
 def _bind_loop_variables(body: Run, slots: tuple[int, int]) -> Callable[[Frame, Any], Any]:
     """Wrap the compiled body of a comprehension in a function of (frame, item) that first stores the item in the loop
-    variable's slot. ``places`` has the slots of the two loop variables; the second is 0 if there is only one.
+    variable's slot. ``slots`` has the slots of the two loop variables; the second is 0 if there is only one.
     """
     first_slot, second_slot = slots
 

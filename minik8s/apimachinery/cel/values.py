@@ -196,8 +196,7 @@ def list_index(key: Any) -> int:
 
 
 def equal(budget: Budget, one: Any, other: Any) -> bool:
-    """Compare two values by CEL equality, where only numbers are equal across types. Charges for each element compared.
-    """
+    """Compare two values by CEL equality, where only numbers are equal across types. Charges for each element."""
     kind = type(one)
     if kind is UnorderedList and isinstance(other, list):
         budget.spend(1 + UNORDERED_ITEM_COST * (len(one) + len(other)))

@@ -106,7 +106,7 @@ def go_type(schema: dict[str, Any]) -> str:
 
 def _type(schema: dict[str, Any], go: str, pending: list[str]) -> dict[str, Any]:
     """Convert an OpenAPI type, whose Go type is ``go``, to the form stored in ``definitions.json.gz``. The names of the
-    definitions that it refers to are appended to ``todo``.
+    definitions that it refers to are appended to ``pending``.
 
     The result's keys are:
 

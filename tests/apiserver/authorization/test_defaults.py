@@ -5,7 +5,7 @@ from pathlib import Path
 from minik8s.apimachinery.meta import Object
 from minik8s.apimachinery.resources import lookup
 from minik8s.apiserver.authorization import defaults
-from minik8s.apiserver.authorization.roles import allow
+from minik8s.apiserver.authorization.roles import may
 from minik8s.apiserver.authorization.rules import Rule, missing
 from minik8s.apiserver.poststarthooks.rbac import AUTOUPDATE, binding_object, reconciled, role_object
 from minik8s.apiserver.registry import STRATEGIES
@@ -37,18 +37,18 @@ def test_every_default_binding_references_an_existing_role() -> None:
 def test_the_view_role_cannot_read_secrets_or_write() -> None:
     held = [rule for role in ROLES.values() if role.joins == "view" for rule in role.rules]
     assert held
-    assert missing(held, [allow("get", "secrets")])
+    assert missing(held, [may("get", "secrets")])
     assert {verb for rule in held for verb in rule.verbs} == {"get", "list", "watch"}
 
 
 def test_the_edit_role_cannot_change_roles() -> None:
     held = [rule for role in ROLES.values() if role.joins in ("view", "edit") for rule in role.rules]
-    assert missing(held, [allow("create", "roles", "rbac.authorization.k8s.io")])
-    assert not missing(held, [allow("create", "pods")])
+    assert missing(held, [may("create", "roles", "rbac.authorization.k8s.io")])
+    assert not missing(held, [may("create", "pods")])
 
 
 def test_only_system_masters_is_bound_to_all_permissions() -> None:
-    everything = allow("*", "*", "*")
+    everything = may("*", "*", "*")
     for bound in defaults.bindings():
         if not missing(ROLES[bound.namespace, bound.role].rules, [everything]):
             assert bound.subjects == ("Group:system:masters",)
@@ -81,7 +81,7 @@ def test_reconcile_skips_a_role_with_autoupdate_false() -> None:
 
 def test_reconcile_keeps_an_aggregated_roles_rules() -> None:
     current = object_of("view")
-    current["rules"] = [allow("get", "pods").json()]
+    current["rules"] = [may("get", "pods").json()]
     assert reconciled(current, object_of("view")) == current
     del current["aggregationRule"]
     assert reconciled(current, object_of("view"))["aggregationRule"] == object_of("view")["aggregationRule"]

@@ -99,7 +99,7 @@ def _new_list(size: Bounds, factor: float = 1) -> CallEstimate:
 
 
 def _int_literal(argument: Estimate, default: int) -> int:
-    """Return the argument's value if it is an integer literal, else ``otherwise``."""
+    """Return the argument's value if it is an integer literal, else ``default``."""
     return max(argument.literal, 0) if type(argument.literal) is int else default
 
 

@@ -33,8 +33,7 @@ class Shape:
     keys: "Shape | None" = None
 
     def at(self, path: tuple[str, ...]) -> "Shape | None":
-        """Return the limits of the nested value at ``path`` (field names, ``@items``, ``@values``, ``@keys``), or None.
-        """
+        """Return the limits at ``path`` (field names, ``@items``, ``@values``, ``@keys``), or None."""
         current: Shape | None = self
         for name in path:
             if current is None:

@@ -1,5 +1,4 @@
-"""CEL's lists extension: ``slice flatten reverse distinct sort sortBy`` and ``lists.range``. Upstream added it in 1.34.
-"""
+"""CEL's lists extension (upstream since 1.34): ``slice flatten reverse distinct sort sortBy`` and ``lists.range``."""
 
 from typing import Any, Final
 
