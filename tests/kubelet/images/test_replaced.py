@@ -32,7 +32,7 @@ async def test_nameless_images_that_an_earlier_release_pinned_are_freed(tmp_path
     async with FakeRegistry() as registry:
         registry.add("app", "dev", build([tar_of(("version", b"1"))]))
         id = await store.pull(f"localhost:{registry.port}/app:dev")
-    with store._changing() as index:
+    with store._index.editing() as index:
         index[id].update(repo_tags=[], repo_digests=[], pinned=True)
         del index[id]["replaced"]
     await store.free_replaced()
