@@ -1,7 +1,7 @@
 """``python -m minik8s.kubelet.images --store DIR load|build|pull|ls|rm ...``: what ``mk8s image`` runs.
 
-``--engine unix:///var/run/docker.sock`` in place of ``--store`` does the same to the images of a Docker engine or of a containerd. What
-succeeded is a line on standard output each, what failed one on standard error.
+``--engine unix:///var/run/docker.sock`` in place of ``--store`` works on the images of a Docker engine or containerd.
+Each success is a line on standard output, and each failure a line on standard error.
 """
 
 import argparse
@@ -78,9 +78,9 @@ class _NativeBackend:
                 raise RuntimeServiceError(f"--tag names one image, and the archive has {len(archive.images)}")
             for image in archive.images:
                 names = checked_names(image, tag)
-                if taken := [name for name in names if name.startswith(HOST_PREFIX)]:
+                if reserved := [name for name in names if name.startswith(HOST_PREFIX)]:
                     raise RuntimeServiceError(
-                        f"{taken[0]}: names below {HOST_PREFIX} are the machine's own programs; add --tag NAME"
+                        f"{reserved[0]}: names below {HOST_PREFIX} are the machine's own programs; add --tag NAME"
                     )
                 await self._store.load(archive, image.digest, names, on_host=on_host)
                 loaded += names
@@ -93,7 +93,7 @@ class _NativeBackend:
             raise RuntimeServiceError("\n".join(damages))
 
 
-class _Engine:
+class _DockerBackend:
     def __init__(self, endpoint: str) -> None:
         from minik8s.kubelet.cri.docker.engine import Engine
         from minik8s.kubelet.cri.docker.images import DockerImages
@@ -117,13 +117,14 @@ class _Engine:
             if tag:
                 if len(loaded) != 1:
                     raise RuntimeServiceError(f"--tag names one image, and the archive has {len(loaded)}")
-                name, _, version = tag.rpartition(":") if ":" in tag.rpartition("/")[2] else (tag, "", "latest")
+                has_version = ":" in tag.rpartition("/")[2]
+                name, _, version = (tag if has_version else f"{tag}:latest").rpartition(":")
                 await self._engine.call("tag", loaded[0], name, version)
                 names.append(tag)
         return [tag] if tag else loaded
 
 
-class _Containerd:
+class _ContainerdBackend:
     def __init__(self, endpoint: str) -> None:
         from minik8s.kubelet.cri.remote.connection import Connection
         from minik8s.kubelet.cri.remote.images import RemoteImages
@@ -150,10 +151,10 @@ class _Containerd:
         return loaded
 
 
-def _place(options: argparse.Namespace) -> ImageBackend:
+def _select_backend(options: argparse.Namespace) -> ImageBackend:
     if options.store:
         return _NativeBackend(options.store)
-    return _Engine(options.engine) if is_docker(options.engine) else _Containerd(options.engine)
+    return _DockerBackend(options.engine) if is_docker(options.engine) else _ContainerdBackend(options.engine)
 
 
 async def _load(images: ImageBackend, options: argparse.Namespace) -> None:
@@ -175,12 +176,12 @@ async def _build(images: ImageBackend, options: argparse.Namespace) -> None:
     on_host = options.base == HOST
     if options.base and not on_host:
         raise RuntimeServiceError(f"--from {options.base}: an image is built upon {HOST}, or upon nothing")
-    if (
-        on_host
-        and options.to.strip("/") == ""
-        and (hidden := sorted({*os.listdir(options.folder)} & {*PROGRAMS} - {"usr"}))
-    ):
-        raise RuntimeServiceError(f"{hidden[0]} of the folder would hide this machine's /{hidden[0]}: add --to /app")
+    if on_host and options.to.strip("/") == "":
+        hidden = sorted(name for name in os.listdir(options.folder) if name in PROGRAMS and name != "usr")
+        if hidden:
+            raise RuntimeServiceError(
+                f"{hidden[0]} of the folder would hide this machine's /{hidden[0]}: add --to /app"
+            )
     settings = folder.Settings(options.entrypoint, options.cmd, options.env, options.workdir, options.user, on_host)
     with tempfile.NamedTemporaryFile(dir=options.store, prefix=".build.") as archive:
         write = hostimage.build if on_host and options.engine else folder.write
@@ -218,8 +219,8 @@ async def _ls(images: ImageBackend, options: argparse.Namespace) -> None:
         names = [tag for tag in image.repo_tags if not tag.startswith(hostimage.MARKER)] or image.repo_digests
         rows += [(name, image.id.removeprefix("sha256:")[:12], size) for name in names or ["<none>"]]
     width = max(len(row[0]) for row in rows)
-    for name, id, size in rows:
-        print(f"{name:<{width}}   {id:<12}   {size}")
+    for name, image_id, size in rows:
+        print(f"{name:<{width}}   {image_id:<12}   {size}")
     if isinstance(images, _NativeBackend):
         await images.verify([name for name, _, _ in rows[1:]])
 
@@ -235,9 +236,9 @@ def _explain(error: Exception, store: str | None) -> str:
 
 def main(argv: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="python -m minik8s.kubelet.images", description=__doc__)
-    place = parser.add_mutually_exclusive_group(required=True)
-    place.add_argument("--store", help="the image store of a cluster's native runtime")
-    place.add_argument("--engine", help="a Docker engine or containerd, as --container-runtime-endpoint")
+    backend = parser.add_mutually_exclusive_group(required=True)
+    backend.add_argument("--store", help="the image store of a cluster's native runtime")
+    backend.add_argument("--engine", help="a Docker engine or containerd, as --container-runtime-endpoint")
     commands = parser.add_subparsers(dest="command", required=True)
     load = commands.add_parser("load")
     load.add_argument("archive", help="a file, an OCI layout's folder, or /dev/stdin")
@@ -256,14 +257,14 @@ def main(argv: list[str] | None = None) -> int:
         commands.add_parser(name).add_argument("names", nargs="+")
     commands.add_parser("ls")
     options = parser.parse_args(argv)
-    work: dict[str, Callable[[ImageBackend, argparse.Namespace], Coroutine[Any, Any, None]]]
-    work = {"load": _load, "build": _build, "pull": _pull, "rm": _rm, "ls": _ls}
+    handlers: dict[str, Callable[[ImageBackend, argparse.Namespace], Coroutine[Any, Any, None]]]
+    handlers = {"load": _load, "build": _build, "pull": _pull, "rm": _rm, "ls": _ls}
 
     async def run() -> None:
-        images = _place(options)
+        images = _select_backend(options)
         await images.start()
         try:
-            await work[options.command](images, options)
+            await handlers[options.command](images, options)
         finally:
             await images.close()
 

@@ -28,10 +28,10 @@ async def replacing(engine: _Engine) -> AsyncIterator[list[str]]:
     names: list[str] = []
     yield names
     moved = _qualified(names)
-    for id in [id for id, tags in before.items() if _qualified(tags) & moved]:
+    for image_id in [image_id for image_id, tags in before.items() if _qualified(tags) & moved]:
         with suppress(NotFound, ImageNotFound):
-            if not _tags(await engine.call("inspect_image", id)):
-                await engine.call("tag", id, REPOSITORY, id.removeprefix("sha256:")[:12])
+            if not _tags(await engine.call("inspect_image", image_id)):
+                await engine.call("tag", image_id, REPOSITORY, image_id.removeprefix("sha256:")[:12])
     await free(engine)
 
 
@@ -45,14 +45,15 @@ async def free(engine: _Engine) -> None:
         log.warning("cannot free a replaced image: %s", error)
 
 
-async def _free(engine: _Engine, id: str, tags: list[str]) -> None:
+async def _free(engine: _Engine, image_id: str, tags: list[str]) -> None:
+    """Remove a replaced image if no container uses it. If it has a tag again, remove only our marker tags."""
     # The listing shows only the tags that match its filter.
     marks = [tag for tag in tags if tag.startswith(f"{REPOSITORY}:")]
-    if set(_tags(await engine.call("inspect_image", id))).difference(marks):  # it has been loaded again
+    if set(_tags(await engine.call("inspect_image", image_id))).difference(marks):  # it has been loaded again
         for mark in marks:
             await engine.call("remove_image", mark)
-    elif marks and not await engine.call("containers", all=True, filters={"ancestor": id}):
-        await engine.call("remove_image", id, force=True)  # a pulled image still has its digest as a name
+    elif marks and not await engine.call("containers", all=True, filters={"ancestor": image_id}):
+        await engine.call("remove_image", image_id, force=True)  # a pulled image still has its digest as a name
 
 
 def _tags(entry: dict[str, Any]) -> list[str]:
@@ -60,8 +61,8 @@ def _tags(entry: dict[str, Any]) -> list[str]:
 
 
 def _qualified(names: list[str]) -> set[str]:
-    found = set()
+    qualified = set()
     for name in names:
         with suppress(InvalidReference):
-            found.add(parse(name).tagged)
-    return found - {""}
+            qualified.add(parse(name).tagged)
+    return qualified - {""}

@@ -31,7 +31,7 @@ _MAX_ENTRIES = 100_000
 _MAX_LINKS = 10
 _CHUNK = 1 << 20  # bytes
 _IN_LAYOUT = re.compile(r"(index|manifest)\.json|blobs/sha256/[0-9a-f]{64}")
-_OURS = MANIFESTS[0]
+_OCI_MANIFEST = MANIFESTS[0]
 
 
 class Files(Protocol):
@@ -53,14 +53,14 @@ class Folder:
         if not _IN_LAYOUT.fullmatch(name):
             return None
         try:
-            found = os.open(self._root / name, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
+            descriptor = os.open(self._root / name, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
         except FileNotFoundError:
             return None
-        info = os.fstat(found)
+        info = os.fstat(descriptor)
         if not stat.S_ISREG(info.st_mode):
-            os.close(found)
+            os.close(descriptor)
             raise InvalidImage(f"{name} is not a regular file")
-        return found, 0, info.st_size
+        return descriptor, 0, info.st_size
 
 
 class Tar:
@@ -68,7 +68,7 @@ class Tar:
 
     def __init__(self, path: Path) -> None:
         self._path = path
-        self._places: dict[str, tuple[int, int]] = {}
+        self._ranges: dict[str, tuple[int, int]] = {}
         self._links: dict[str, str] = {}
         try:
             with tarfile.open(path, "r:", tarinfo=Member) as archive:
@@ -88,14 +88,14 @@ class Tar:
             elif member.islnk():
                 self._links[name] = posixpath.normpath(member.linkname)
             elif member.isreg() and not member.issparse():
-                self._places[name] = member.offset_data, member.size
+                self._ranges[name] = member.offset_data, member.size
         raise InvalidImage(f"it has more than {_MAX_ENTRIES} entries")
 
     def open(self, name: str) -> tuple[int, int, int] | None:
         name = posixpath.normpath(name)
         for _ in range(_MAX_LINKS):
-            if name in self._places:
-                return os.open(self._path, os.O_RDONLY | os.O_CLOEXEC), *self._places[name]
+            if name in self._ranges:
+                return os.open(self._path, os.O_RDONLY | os.O_CLOEXEC), *self._ranges[name]
             name = self._links.get(name, "")
         return None
 
@@ -131,10 +131,10 @@ class Archive:
         self._manifests: dict[str, tuple[bytes, str]] = {}
         self._blobs: dict[str, _BlobLocation] = {}
         self.registered = True
-        self.images = list(self._layout() or ())
+        self.images = list(self._oci_images() or ())
         if not any(image.names for image in self.images) and (described := self._document("manifest.json")):
             self.registered = False
-            self.images = list(self._docker(described))
+            self.images = list(self._docker_images(described))
         if not self.images:
             raise InvalidImage("not an image: neither an index.json (OCI) nor a manifest.json (Docker) names one")
 
@@ -156,28 +156,28 @@ class Archive:
         return reference, data, kind
 
     async def blob(self, blob: Blob, file: Path) -> None:
-        place = self._blobs.get(blob.digest) or _BlobLocation(f"blobs/sha256/{hexadecimal(blob.digest)}")
-        found = self._files.open(place.name)
-        if found is None:
+        location = self._blobs.get(blob.digest) or _BlobLocation(f"blobs/sha256/{hexadecimal(blob.digest)}")
+        opened_file = self._files.open(location.name)
+        if opened_file is None:
             raise InvalidImage(f"the archive lacks {blob.digest}")
-        source, offset, size = found
+        source, offset, size = opened_file
         try:
             if size != blob.size:
                 raise InvalidImage(f"{blob.digest} has {size} bytes, its manifest says {blob.size}")
-            got = _copy(source, offset, size, file, hashed=place.checked)
+            actual = _copy(source, offset, size, file, hashed=location.checked)
         finally:
             os.close(source)
-        if place.checked and got != blob.digest:
+        if location.checked and actual != blob.digest:
             file.unlink()
-            raise DigestMismatch(f"{blob.digest} has a content with digest {got}")
+            raise DigestMismatch(f"{blob.digest} has a content with digest {actual}")
 
     # Archive contents
 
     def _document(self, name: str) -> bytes | None:
-        found = self._files.open(name)
-        if found is None:
+        opened_file = self._files.open(name)
+        if opened_file is None:
             return None
-        source, offset, size = found
+        source, offset, size = opened_file
         try:
             if size > MAX_DOCUMENT:
                 raise InvalidImage(f"{name[:100]} is larger than {MAX_DOCUMENT} bytes")
@@ -185,7 +185,7 @@ class Archive:
         finally:
             os.close(source)
 
-    def _layout(self) -> Iterator[ArchivedImage]:
+    def _oci_images(self) -> Iterator[ArchivedImage]:
         data = self._document("index.json")
         if data is None:
             return
@@ -194,26 +194,26 @@ class Archive:
         if not isinstance(entries, list) or not all(isinstance(entry, dict) for entry in entries):
             raise InvalidImage("index.json has no list of manifests")
         if entries and all(isinstance(entry.get("platform"), dict) for entry in entries):
-            ours = choose(index)  # or it says what there is
-            platform = next(platform_of(entry) for entry in entries if entry.get("digest") == ours)
+            chosen = choose(index)  # raises an error that lists the available platforms
+            platform = next(platform_of(entry) for entry in entries if entry.get("digest") == chosen)
             entries = [entry for entry in entries if platform_of(entry) == platform]
         for entry in entries:
             hexadecimal(entry.get("digest"))
             yield ArchivedImage(entry["digest"], _names(entry.get("annotations")))
 
-    def _docker(self, data: bytes) -> Iterator[ArchivedImage]:
+    def _docker_images(self, data: bytes) -> Iterator[ArchivedImage]:
         try:
             entries = orjson.loads(data)
-            parts = [(e["Config"], list(e["Layers"]), tuple(e.get("RepoTags") or ())) for e in entries]
+            parts = [(entry["Config"], list(entry["Layers"]), tuple(entry.get("RepoTags") or ())) for entry in entries]
         except (orjson.JSONDecodeError, KeyError, TypeError, AttributeError):
             raise InvalidImage("its manifest.json has another shape than Docker's") from None
         for config, layers, names in parts:
             if not all(isinstance(text, str) for text in (config, *layers, *names)):
                 raise InvalidImage("its manifest.json has another shape than Docker's")
-            yield ArchivedImage(self._describe(config, layers), names)
+            yield ArchivedImage(self._synthesize_manifest(config, layers), names)
 
-    def _describe(self, config: str, layers: list[str]) -> str:
-        """Synthesise an OCI manifest for a Docker-format image, naming layers by their diff ids, and return its digest."""
+    def _synthesize_manifest(self, config: str, layers: list[str]) -> str:
+        """Create an OCI manifest for a Docker-format image, naming layers by their diff ids. Return its digest."""
         data = self._document(config)
         if data is None:
             raise InvalidImage(f"the archive lacks {config[:100]!r}")
@@ -221,27 +221,33 @@ class Archive:
         diff_ids = rootfs.get("diff_ids") if isinstance(rootfs, dict) else None
         if not isinstance(diff_ids, list) or len(diff_ids) != len(layers):
             raise InvalidImage("its manifest and its configuration name different layers")
-        blobs = [self._place("sha256:" + hashlib.sha256(data).hexdigest(), _BlobLocation(config))]
-        blobs += [self._place(d, _BlobLocation(name, checked=False)) for d, name in zip(diff_ids, layers, strict=True)]
-        made = orjson.dumps({"schemaVersion": 2, "mediaType": _OURS, "config": blobs[0], "layers": blobs[1:]})
-        digest = "sha256:" + hashlib.sha256(made).hexdigest()
-        self._manifests[digest] = made, _OURS
+        blobs = [self._register_blob("sha256:" + hashlib.sha256(data).hexdigest(), _BlobLocation(config))]
+        blobs += [
+            self._register_blob(d, _BlobLocation(name, checked=False)) for d, name in zip(diff_ids, layers, strict=True)
+        ]
+        manifest_bytes = orjson.dumps(
+            {"schemaVersion": 2, "mediaType": _OCI_MANIFEST, "config": blobs[0], "layers": blobs[1:]}
+        )
+        digest = "sha256:" + hashlib.sha256(manifest_bytes).hexdigest()
+        self._manifests[digest] = manifest_bytes, _OCI_MANIFEST
         return digest
 
-    def _place(self, digest: object, place: _BlobLocation) -> dict[str, Any]:
+    def _register_blob(self, digest: object, location: _BlobLocation) -> dict[str, Any]:
+        """Record where the blob ``digest`` is in the archive, and return its OCI descriptor."""
         hexadecimal(digest)
-        if place.checked or digest not in self._blobs:  # a layer must not pass for another image's configuration
-            self._blobs[str(digest)] = place
+        if location.checked or digest not in self._blobs:  # a layer must not pass for another image's configuration
+            self._blobs[str(digest)] = location
         name = self._blobs[str(digest)].name
-        found = self._files.open(name)
-        if found is None:
+        opened_file = self._files.open(name)
+        if opened_file is None:
             raise InvalidImage(f"the archive lacks {name[:100]!r}")
-        os.close(found[0])
-        return {"digest": digest, "size": found[2]}
+        descriptor, _offset, size = opened_file
+        os.close(descriptor)
+        return {"digest": digest, "size": size}
 
 
 def _names(annotations: object) -> tuple[str, ...]:
-    """Return the image name in an index entry's annotations. A bare tag, which podman and skopeo may write, is ignored."""
+    """Return the image name in an index entry's annotations. A bare tag, as from podman or skopeo, is ignored."""
     if not isinstance(annotations, dict):
         return ()
     name = annotations.get("io.containerd.image.name") or annotations.get("org.opencontainers.image.ref.name")
@@ -275,10 +281,10 @@ def opened(path: str, scratch: Path, reserve: int) -> Iterator[Archive]:
     copies = [scratch / f"archive.{os.getpid()}.{number}" for number in range(2)]
     try:
         try:
-            found = _open(path, copies, Budget.of_disk(str(scratch), reserve))
+            archive = _open(path, copies, Budget.of_disk(str(scratch), reserve))
         except (ValueError, EOFError, zlib.error) as e:
             raise InvalidImage(f"the archive cannot be read: {e}") from None
-        yield found
+        yield archive
     finally:
         for copy in copies:
             copy.unlink(missing_ok=True)
@@ -287,17 +293,17 @@ def opened(path: str, scratch: Path, reserve: int) -> Iterator[Archive]:
 def _open(path: str, copies: list[Path], budget: Budget) -> Archive:
     if os.path.isdir(path):
         return Archive(Folder(Path(path)))
-    whole = Path(path)
+    tar_path = Path(path)
     # A socket has no name that could be opened.
     with open(0 if path == "/dev/stdin" else path, "rb", closefd=path != "/dev/stdin") as source:
         if not stat.S_ISREG(os.fstat(source.fileno()).st_mode):
-            whole = copies[0]
-            _spool(source, whole, budget)
-    with open_stream(str(whole)) as stream:
-        if not isinstance(stream, io.BufferedReader) or stream.name != str(whole):  # it was compressed
-            whole = copies[1]
-            _spool(stream, whole, budget)
-    return Archive(Tar(whole))
+            tar_path = copies[0]
+            _spool(source, tar_path, budget)
+    with open_stream(str(tar_path)) as stream:
+        if not isinstance(stream, io.BufferedReader) or stream.name != str(tar_path):  # it was compressed
+            tar_path = copies[1]
+            _spool(stream, tar_path, budget)
+    return Archive(Tar(tar_path))
 
 
 def _spool(source: Any, file: Path, budget: Budget) -> None:

@@ -56,12 +56,12 @@ def write(folder: Path, name: str, settings: Settings, target: IO[bytes], place:
     target.seek(_BLOCK)
     layer = _Hashing(target)
     with tarfile.open(fileobj=layer, mode="w|", format=tarfile.PAX_FORMAT) as archive:  # type: ignore[call-overload]
-        inside = posixpath.normpath("/" + place).lstrip("/")
-        top, slash, below = inside.partition("/")
+        prefix = posixpath.normpath("/" + place).lstrip("/")
+        top, slash, below = prefix.partition("/")
         if settings.on_host and top in PROGRAMS:  # a directory /bin would hide the symlink /bin -> usr/bin
-            inside = os.path.realpath("/" + top).lstrip("/") + slash + below
+            prefix = os.path.realpath("/" + top).lstrip("/") + slash + below
         for entry in sorted(os.listdir(folder)):
-            archive.add(folder / entry, posixpath.join(inside, entry), filter=_as_root)
+            archive.add(folder / entry, posixpath.join(prefix, entry), filter=_as_root)
     _pad(target, layer.size)
     config = orjson.dumps(
         {
@@ -78,9 +78,9 @@ def write(folder: Path, name: str, settings: Settings, target: IO[bytes], place:
             "rootfs": {"type": "layers", "diff_ids": ["sha256:" + layer.hasher.hexdigest()]},
         }
     )
-    id = hashlib.sha256(config).hexdigest()
-    described = orjson.dumps([{"Config": f"{id}.json", "RepoTags": [name], "Layers": ["layer.tar"]}])
-    for entry, data in ((f"{id}.json", config), ("manifest.json", described)):
+    image_id = hashlib.sha256(config).hexdigest()
+    manifest = orjson.dumps([{"Config": f"{image_id}.json", "RepoTags": [name], "Layers": ["layer.tar"]}])
+    for entry, data in ((f"{image_id}.json", config), ("manifest.json", manifest)):
         target.write(_header(entry, len(data)) + data)
         _pad(target, len(data))
     target.write(bytes(2 * _BLOCK))

@@ -23,7 +23,11 @@ def oldest(
     later than the time ``before``. ``last`` and ``first`` map image ids to the times when they were last seen in use
     and first seen.
     """
-    idle = (i for i in images if i.id not in used and not i.pinned and i.size and first[i.id] <= before)
+
+    def is_removable(image: Image) -> bool:
+        return image.id not in used and not image.pinned and bool(image.size) and first[image.id] <= before
+
+    idle = filter(is_removable, images)
     return sorted(idle, key=lambda image: (last.get(image.id, 0.0), first[image.id]))
 
 
@@ -43,21 +47,21 @@ class ImageGCManager:
     ) -> None:
         self._runtime = runtime
         self._images = images
-        self._room = room
+        self._observe = room
         self._high = high
         self._low = low
-        self._youngest = youngest
-        self._first: dict[str, float] = {}
-        self._last: dict[str, float] = {}
+        self._min_age = youngest
+        self._first_seen: dict[str, float] = {}
+        self._last_used: dict[str, float] = {}
 
     async def collect(self) -> int:
         """Record image use and, if disk usage is above the high threshold, free images down to the low one. Return the
         bytes freed.
         """
         images, used = await self._detect_images()
-        room = self._room()
-        capacity = room.capacity["nodefs.available"]
-        available = room.available["nodefs.available"]
+        observations = self._observe()
+        capacity = observations.capacity["nodefs.available"]
+        available = observations.available["nodefs.available"]
         if self._high >= 100 or not capacity or (capacity - available) * 100 < self._high * capacity:
             return 0
         return await self._free(images, used, capacity * (100 - self._low) // 100 - available)
@@ -70,14 +74,17 @@ class ImageGCManager:
         images = await self._images.list_images()
         now = current_world().monotonic()
         used = {container.image_ref for container in await self._runtime.list_containers()}
-        self._first = {image.id: self._first.get(image.id, now) for image in images}
-        self._last = {id: now if id in used else self._last[id] for id in self._first if id in used or id in self._last}
+        self._first_seen = {image.id: self._first_seen.get(image.id, now) for image in images}
+        self._last_used |= dict.fromkeys(used, now)
+        self._last_used = {image_id: time for image_id, time in self._last_used.items() if image_id in self._first_seen}
         return images, used
 
-    async def _free(self, images: list[Image], used: set[str], wanted: int | None) -> int:
+    async def _free(self, images: list[Image], used: set[str], bytes_to_free: int | None) -> int:
         freed = 0
-        for image in oldest(images, used, self._last, self._first, current_world().monotonic() - self._youngest):
-            if wanted is not None and freed >= wanted:
+        for image in oldest(
+            images, used, self._last_used, self._first_seen, current_world().monotonic() - self._min_age
+        ):
+            if bytes_to_free is not None and freed >= bytes_to_free:
                 break
             log.info("removed unused image %s to free disk space", (image.repo_tags or [image.id])[0])
             await self._images.remove_image(image.id)

@@ -32,14 +32,16 @@ _LINKS = {"etc/mtab": "/proc/mounts", "var/lock": "/run/lock", "var/run": "/run"
 # With the numbers that Debian and most images give them.
 _FILES = {
     "etc/passwd": (
-        "root:x:0:0:root:/root:/bin/sh\ndaemon:x:1:1:daemon:/usr/sbin:/usr/sbin/nologin\n"
-        "www-data:x:33:33:www-data:/var/www:/usr/sbin/nologin\nnobody:x:65534:65534:nobody:/nonexistent:/usr/sbin/nologin\n"
+        "root:x:0:0:root:/root:/bin/sh\n"
+        "daemon:x:1:1:daemon:/usr/sbin:/usr/sbin/nologin\n"
+        "www-data:x:33:33:www-data:/var/www:/usr/sbin/nologin\n"
+        "nobody:x:65534:65534:nobody:/nonexistent:/usr/sbin/nologin\n"
     ),
     "etc/group": "root:x:0:\ndaemon:x:1:\ntty:x:5:\nwww-data:x:33:\nnogroup:x:65534:\n",
     "etc/nsswitch.conf": "passwd: files\ngroup: files\nhosts: files dns\nservices: files\nprotocols: files\n",
 }
-# Below /etc, of the host: names and patterns of files, links and whole directories.
-_TAKEN = (
+# What is copied from the host's /etc: names and patterns of files, links and whole directories.
+_COPIED_FROM_ETC = (
     "alternatives",
     "crypto-policies",
     "debian_version",
@@ -72,34 +74,35 @@ class Entry:
 
 def programs(root: Path = Path("/")) -> list[str]:
     """Return the host's program directories to mount, as absolute paths, outer ones first."""
-    found = []
+    directories = []
     for name in PROGRAMS:
         path = root / name
         if path.is_symlink() or not path.is_dir() or ("/" in name and not os.path.ismount(path)):
             continue
-        found.append(f"/{name}")
-    return found
+        directories.append(f"/{name}")
+    return directories
 
 
 def contents(root: Path = Path("/")) -> dict[str, Entry]:
     """Return the host image's generated files by path relative to its root, parents before children."""
-    found = {name: Entry(mode) for name, mode in _DIRECTORIES.items()}
+    entries = {name: Entry(mode) for name, mode in _DIRECTORIES.items()}
     for name in PROGRAMS:
         path = root / name
         if path.is_symlink():  # /bin -> usr/bin
-            found[name] = Entry(link=os.readlink(path))
+            entries[name] = Entry(link=os.readlink(path))
         elif path.is_dir() and "/" not in name:
-            found[name] = Entry(0o755)
-    for pattern in _TAKEN:
+            entries[name] = Entry(0o755)
+    for pattern in _COPIED_FROM_ETC:
         for path in sorted((root / "etc").glob(pattern)):
             for parent in reversed(path.relative_to(root).parents[:-1]):
-                found.setdefault(str(parent), Entry(0o755))
-            found.update(_layer_entries(str(path), str(path.relative_to(root))))
-    found |= {name: Entry(link=target) for name, target in _LINKS.items()}
-    return found | {name: Entry(0o644, data=text.encode()) for name, text in _FILES.items()}
+                entries.setdefault(str(parent), Entry(0o755))
+            entries.update(_layer_entries(str(path), str(path.relative_to(root))))
+    entries |= {name: Entry(link=target) for name, target in _LINKS.items()}
+    return entries | {name: Entry(0o644, data=text.encode()) for name, text in _FILES.items()}
 
 
 def _layer_entries(path: str, name: str) -> Iterator[tuple[str, Entry]]:
+    """Yield the world-readable files, links and directories at the host's ``path``, under the layer path ``name``."""
     info = os.lstat(path)
     if stat.S_ISLNK(info.st_mode):
         if not name.endswith(".gz"):  # alternatives of manual pages, many hundred
@@ -109,8 +112,8 @@ def _layer_entries(path: str, name: str) -> Iterator[tuple[str, Entry]]:
             yield name, Entry(info.st_mode & 0o755, data=file.read())
     elif stat.S_ISDIR(info.st_mode) and info.st_mode & stat.S_IXOTH and info.st_mode & stat.S_IROTH:
         yield name, Entry(0o755)
-        for below in sorted(os.listdir(path)):
-            yield from _layer_entries(f"{path}/{below}", f"{name}/{below}")
+        for child in sorted(os.listdir(path)):
+            yield from _layer_entries(f"{path}/{child}", f"{name}/{child}")
 
 
 class HostLayer:
@@ -134,15 +137,15 @@ class HostLayer:
         if target.is_dir():
             _repair(target, entries)
             return name
-        fresh = self.directory / f"{name}.{os.getpid()}"
-        shutil.rmtree(fresh, ignore_errors=True)
-        _write(fresh, entries)
+        temporary = self.directory / f"{name}.{os.getpid()}"
+        shutil.rmtree(temporary, ignore_errors=True)
+        _write(temporary, entries)
         try:
-            fresh.rename(target)
+            temporary.rename(target)
         except OSError:
             if not target.is_dir():
                 raise
-            shutil.rmtree(fresh)  # another node was faster
+            shutil.rmtree(temporary)  # another node was faster
         return name
 
 

@@ -66,15 +66,15 @@ def write(target: IO[bytes]) -> None:
 def build(source: Path, name: str, settings: folder.Settings, target: IO[bytes], place: str = "/") -> None:
     """Like :func:`kubelet.images.folder.write`, with the host image's layer underneath."""
     place = _resolve(posixpath.join("/", place.lstrip("/")))
-    with tempfile.TemporaryFile() as single:
-        folder.write(source, name, settings, single, place)
-        single.seek(0)
-        with tarfile.open(fileobj=single) as archive:
-            [described] = orjson.loads(_member(archive, "manifest.json").read())
-            config = orjson.loads(_member(archive, described["Config"]).read())
+    with tempfile.TemporaryFile() as one_layer_archive:
+        folder.write(source, name, settings, one_layer_archive, place)
+        one_layer_archive.seek(0)
+        with tarfile.open(fileobj=one_layer_archive) as archive:
+            [manifest] = orjson.loads(_member(archive, "manifest.json").read())
+            config = orjson.loads(_member(archive, manifest["Config"]).read())
             paths = orjson.dumps(sorted(_shadowing(source, place, host.programs()))).decode()
             config["config"]["Labels"] = (config["config"].get("Labels") or {}) | {_PATHS: paths}
-            layers = [_host_layer(), _member(archive, described["Layers"][0])]
+            layers = [_host_layer(), _member(archive, manifest["Layers"][0])]
             _write_archive(target, [parse(name).tagged, marker(name)], config, layers)
 
 
@@ -108,7 +108,10 @@ def _host_layer() -> IO[bytes]:
             info.mode = entry.mode or 0o777
             info.linkname = entry.link
             info.size = len(entry.data or b"")
-            info.type = tarfile.SYMTYPE if entry.link else tarfile.DIRTYPE if entry.data is None else tarfile.REGTYPE
+            if entry.link:
+                info.type = tarfile.SYMTYPE
+            elif entry.data is None:
+                info.type = tarfile.DIRTYPE
             archive.addfile(info, io.BytesIO(entry.data or b""))
     layer.seek(0)
     return layer
@@ -122,10 +125,10 @@ def _write_archive(target: IO[bytes], tags: list[str], config: dict[str, Any], l
             digest.update(data)
         files[f"{digest.hexdigest()}.tar"] = layer
     rootfs = {"type": "layers", "diff_ids": [f"sha256:{name.removesuffix('.tar')}" for name in files]}
-    described = orjson.dumps(config | {"rootfs": rootfs})
-    config_name = f"{hashlib.sha256(described).hexdigest()}.json"
+    config_bytes = orjson.dumps(config | {"rootfs": rootfs})
+    config_name = f"{hashlib.sha256(config_bytes).hexdigest()}.json"
     manifest = orjson.dumps([{"Config": config_name, "RepoTags": tags, "Layers": list(files)}])
-    files |= {config_name: io.BytesIO(described), "manifest.json": io.BytesIO(manifest)}
+    files |= {config_name: io.BytesIO(config_bytes), "manifest.json": io.BytesIO(manifest)}
     with tarfile.open(fileobj=target, mode="w") as archive:
         for name, file in files.items():
             info = tarfile.TarInfo(name)
@@ -138,9 +141,9 @@ def _write_archive(target: IO[bytes], tags: list[str], config: dict[str, Any], l
 def program_mounts(volumes: Iterable[Mount], excluded: Iterable[str], *, recursive: bool) -> list[Mount]:
     """Return the read-only bind mounts that give a container the machine's programs.
 
-    Nothing can be created inside a read-only bind mount. So a directory is mounted entry by entry when it contains an ``excluded``
-    path (the image's own files, the cluster's state) or lacks the mount point of a volume. ``recursive``: the runtime supports
-    recursive read-only mounts.
+    Nothing can be created inside a read-only bind mount. So a directory is mounted entry by entry when it contains an
+    ``excluded`` path (the image's own files, the cluster's state) or lacks the mount point of a volume. ``recursive``
+    says whether the runtime supports recursive read-only mounts.
     """
     programs = host.programs()
     hidden = list(excluded)
@@ -149,15 +152,21 @@ def program_mounts(volumes: Iterable[Mount], excluded: Iterable[str], *, recursi
 
     def binds(path: str) -> Iterator[Mount]:
         source = os.path.realpath(path)  # a link can only be mounted as what it points to
-        if _within(path, targets) or _within(path, hidden) or _within(source, hidden) or not _within(source, programs):
+        is_covered = _within(path, targets) or _within(path, hidden) or _within(source, hidden)
+        if is_covered or not _within(source, programs):
             return
         if source == path and os.path.isdir(path) and any(_within(hole, [path]) for hole in holes):
             for name in sorted(os.listdir(path)):
                 yield from binds(f"{path}/{name}")
-        elif (os.path.isdir(source) or os.path.isfile(source)) and not any(_within(each, [source]) for each in hidden):
+            return
+        exposes_hidden = any(_within(hidden_path, [source]) for hidden_path in hidden)
+        if (os.path.isdir(source) or os.path.isfile(source)) and not exposes_hidden:
             yield Mount(path, source, readonly=True, recursive_read_only=recursive)
 
-    return list({mount.container_path: mount for program in programs for mount in binds(program)}.values())
+    mounts: dict[str, Mount] = {}
+    for program in programs:
+        mounts.update((mount.container_path, mount) for mount in binds(program))
+    return list(mounts.values())
 
 
 def _resolve(path: str) -> str:
@@ -167,4 +176,4 @@ def _resolve(path: str) -> str:
 
 
 def _within(path: str, folders: Iterable[str]) -> bool:
-    return any(path == each or path.startswith(f"{each.rstrip('/')}/") for each in folders)
+    return any(path == directory or path.startswith(f"{directory.rstrip('/')}/") for directory in folders)

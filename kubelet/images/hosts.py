@@ -24,7 +24,7 @@ from minik8s.kubelet.images.reference import Reference
 
 log = logging.getLogger(__name__)
 
-#: The first that knows a host counts. The last is a user's own, where Docker without root looks.
+#: The first directory that has an entry for a host is used. The last is where rootless Docker looks.
 CERTIFICATES = ("/etc/containerd/certs.d", "/etc/docker/certs.d", "~/.config/docker/certs.d")
 #: Where upstream's kubelet looks for logins.
 LOGINS = ("~/.docker/config.json", "/.docker/config.json")
@@ -54,7 +54,7 @@ class Endpoint:
                 context.load_verify_locations(file)
             for certificate, key in self.client:
                 context.load_cert_chain(certificate, key)
-        except OSError as error:  # ssl's own errors are some, too
+        except OSError as error:  # includes ssl.SSLError
             files = ", ".join([*self.authorities, *(certificate for certificate, _ in self.client)])
             raise RuntimeServiceError(f"certificates for {self.url} cannot be used ({files}): {error}") from None
         return context
@@ -66,7 +66,7 @@ def servers(reference: Reference) -> tuple[list[Endpoint], Endpoint | None]:
         for name in _folders(reference.registry):
             folder = Path(os.path.expanduser(root), name)
             if folder.is_dir():
-                return _configured(folder, reference)
+                return _read_host_directory(folder, reference)
     return [], None
 
 
@@ -78,7 +78,7 @@ def _folders(registry: str) -> Iterator[str]:
     yield "_default"
 
 
-def _configured(folder: Path, reference: Reference) -> tuple[list[Endpoint], Endpoint | None]:
+def _read_host_directory(folder: Path, reference: Reference) -> tuple[list[Endpoint], Endpoint | None]:
     try:
         text = (folder / "hosts.toml").read_text()
     except FileNotFoundError:
@@ -86,38 +86,42 @@ def _configured(folder: Path, reference: Reference) -> tuple[list[Endpoint], End
     try:
         settings = tomllib.loads(text)
         mirrors = [
-            _endpoint(url, about, folder, mirror=True)
-            for url, about in settings.get("host", {}).items()
-            if {"pull", "resolve"} <= {*about.get("capabilities", ("pull", "resolve"))}
+            _endpoint(url, table, folder, mirror=True)
+            for url, table in settings.get("host", {}).items()
+            if {"pull", "resolve"} <= {*table.get("capabilities", ("pull", "resolve"))}
         ]
-        own = {key: value for key, value in settings.items() if key not in ("host", "server")}
-        if "server" not in settings and not own:
+        server_table = {key: value for key, value in settings.items() if key not in ("host", "server")}
+        if "server" not in settings and not server_table:
             return mirrors, None
         server = settings.get("server") or f"https://{reference.host}"
-        return mirrors, _endpoint(server, own, folder, mirror=False)
+        return mirrors, _endpoint(server, server_table, folder, mirror=False)
     except (ValueError, TypeError, AttributeError) as error:
         raise RuntimeServiceError(f"{folder / 'hosts.toml'} cannot be used: {error}") from None
 
 
-def _endpoint(url: str, about: dict[str, Any], folder: Path, *, mirror: bool) -> Endpoint:
+def _endpoint(url: str, table: dict[str, Any], folder: Path, *, mirror: bool) -> Endpoint:
     """Build an endpoint from one table of hosts.toml; relative paths start at ``folder``."""
     url = url.rstrip("/") if url.startswith("http") else f"https://{url.rstrip('/')}"
-    if not url.endswith("/v2") and not about.get("override_path"):
+    if not url.endswith("/v2") and not table.get("override_path"):
         url += "/v2"
-    authorities = about.get("ca", [])
-    client = about.get("client", [])
-    pairs = [[pair] if isinstance(pair, str) else pair for pair in ([client] if isinstance(client, str) else client)]
+    authorities = _as_list(table.get("ca", []))
+    pairs = [_as_list(pair) for pair in _as_list(table.get("client", []))]
     headers = {
-        name: value if isinstance(value, str) else ", ".join(value) for name, value in about.get("header", {}).items()
+        name: value if isinstance(value, str) else ", ".join(value) for name, value in table.get("header", {}).items()
     }
     return Endpoint(
         url,
         mirror,
-        tuple(str(folder / file) for file in ([authorities] if isinstance(authorities, str) else authorities)),
+        tuple(str(folder / file) for file in authorities),
         tuple((str(folder / pair[0]), str(folder / pair[1]) if len(pair) > 1 else None) for pair in pairs),
-        not about.get("skip_verify", False),
+        not table.get("skip_verify", False),
         headers,
     )
+
+
+def _as_list(value: Any) -> Any:
+    """Wrap a single string in a list, since hosts.toml allows both forms."""
+    return [value] if isinstance(value, str) else value
 
 
 def _certificates(folder: Path, reference: Reference) -> Endpoint:
@@ -129,13 +133,13 @@ def _certificates(folder: Path, reference: Reference) -> Endpoint:
 
 def login(registry: str) -> dict[str, str] | None:
     """Return the ``docker login`` credentials for a registry or mirror, or None. It may run a credential helper."""
-    for place in LOGINS:
+    for path in LOGINS:
         try:
-            config = orjson.loads(Path(os.path.expanduser(place)).read_bytes())
+            config = orjson.loads(Path(os.path.expanduser(path)).read_bytes())
             if credentials := _logins.find(config, registry):
                 return credentials
         except FileNotFoundError:
             continue
         except (OSError, ValueError, AttributeError, TypeError) as error:
-            log.warning("%s has no usable logins: %s", place, error)
+            log.warning("%s has no usable logins: %s", path, error)
     return None

@@ -1,7 +1,7 @@
 """Match registry credentials to image names (upstream's ``pkg/credentialprovider/keyring.go``).
 
-A key is ``[scheme://]host[:port][/path]``. Each label of the host may be a glob, so ``*.example.com`` matches exactly one more label.
-The port must be equal, and the path a prefix of the repository.
+A key is ``[scheme://]host[:port][/path]``. Each label of the host may be a glob, so ``*.example.com`` matches exactly
+one more label. The port must be equal, and the path a prefix of the repository.
 """
 
 import base64
@@ -29,11 +29,11 @@ def lookup(configs: Iterable[Mapping[str, Any]], image: Reference) -> list[Crede
             if _matches(host, path, image) and (credential := _credential(entry)) is not None:
                 matching.append((host + path, credential))
     matching.sort(key=lambda pair: pair[0], reverse=True)  # stable: equal keys keep the order of their secrets
-    found: list[Credential] = []
+    credentials: list[Credential] = []
     for _, credential in matching:
-        if credential not in found:
-            found.append(credential)
-    return found
+        if credential not in credentials:
+            credentials.append(credential)
+    return credentials
 
 
 def _split_key(key: str) -> tuple[str, str]:
@@ -54,7 +54,8 @@ def _matches(host: str, path: str, image: Reference) -> bool:
         return False
     if host.startswith("[") and "::" in host:  # an IPv6 address, not a character class
         return host == image.registry
-    (globs, wanted_port), (labels, port) = _split_host(host), _split_host(image.registry)
+    globs, wanted_port = _split_host(host)
+    labels, port = _split_host(image.registry)
     return wanted_port == port and len(globs) == len(labels) and all(map(_label_matches, labels, globs))
 
 

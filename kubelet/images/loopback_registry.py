@@ -48,7 +48,7 @@ class LoopbackRegistryImages:
             ) from error
 
     def _pull(self, image: str, auth: dict[str, str] | None) -> str:
-        """Pull an image from inside the host's network namespace. Call in a worker thread; it runs its own event loop."""
+        """Pull an image from inside the host's network namespace. Call in a thread: it runs its own event loop."""
         with entered(f"/proc/self/fd/{self._network}"):
             return asyncio.run(self._images.pull_image(image, auth))
 

@@ -11,9 +11,8 @@ import orjson
 from minik8s.kubelet.cri.api import RuntimeServiceError
 from minik8s.kubelet.images.reference import DIGEST
 
-MAX_DOCUMENT = (
-    4 << 20
-)  # bytes of a manifest or configuration: what the distribution specification asks registries to take
+#: The size limit of a manifest or configuration: what the distribution specification asks registries to accept.
+MAX_DOCUMENT = 4 << 20
 _MAX_LAYERS = 500  # overlayfs takes no more
 _TEXTS = ("User", "WorkingDir", "StopSignal")
 _LISTS = ("Entrypoint", "Cmd", "Env")
@@ -34,7 +33,7 @@ def hexadecimal(digest: object) -> str:
 class Blob:
     digest: str
     size: int  # bytes, as the registry will send them
-    urls: tuple[str, ...] = ()  # where else it is: a registry need not hold a non-distributable layer
+    urls: tuple[str, ...] = ()  # alternative locations: a registry need not hold a non-distributable layer
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,42 +45,42 @@ class Manifest:
 def document(data: bytes, what: str) -> dict[str, Any]:
     """Parse a JSON object, or raise :class:`InvalidImage` with ``what`` as its name."""
     try:
-        found = orjson.loads(data)
+        fields = orjson.loads(data)
     except orjson.JSONDecodeError as e:
         raise InvalidImage(f"{what} is not JSON: {e}") from None
-    if not isinstance(found, dict):
+    if not isinstance(fields, dict):
         raise InvalidImage(f"{what} is not an object")
-    return found
+    return fields
 
 
 def manifest(data: bytes) -> Manifest:
-    found = document(data, "the manifest")
-    layers = found.get("layers")
+    fields = document(data, "the manifest")
+    layers = fields.get("layers")
     if not isinstance(layers, list) or len(layers) > _MAX_LAYERS:
         raise InvalidImage(f"the manifest has no list of at most {_MAX_LAYERS} layers")
-    return Manifest(_blob(found.get("config")), [_blob(layer) for layer in layers])
+    return Manifest(_blob(fields.get("config")), [_blob(layer) for layer in layers])
 
 
-def _blob(described: object) -> Blob:
-    if not isinstance(described, dict):
+def _blob(descriptor: object) -> Blob:
+    if not isinstance(descriptor, dict):
         raise InvalidImage("the manifest describes a blob that is not an object")
-    size = described.get("size")
+    size = descriptor.get("size")
     if not isinstance(size, int) or size < 0:
         raise InvalidImage(f"the manifest gives a blob the size {str(size)[:100]!r}")
-    hexadecimal(described.get("digest"))
-    urls = described.get("urls") or []
+    hexadecimal(descriptor.get("digest"))
+    urls = descriptor.get("urls") or []
     if not isinstance(urls, list) or not all(_is_text(url) for url in urls):
         raise InvalidImage("the manifest gives a blob urls that are not a list of texts")
-    return Blob(described["digest"], size, tuple(url for url in urls if url.startswith(("http://", "https://"))))
+    return Blob(descriptor["digest"], size, tuple(url for url in urls if url.startswith(("http://", "https://"))))
 
 
 def configuration(data: bytes, layers: int) -> tuple[dict[str, Any], list[str]]:
     """Parse and validate the configuration of an image with ``layers`` layers. Return its ``config`` section
     (Entrypoint, Env, User and so on) and the layers' diff ids. Raises :class:`InvalidImage`.
     """
-    found = document(data, "the image's configuration")
-    settings = found.get("config") or {}
-    rootfs = found.get("rootfs") or {}
+    fields = document(data, "the image's configuration")
+    settings = fields.get("config") or {}
+    rootfs = fields.get("rootfs") or {}
     if not isinstance(settings, dict) or not isinstance(rootfs, dict):
         raise InvalidImage("the image's configuration does not match the OCI image specification")
     for name in _TEXTS:

@@ -1,8 +1,8 @@
 """Restores the mode and owner of parent directories that a layer's archive omits (containerd's ``mkparent``).
 
-overlayfs shows the attributes of a directory's topmost copy, so a layer with just ``tmp/file`` would take 1777 from ``/tmp``.
-containerd copies them from the layers below while it unpacks. Our layers are shared between images whatever lies below
-them, so an image that needs it gets one more layer on top instead, which holds only the corrected directories.
+overlayfs shows the attributes of a directory's topmost copy, so a layer with just ``tmp/file`` would take 1777 from
+``/tmp``. containerd copies them from the layers below while it unpacks. Our layers are shared between images whatever
+lies below them, so an image that needs it gets one more layer on top instead, with only the corrected directories.
 """
 
 import os
@@ -30,16 +30,16 @@ def corrections(layers: Sequence[UnpackedLayer]) -> dict[str, Path]:
     Return a mapping from the image path of each such directory, and of its parents, to the unpacked directory that
     has the right attributes. It is empty if nothing needs correcting.
     """
-    found: dict[str, Path] = {}
+    sources: dict[str, Path] = {}
     for path in {path for layer in layers[:-1] for path in layer.implicit}:
-        shown, described = _copies(layers, path)
-        if shown and described and _attributes(shown) != _attributes(described):
-            while path != "/" and path not in found:  # the new layer's parents must not hide anything either
-                shown, described = _copies(layers, path)
+        shown, intended = _copies(layers, path)
+        if shown and intended and _attributes(shown) != _attributes(intended):
+            while path != "/" and path not in sources:  # the new layer's parents must not hide anything either
+                shown, intended = _copies(layers, path)
                 assert shown is not None
-                found[path] = described or shown
+                sources[path] = intended or shown
                 path = posixpath.dirname(path)
-    return found
+    return sources
 
 
 def write(directory: Path, corrected: dict[str, Path]) -> None:
@@ -75,8 +75,8 @@ def _copies(layers: Sequence[UnpackedLayer], path: str) -> tuple[Path | None, Pa
     return shown, None
 
 
-def _look_up(place: Path, path: str) -> tuple[Path | None, bool]:
-    """Look up the directory ``path`` in the layer unpacked at ``place``, without following symlinks.
+def _look_up(current: Path, path: str) -> tuple[Path | None, bool]:
+    """Look up the directory ``path`` in the layer unpacked at ``current``, without following symlinks.
 
     Return the directory (None if the layer has none there), and whether the layer hides that path in lower layers,
     by an opaque parent, a whiteout or a non-directory.
@@ -84,13 +84,13 @@ def _look_up(place: Path, path: str) -> tuple[Path | None, bool]:
     opaque = False
     for depth, name in enumerate(path.strip("/").split("/")):
         try:
-            opaque = opaque or (depth > 0 and any(xattr in _OPAQUE for xattr in _xattr_names(place)))
-            place /= name
-            if not stat.S_ISDIR(place.lstat().st_mode):  # a file, a symlink or a whiteout
+            opaque = opaque or (depth > 0 and any(xattr in _OPAQUE for xattr in _xattr_names(current)))
+            current /= name
+            if not stat.S_ISDIR(current.lstat().st_mode):  # a file, a symlink or a whiteout
                 return None, True
         except FileNotFoundError:
             return None, opaque
-    return place, opaque
+    return current, opaque
 
 
 def _attributes(directory: Path) -> tuple[int, int, int, dict[str, bytes]]:

@@ -1,7 +1,7 @@
 """Progress of an image pull, in bytes per layer.
 
-CRI's ``PullImage`` has no progress channel, so the tracker travels in a context variable: the caller opens :func:`tracking`, and
-the code that downloads, also in another thread, updates :func:`current`.
+CRI's ``PullImage`` has no progress channel, so the tracker travels in a context variable: the caller opens
+:func:`tracking`, and the code that downloads, also in another thread, updates :func:`current`.
 """
 
 from collections.abc import Iterator

@@ -62,7 +62,8 @@ def parse(text: str) -> Reference:
     elif not _TAG.fullmatch(tag):
         raise InvalidReference(f"couldn't parse image name {text!r}: invalid tag")
     first, slash, remainder = path.partition("/")
-    if slash and ("." in first or ":" in first or first == "localhost" or first != first.lower()):
+    looks_like_host = "." in first or ":" in first or first == "localhost" or first != first.lower()
+    if slash and looks_like_host:
         registry = first
         repository = remainder
     else:

@@ -159,9 +159,9 @@ class Registry:
         partial = file.with_name(file.name + ".partial")
         try:
             await self._download_from_any(blob, partial)
-            got = await asyncio.to_thread(_digest_of, partial)
-            if got != blob.digest:
-                raise DigestMismatch(f"layer of {self._reference}: its content has digest {got}, not {blob.digest}")
+            actual = await asyncio.to_thread(_digest_of, partial)
+            if actual != blob.digest:
+                raise DigestMismatch(f"layer of {self._reference}: its content has digest {actual}, not {blob.digest}")
             if (size := partial.stat().st_size) != blob.size:
                 raise InvalidImage(f"{self._reference}: {blob.digest} has {size} bytes, its manifest says {blob.size}")
             os.replace(partial, file)
@@ -170,7 +170,7 @@ class Registry:
 
     async def _download_from_any(self, blob: Blob, partial: Path) -> None:
         """Download ``blob`` from the registry, or else from the first of its own URLs that has it."""
-        *first, last = f"{self._base}/blobs/{blob.digest}{self._query}", *blob.urls
+        *first, last = [f"{self._base}/blobs/{blob.digest}{self._query}", *blob.urls]
         for url in first:
             with suppress(ImageNotFound):
                 return await self._download(url, blob, partial)
@@ -188,10 +188,10 @@ class Registry:
         furthest = 0
         stalled = 0
         while True:
-            have = partial.stat().st_size
-            headers = {"Range": f"bytes={have}-"} if have else {}
+            downloaded = partial.stat().st_size
+            headers = {"Range": f"bytes={downloaded}-"} if downloaded else {}
             async with _closing(await self._request("GET", url, headers)) as response:
-                if response.status_code == 416 and have:  # nothing is left to fetch; the digest decides
+                if response.status_code == 416 and downloaded:  # nothing is left to fetch; the digest decides
                     return
                 await self._check(response, f"{self._reference}: blob {blob.digest} is not in the registry")
                 try:
@@ -200,8 +200,9 @@ class Registry:
                     reason = "unexpected EOF"
                 except httpx.TransportError as error:
                     reason = egress.describe(error)
-            have = partial.stat().st_size
-            furthest, stalled = (have, 0) if have > furthest else (furthest, stalled + 1)
+            downloaded = partial.stat().st_size
+            stalled = 0 if downloaded > furthest else stalled + 1
+            furthest = max(furthest, downloaded)
             if stalled == _ATTEMPTS:
                 raise RuntimeServiceError(
                     f"download of {blob.digest} from {response.url.netloc.decode()}{egress.via(response.url)} "
@@ -270,8 +271,8 @@ class Registry:
             try:
                 response = await self._follow(request)
                 if request.limit and response.is_success:
-                    what = f"{self._reference}: the response of {request.url.host}"
-                    return await _buffered(response, request.limit, what)
+                    description = f"{self._reference}: the response of {request.url.host}"
+                    return await _buffered(response, request.limit, description)
             except httpx.RequestError as error:
                 if attempt == _ATTEMPTS or not last_host or not isinstance(error, transient):
                     host = error.request.url.netloc.decode()
@@ -309,17 +310,18 @@ class Registry:
         except (httpx.InvalidURL, ValueError) as e:
             raise RuntimeServiceError(f"{self._reference.host}: invalid URL: {e}") from None
 
-    async def _authenticate(self, refused: "httpx.Response") -> str:
-        """Return the Authorization header that answers the challenge of the 401 response ``refused``, or "" if there
-        is none. The login is the registry's: any other host is answered anonymously.
+    async def _authenticate(self, unauthorized: "httpx.Response") -> str:
+        """Return the Authorization header that answers the challenge of a 401 response, or "" if there is none.
+
+        The login is the registry's: any other host is answered anonymously.
         """
         from minik8s.kubelet.images.responses import challenges
 
         assert self._origin is not None
-        login = self._auth if _same_origin(refused.url, self._origin) else {}
-        offered = challenges(refused.headers.get("www-authenticate", ""))
+        login = self._auth if _same_origin(unauthorized.url, self._origin) else {}
+        offered = challenges(unauthorized.headers.get("www-authenticate", ""))
         if "realm" in offered.get("bearer", ()):
-            return f"Bearer {await self._token(refused.url, offered['bearer'], login)}"
+            return f"Bearer {await self._token(unauthorized.url, offered['bearer'], login)}"
         return _basic(login) if "basic" in offered else ""
 
     async def _token(self, registry: "httpx.URL", challenge: dict[str, str], login: dict[str, str]) -> str:
@@ -354,8 +356,8 @@ class Registry:
             raise ImageNotFound(missing + await _explanation(response))
         if response.status_code in (401, 403) and _same_origin(response.url, self._origin):
             raise RuntimeServiceError(
-                f"pull access denied for {self._reference.name}: the repository does not exist or needs other credentials"
-                + await _explanation(response)
+                f"pull access denied for {self._reference.name}: "
+                f"the repository does not exist or needs other credentials{await _explanation(response)}"
             )
         raise RuntimeServiceError(await _failure(response))
 
@@ -409,7 +411,8 @@ async def _failure(response: "httpx.Response") -> str:
 
     url = response.url.copy_with(query=None)  # the query may hold a signature
     wait = f" (Retry-After: {response.headers['retry-after'][:40]})" if "retry-after" in response.headers else ""
-    return f"{response.request.method} {url}{egress.via(url)} answers {response.status_code}{wait}{await _explanation(response)}"
+    explanation = await _explanation(response)
+    return f"{response.request.method} {url}{egress.via(url)} answers {response.status_code}{wait}{explanation}"
 
 
 async def _explanation(response: "httpx.Response") -> str:
@@ -427,12 +430,12 @@ async def _explanation(response: "httpx.Response") -> str:
     return f": {text}" if text else ""
 
 
-async def _buffered(response: "httpx.Response", limit: int, what: str) -> "httpx.Response":
+async def _buffered(response: "httpx.Response", limit: int, description: str) -> "httpx.Response":
     """Read and close ``response``; return a copy whose body is in memory."""
     import httpx
 
     async with _closing(response):
-        body = httpx.ByteStream(await _read(response, limit, what))
+        body = httpx.ByteStream(await _read(response, limit, description))
     return httpx.Response(response.status_code, headers=response.headers, stream=body, request=response.request)
 
 
@@ -441,12 +444,12 @@ def _digest_of(file: Path) -> str:
         return "sha256:" + hashlib.file_digest(source, "sha256").hexdigest()
 
 
-async def _read(response: "httpx.Response", limit: int, what: str) -> bytes:
+async def _read(response: "httpx.Response", limit: int, description: str) -> bytes:
     data = b""
     async for chunk in response.aiter_raw():
         data += chunk
         if len(data) > limit:
-            raise InvalidImage(f"{what} is larger than {limit} bytes")
+            raise InvalidImage(f"{description} is larger than {limit} bytes")
     return data
 
 

@@ -12,15 +12,15 @@ _CHALLENGE_PART = re.compile(r'([\w-]{1,64})(?:\s{0,8}=\s{0,8}(?:"((?:[^"\\]|\\.
 
 def challenges(header: str) -> dict[str, dict[str, str]]:
     """Parse ``WWW-Authenticate`` (RFC 9110, 11.6.1) into ``{scheme: parameters}``, with lower-case names."""
-    found: dict[str, dict[str, str]] = {}
+    schemes: dict[str, dict[str, str]] = {}
     parameters: dict[str, str] = {}
     for match in _CHALLENGE_PART.finditer(header):
         name, quoted, bare = match.groups()
         if quoted is None and bare is None:
-            parameters = found.setdefault(name.lower(), {})
+            parameters = schemes.setdefault(name.lower(), {})
         else:
             parameters[name.lower()] = bare if quoted is None else re.sub(r"\\(.)", r"\1", quoted)
-    return found
+    return schemes
 
 
 def explanation(body: bytes) -> str:
@@ -29,7 +29,7 @@ def explanation(body: bytes) -> str:
         parsed = orjson.loads(body)
     except orjson.JSONDecodeError:
         text = body.decode(errors="replace").strip()
-        if text.startswith("<") or "\ufffd" in text:  # of the XML errors of S3 and its kin, keep the message
+        if text.startswith("<") or "\ufffd" in text:  # keep only the message of an S3-style XML error
             text = "".join(re.findall(r"<Message>([^<]*)</Message>", text)[:1])
     else:
         errors = parsed.get("errors") if isinstance(parsed, dict) else None
@@ -46,7 +46,7 @@ def _error_text(error: object) -> str:
 
 
 def retry_after(header: str, now: float) -> float | None:
-    """Return the seconds that ``Retry-After`` asks for, given as a number or a date; None when it is missing or malformed."""
+    """Return the seconds that ``Retry-After`` asks for, as a number or a date; None if it is missing or malformed."""
     if header.isascii() and header.isdecimal():
         return float(header)
     try:

@@ -43,23 +43,26 @@ _GZIP_MAGIC = b"\x1f\x8b\x08"
 #: A stream may also begin with one of the 16 skippable frames (RFC 8878, 3.1.2).
 _ZSTD_MAGICS = (b"\x28\xb5\x2f\xfd", *(bytes([0x50 + kind, 0x2A, 0x4D, 0x18]) for kind in range(16)))
 _ZSTD_WINDOW_LOG = 29  # 512 MiB, as containerd; the library's default refuses what `zstd --long=28` writes
+_CHUNK = 1 << 18
+_PROC_USER_INIT_INO = 0xEFFFFFFD  # the inode of the initial user namespace
 
 
 class Budget:
     """A limit on the bytes written; spending more raises ``ValueError``."""
 
     def __init__(self, size: int, directory: str = "") -> None:
-        self._size = self._left = size
+        self._size = size
+        self._remaining = size
         self._advice = f": free some space on the disk of {directory}" if directory else ""
 
     @classmethod
     def of_disk(cls, directory: str, reserve: int) -> "Budget":
-        found = os.statvfs(directory)
-        return cls(max(0, found.f_bavail * found.f_frsize - reserve), directory)
+        disk = os.statvfs(directory)
+        return cls(max(0, disk.f_bavail * disk.f_frsize - reserve), directory)
 
     def spend(self, size: int) -> None:
-        self._left -= size
-        if self._left < 0:
+        self._remaining -= size
+        if self._remaining < 0:
             raise ValueError(f"it unpacks to more than the {self._size} bytes that the disk has for it{self._advice}")
 
 
@@ -160,8 +163,8 @@ class Layer:
 
     def __init__(self, budget: Budget, *, user: bool, alone: bool) -> None:
         self._budget = budget
-        self._user = user  # in a user namespace
-        self._alone = alone  # only uid 0 is mapped
+        self._in_user_namespace = user
+        self._only_root_mapped = alone
         self._opaque = "user.overlay.opaque" if user else "trusted.overlay.opaque"
         self._directories: dict[str, float] = {}
         self.implicit: set[str] = set()  # directories that no entry describes
@@ -170,7 +173,7 @@ class Layer:
 
     def apply(self, archive: tarfile.TarFile) -> None:
         while (member := archive.next()) is not None:
-            self._entry(archive, member)
+            self._extract_entry(archive, member)
             has_data = member.isreg() and not member.issparse()
             self.end = member.offset_data + (member.size if has_data else 0)
             archive.members.clear()  # type: ignore[attr-defined]  # it would keep every entry until the end
@@ -195,7 +198,8 @@ class Layer:
             os.chmod(path, 0o755)  # without a parent's set-group-ID bit
             self.implicit.add(path)
 
-    def _entry(self, archive: tarfile.TarFile, member: tarfile.TarInfo) -> None:
+    def _extract_entry(self, archive: tarfile.TarFile, member: tarfile.TarInfo) -> None:
+        """Apply one tar entry: a whiteout, an opaque marker or a file of any type."""
         self._budget.spend(_ENTRY_BYTES)
         relative = posixpath.normpath(member.name.lstrip("/"))
         if ".." in relative.split("/"):
@@ -221,7 +225,7 @@ class Layer:
             remove(path)
         if not self._create(archive, member, path):
             return
-        self._attributes(member, path)
+        self._set_attributes(member, path)
 
     def _create(self, archive: tarfile.TarFile, member: tarfile.TarInfo, path: str) -> bool:
         """Create the file for a tar entry; return whether its owner, mode and xattrs must then be set."""
@@ -233,7 +237,7 @@ class Layer:
             source = archive.extractfile(member)
             assert source is not None
             with open(path, "xb") as target:
-                while chunk := source.read(1 << 18):
+                while chunk := source.read(_CHUNK):
                     self._budget.spend(len(chunk))  # a sparse file is longer here than in the archive
                     target.write(chunk)
         elif member.issym():
@@ -243,7 +247,7 @@ class Layer:
         elif member.isfifo():
             os.mkfifo(path)
         elif member.ischr() or member.isblk():
-            if self._user:
+            if self._in_user_namespace:
                 return False  # devices are mounted into containers, never opened from images
             kind = stat.S_IFCHR if member.ischr() else stat.S_IFBLK
             os.mknod(path, kind, os.makedev(member.devmajor, member.devminor))
@@ -251,14 +255,14 @@ class Layer:
             raise ValueError(f"the layer's entry {member.name!r} has a type {member.type!r} that is not supported")
         return True
 
-    def _attributes(self, member: tarfile.TarInfo, path: str) -> None:
+    def _set_attributes(self, member: tarfile.TarInfo, path: str) -> None:
         try:
-            if not self._alone:
+            if not self._only_root_mapped:
                 os.lchown(path, member.uid, member.gid)
         except (OSError, OverflowError) as e:
-            unmapped = self._user and getattr(e, "errno", 0) == errno.EINVAL
-            why = "a rootless cluster has ids up to 65535 only: run it as root" if unmapped else e
-            raise ValueError(f"{path} belongs to {member.uid}:{member.gid}: {why}") from e
+            unmapped = self._in_user_namespace and getattr(e, "errno", 0) == errno.EINVAL
+            reason = "a rootless cluster has ids up to 65535 only: run it as root" if unmapped else e
+            raise ValueError(f"{path} belongs to {member.uid}:{member.gid}: {reason}") from e
         for key, value in member.pax_headers.items():
             if key.startswith(_XATTR):
                 self._set_xattr(member, path, key.removeprefix(_XATTR), value.encode("utf-8", "surrogateescape"))
@@ -283,7 +287,7 @@ class Layer:
             unsupported = e.errno == errno.ENOTSUP
             # Only files and directories take user.*; a user namespace takes no security label and no foreign id.
             wrong_type = e.errno == errno.EPERM and not (member.isreg() or member.isdir())
-            unprivileged = self._user and e.errno in (errno.EPERM, errno.EACCES, errno.EINVAL)
+            unprivileged = self._in_user_namespace and e.errno in (errno.EPERM, errno.EACCES, errno.EINVAL)
             if not (unsupported or wrong_type or unprivileged):
                 raise ValueError(f"{path}: cannot set the xattr {name}: {e.strerror}") from e
 
@@ -305,7 +309,7 @@ def remove(path: str) -> None:
 
 
 def main(blob: str, directory: str, diff_id: str, reserve: str) -> None:
-    user = os.stat("/proc/self/ns/user").st_ino != 0xEFFFFFFD  # PROC_USER_INIT_INO: not the machine's own
+    user = os.stat("/proc/self/ns/user").st_ino != _PROC_USER_INIT_INO
     with open("/proc/self/uid_map", encoding="ascii") as ids:
         alone = user and ids.read().split()[2:] == ["1"]
     stream = Hashing(open_stream(blob), Budget.of_disk(directory, int(reserve)))
@@ -315,15 +319,17 @@ def main(blob: str, directory: str, diff_id: str, reserve: str) -> None:
     os.chdir("/")
     layer = Layer(budget, user=user, alone=alone)
     terminated = _Terminated(stream)
-    with tarfile.open(fileobj=terminated, mode="r|", bufsize=1 << 18, tarinfo=Member) as archive:  # type: ignore[call-overload]
+    with tarfile.open(  # type: ignore[call-overload]
+        fileobj=terminated, mode="r|", bufsize=_CHUNK, tarinfo=Member
+    ) as archive:
         layer.apply(archive)
     if layer.end > terminated.length:
         raise ValueError("unexpected end of data")
     while stream.read(1 << 16):
         pass
-    got = "sha256:" + stream.hasher.hexdigest()
-    if got != diff_id:
-        raise ValueError(f"the layer's content has digest {got}, its image says {diff_id}")
+    actual = "sha256:" + stream.hasher.hexdigest()
+    if actual != diff_id:
+        raise ValueError(f"the layer's content has digest {actual}, its image says {diff_id}")
     sys.stdout.buffer.writelines(os.fsencode(path) + b"\0" for path in sorted(layer.implicit))
 
 

@@ -152,16 +152,11 @@ def _compute_init_actions(pod: Object, observed: ObservedPod, probes: ResultsMan
             done = _compute_sidecar_actions(container, i, status, probes, actions, to_start)
         elif status.state is ContainerState.EXITED and status.exit_code == 0:
             done = True
-        elif status.state in (ContainerState.EXITED, ContainerState.UNKNOWN):
-            if not spec.restarts(pod, container, status.exit_code or 1):
-                actions.kill_pod = True
-                actions.init = []
+        elif status.state is not ContainerState.RUNNING:
+            # A container is still CREATED if the kubelet was killed between create and start.
+            if not _prepare_init_retry(pod, container, status, actions):
                 return False
-            if status.state is ContainerState.UNKNOWN:
-                actions.kill.append(ContainerToKill(status, container["name"], f"Init container {UNKNOWN_STATE}"))
             to_start.append(i)
-        elif status.state is ContainerState.CREATED:
-            to_start.append(i)  # the kubelet was killed between create and start
         if done and i == len(containers) - 1:
             initialized = True
         elif done and not reached_later:
@@ -171,6 +166,19 @@ def _compute_init_actions(pod: Object, observed: ObservedPod, probes: ResultsMan
         to_start.append(0)
     actions.init = [containers[i] for i in sorted(set(to_start))]
     return initialized
+
+
+def _prepare_init_retry(pod: Object, container: Object, status: ContainerStatus, actions: PodActions) -> bool:
+    """Return whether an init container that neither runs nor has succeeded may be started. If not, kill the pod."""
+    if status.state is ContainerState.CREATED:
+        return True
+    if not spec.restarts(pod, container, status.exit_code or 1):
+        actions.kill_pod = True
+        actions.init = []
+        return False
+    if status.state is ContainerState.UNKNOWN:
+        actions.kill.append(ContainerToKill(status, container["name"], f"Init container {UNKNOWN_STATE}"))
+    return True
 
 
 def _compute_sidecar_actions(

@@ -19,11 +19,14 @@ class _Entry:
 
 
 class KeyedBackoff:
+    """Tracks one exponential back-off for each key."""
+
     def __init__(self, initial: float = INITIAL, maximum: float = MAXIMUM) -> None:
         self._backoff = backoff.Backoff(initial, cap=maximum)
         self._entries: dict[str, _Entry] = {}
 
     def get(self, key: str) -> float:
+        """Return the key's current delay, or 0 if it has not failed."""
         entry = self._entries.get(key)
         return self._backoff.delay(entry.retries) if entry else 0.0
 

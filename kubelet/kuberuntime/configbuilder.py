@@ -24,7 +24,7 @@ class _Volumes(Protocol):
 
 
 class ConfigBuilder:
-    """Resolves the references in container specs. ``services()`` lists all Services, for the service link variables."""
+    """Resolves the references in container specs. ``services()`` lists all Services, for service link variables."""
 
     def __init__(
         self,
@@ -80,6 +80,7 @@ class ConfigBuilder:
         )
 
     def _limit_propagation(self, pod: Object, container: Object, mounts: list[Mount]) -> list[Mount]:
+        """Reduce each mount's propagation to what the runtime accepts, and record a warning if that changes any."""
         limited = [self._node.limit_propagation(mount) for mount in mounts]
         pairs = zip(mounts, limited, strict=True)
         if paths := [mount.container_path for mount, other in pairs if mount.propagation != other.propagation]:
@@ -96,12 +97,12 @@ class ConfigBuilder:
         """
         namespace = pod["metadata"]["namespace"]
         names = [s["name"] for s in pod["spec"].get("imagePullSecrets") or [] if s.get("name")]
-        found = {name: self._references.get("Secret", namespace, name) for name in names}
-        missing = [name for name in names if found[name] is None]
+        secrets = {name: self._references.get("Secret", namespace, name) for name in names}
+        missing = [name for name in names if secrets[name] is None]
         if missing:
             message = (
                 f"Unable to retrieve some image pull secrets ({', '.join(missing)}); "
                 "attempting to pull the image may not succeed."
             )
             self._record_event(pod, "Warning", "FailedToRetrieveImagePullSecret", message)
-        return [secret for secret in found.values() if secret is not None]
+        return [secret for secret in secrets.values() if secret is not None]

@@ -82,12 +82,15 @@ def port_mappings(pod: Object) -> list[PortMapping]:
     """Return the pod's host port mappings. A pod on the host network needs none."""
     if spec.is_host_network(pod):
         return []
-    return [
-        PortMapping(p["containerPort"], p["hostPort"], p.get("protocol") or "TCP", p.get("hostIP") or "")
-        for container in (*filter(spec.is_sidecar, spec.init_containers(pod)), *spec.containers(pod))
-        for p in container.get("ports") or []
-        if p.get("hostPort")
-    ]
+    mappings = []
+    for container in (*filter(spec.is_sidecar, spec.init_containers(pod)), *spec.containers(pod)):
+        for port in container.get("ports") or []:
+            if port.get("hostPort"):
+                protocol = port.get("protocol") or "TCP"
+                mappings.append(
+                    PortMapping(port["containerPort"], port["hostPort"], protocol, port.get("hostIP") or "")
+                )
+    return mappings
 
 
 def container_config(
@@ -106,7 +109,7 @@ def container_config(
     check_non_root(pod, container, image)
     name = container["name"]
     uid = pod["metadata"]["uid"]
-    room = SizeBudget()
+    budget = SizeBudget()
     mounts = [*volume_mounts]
     targets = {m.container_path for m in mounts}
     if "/etc/hosts" not in targets and spec.has_managed_hosts_file(pod):
@@ -119,8 +122,8 @@ def container_config(
     return ContainerConfig(
         metadata=ContainerMetadata(name, attempt),
         image=container["image"],
-        command=[room.take(expand(word, environment)) for word in container.get("command") or []],
-        args=[room.take(expand(word, environment)) for word in container.get("args") or []],
+        command=[budget.take(expand(word, environment)) for word in container.get("command") or []],
+        args=[budget.take(expand(word, environment)) for word in container.get("args") or []],
         working_dir=container.get("workingDir") or "",
         envs=list(environment.items()),
         mounts=mounts,
@@ -147,7 +150,7 @@ def target(pod: Object, container: Object, observed: ObservedPod) -> str:
     name = container.get("targetContainerName")
     if not name or pod["spec"].get("hostPID") or pod["spec"].get("shareProcessNamespace"):
         return ""
-    found = observed.container(name)
-    if found is None:
+    target_container = observed.container(name)
+    if target_container is None:
         raise config_error(f"unable to find target container {name}")
-    return found.id
+    return target_container.id

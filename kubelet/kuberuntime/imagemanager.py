@@ -27,7 +27,7 @@ RecordContainerEvent = Callable[[str, str, str], None]  # (Normal|Warning, reaso
 OnProgress = Callable[[str], None]
 
 #: How long a failed pull shows as ErrImagePull before it shows as ImagePullBackOff.
-_SHOWN_SECONDS = 2.0
+_ERROR_SHOWN_SECONDS = 2.0
 _PULL_POLICY_HINT = (
     "; this node has an image of that name: imagePullPolicy: IfNotPresent uses it (the default for latest is Always)"
 )
@@ -52,17 +52,18 @@ def _candidates(image: str, secrets: Iterable[Object]) -> list[keyring.Credentia
 
 
 def _auths(secret: Object) -> dict[str, Any]:
+    """Return the ``auths`` map of a pull secret in either Docker format; empty if it is malformed."""
     data = secret.get("data") or {}
     try:
         if ".dockerconfigjson" in data:
-            found = orjson.loads(base64.b64decode(data[".dockerconfigjson"])).get("auths") or {}
+            auths = orjson.loads(base64.b64decode(data[".dockerconfigjson"])).get("auths") or {}
         elif ".dockercfg" in data:
-            found = orjson.loads(base64.b64decode(data[".dockercfg"]))
+            auths = orjson.loads(base64.b64decode(data[".dockercfg"]))
         else:
             return {}
     except (ValueError, AttributeError):
         return {}
-    return found if isinstance(found, dict) else {}
+    return auths if isinstance(auths, dict) else {}
 
 
 def policy_of(container: Object) -> str:
@@ -70,7 +71,8 @@ def policy_of(container: Object) -> str:
     if container.get("imagePullPolicy"):
         return container["imagePullPolicy"]
     name = container["image"].rpartition("/")[2]
-    return "Always" if "@" not in name and (":" not in name or name.endswith(":latest")) else "IfNotPresent"
+    is_latest = ":" not in name or name.endswith(":latest")
+    return "Always" if is_latest and "@" not in name else "IfNotPresent"
 
 
 class ImageManager:
@@ -112,12 +114,12 @@ class ImageManager:
             record_event("Warning", "ErrImageNeverPull", message)
             raise ContainerFailure(failures.IMAGE_NEVER_PULL, message)
         key = f"{pod['metadata']['uid']}_{name}"
-        wait = self._backoff.remaining(key, self._failed.get(key, (0.0, ""))[0], current_world().time())
+        failed_at, last_error = self._failed.get(key, (0.0, ""))
+        wait = self._backoff.remaining(key, failed_at, current_world().time())
         if wait:
             message = f'Back-off pulling image "{name}"'
             record_event("Normal", "BackOff", message)
-            why = self._failed[key][1]
-            raise ContainerFailure(failures.IMAGE_PULL_BACKOFF, f"{message}: {failures.IMAGE_PULL}: {why}", wait)
+            raise ContainerFailure(failures.IMAGE_PULL_BACKOFF, f"{message}: {failures.IMAGE_PULL}: {last_error}", wait)
         async with self._reporting(name, on_progress):
             return await self._pull(name, key, _candidates(name, secrets), record_event)
 
@@ -153,22 +155,23 @@ class ImageManager:
         self, name: str, key: str, logins: list[keyring.Credential], record_event: RecordContainerEvent
     ) -> Image:
         record_event("Normal", "Pulling", f'Pulling image "{name}"')
-        asked = current_world().monotonic()
+        requested_at = current_world().monotonic()
         try:
             async with self._pull_lock(name):
-                began = current_world().monotonic()
+                started_at = current_world().monotonic()
                 await self._download(name, logins)
                 image = await self._images.image_status(name)
-                took, waited = current_world().monotonic() - began, current_world().monotonic() - asked
+                took = current_world().monotonic() - started_at
+                waited = current_world().monotonic() - requested_at
             if image is None:
                 raise RuntimeServiceError("image not found after the pull")
         except RuntimeServiceError as error:
             now = current_world().time()
-            why = f"{error}{await self._pull_policy_hint(name)}"
+            message = f"{error}{await self._pull_policy_hint(name)}"
             self._backoff.next(key, now, now)
-            self._failed[key] = now, why
-            record_event("Warning", "Failed", f'Failed to pull image "{name}": {why}')
-            raise ContainerFailure(failures.IMAGE_PULL, why, _SHOWN_SECONDS) from None
+            self._failed[key] = now, message
+            record_event("Warning", "Failed", f'Failed to pull image "{name}": {message}')
+            raise ContainerFailure(failures.IMAGE_PULL, message, _ERROR_SHOWN_SECONDS) from None
         self.forget(key)
         record_event(
             "Normal",

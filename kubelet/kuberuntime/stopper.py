@@ -39,28 +39,31 @@ class ContainerStopper:
         self._record_event = record_event
 
     async def kill(self, pod: Object, kill: ContainerToKill) -> None:
+        """Stop one container, within the failed probe's grace period if it sets one, and otherwise the pod's."""
         grace = float(spec.termination_grace(pod))
         container = spec.container_named(pod, kill.name)
         if kill.probe is not None and container is not None:
-            own = (container.get(kill.probe.field) or {}).get("terminationGracePeriodSeconds")
-            grace = float(own) if own is not None else grace
+            probe_grace = (container.get(kill.probe.field) or {}).get("terminationGracePeriodSeconds")
+            grace = float(probe_grace) if probe_grace is not None else grace
         await self._stop(pod, kill.container, grace, kill.message)
 
     async def stop_all(self, pod: Object | None, observed: ObservedPod, grace: float) -> None:
         """Stop every running container within one shared grace period. ``pod`` is None for an orphan.
 
-        As in upstream's ``terminationOrdering``, all preStop hooks start at once. Only a sidecar's stop signal waits: for
-        the regular containers and for the sidecars declared after it, but not for init or ephemeral containers.
+        As in upstream's ``terminationOrdering``, all preStop hooks start at once. Only a sidecar's stop signal waits:
+        for the regular containers and for the sidecars declared after it, but not for init or ephemeral containers.
         """
         sidecars = [c["name"] for c in spec.init_containers(pod) if spec.is_sidecar(c)] if pod else []
-        ordered = [c for name in reversed(sidecars) for c in observed.running if labels.container_name(c) == name]
+        running_sidecars = [
+            c for name in reversed(sidecars) for c in observed.running if labels.container_name(c) == name
+        ]
         others = [c for c in observed.running if labels.container_name(c) not in sidecars]
         regular = {c["name"] for c in spec.containers(pod)} if pod else set()
         stopping = [asyncio.create_task(self._stop(pod, c, grace)) for c in others]
-        earlier = [task for c, task in zip(others, stopping, strict=True) if labels.container_name(c) in regular]
-        for container in ordered:
-            task = asyncio.create_task(self._stop(pod, container, grace, after=tuple(earlier)))
-            earlier.append(task)
+        predecessors = [task for c, task in zip(others, stopping, strict=True) if labels.container_name(c) in regular]
+        for container in running_sidecars:
+            task = asyncio.create_task(self._stop(pod, container, grace, after=tuple(predecessors)))
+            predecessors.append(task)
             stopping.append(task)
         for result in await asyncio.gather(*stopping, return_exceptions=True):
             if isinstance(result, BaseException):
@@ -79,40 +82,44 @@ class ContainerStopper:
         the Killing event.
         """
         name = labels.container_name(container)
-        of_spec = spec.container_named(pod, name) if pod else None
+        container_spec = spec.container_named(pod, name) if pod else None
         if pod is not None:
-            path = spec.field_path(pod, of_spec or {"name": name})
+            path = spec.field_path(pod, container_spec or {"name": name})
             self._record_event(pod, "Normal", "Killing", message or f"Stopping container {name}", field_path=path)
-        end = current_world().monotonic() + grace
-        await self._pre_stop(pod, container, of_spec, grace)
+        deadline = current_world().monotonic() + grace
+        await self._pre_stop(pod, container, container_spec, grace)
         if after:
-            await asyncio.wait(after, timeout=max(0.0, end - current_world().monotonic()))
-        least = _MIN_AFTER_HOOK if after else min(_MIN_AFTER_HOOK, grace)
-        await self._runtime.stop_container(container.id, max(least, end - current_world().monotonic()))
+            await asyncio.wait(after, timeout=max(0.0, deadline - current_world().monotonic()))
+        min_grace = _MIN_AFTER_HOOK if after else min(_MIN_AFTER_HOOK, grace)
+        await self._runtime.stop_container(container.id, max(min_grace, deadline - current_world().monotonic()))
         await self._cache.refresh(container.pod_sandbox_id, container.id)
 
     async def _pre_stop(
-        self, pod: Object | None, container: ContainerStatus, of_spec: Object | None, grace: float
+        self, pod: Object | None, container: ContainerStatus, container_spec: Object | None, grace: float
     ) -> None:
         """Run the container's preStop hook, for at most ``grace`` seconds.
 
-        The hook comes from ``of_spec``, the container's entry in the pod spec. For an orphaned container, whose pod
-        is unknown, it comes from an annotation saved when the container was created.
+        The hook comes from the container's spec. For an orphaned container, whose pod is unknown, it
+        comes from an annotation saved when the container was created.
         """
-        text = container.annotations.get(labels.PRE_STOP)
-        handler = (of_spec.get("lifecycle") or {}).get("preStop") if of_spec else orjson.loads(text) if text else None
+        if container_spec:
+            handler = (container_spec.get("lifecycle") or {}).get("preStop")
+        else:
+            handler = orjson.loads(container.annotations.get(labels.PRE_STOP) or "null")
         if not handler or grace <= 0 or container.state is not ContainerState.RUNNING:
             return
         try:
             async with asyncio.timeout(grace):
-                named = of_spec or {"name": labels.container_name(container)}
+                named = container_spec or {"name": labels.container_name(container)}
                 await self._hooks.run(handler, labels.pod_uid(container), named, container.id)
         except (HookFailed, TimeoutError) as error:
-            why = str(error) or "timed out"
-            if pod is not None and of_spec is not None:
-                path = spec.field_path(pod, of_spec)
-                self._record_event(pod, "Warning", "FailedPreStopHook", f"PreStopHook failed: {why}", field_path=path)
-            log.info("preStop hook of %s: %s", labels.container_name(container), why)
+            reason = str(error) or "timed out"
+            if pod is not None and container_spec is not None:
+                path = spec.field_path(pod, container_spec)
+                self._record_event(
+                    pod, "Warning", "FailedPreStopHook", f"PreStopHook failed: {reason}", field_path=path
+                )
+            log.info("preStop hook of %s: %s", labels.container_name(container), reason)
 
     async def stop_sandboxes(self, observed: ObservedPod) -> None:
         for sandbox in observed.ready_sandboxes:

@@ -41,10 +41,10 @@ def pods_of(text: bytes, source: str, place: str, node: str, now: str) -> list[O
         if not isinstance(value, dict):
             raise ManifestError("couldn't parse as pod: not an object")
         if source == "http" and value.get("kind") == "PodList":
-            return [_pod(item, source, place, node, now) for item in _items(value)]
+            return [_static_pod(item, source, place, node, now) for item in _items(value)]
         if value.get("kind") != "Pod":
             raise ManifestError(f"invalid pod: its kind is {value.get('kind')!r}")
-        return [_pod(value, source, place, node, now)]
+        return [_static_pod(value, source, place, node, now)]
     except (DecodeError, StatusError) as error:
         raise ManifestError(f"couldn't parse as pod: {error}") from None
 
@@ -56,18 +56,18 @@ def _items(value: Object) -> list[Object]:
     return items
 
 
-def _pod(value: Object, source: str, place: str, node: str, now: str) -> Object:
+def _static_pod(value: Object, source: str, place: str, node: str, now: str) -> Object:
     resource = by_kind("v1", "Pod")
     assert resource is not None, "Pod is a built-in kind"
-    given = decode_typed(value, resource).obj
-    meta = given["metadata"]
-    spec = given.get("spec") or {}
+    decoded = decode_typed(value, resource).obj
+    meta = decoded["metadata"]
+    spec = decoded.get("spec") or {}
     if not meta.get("name"):
         raise ManifestError("invalid pod: name is needed for the pod")
     # Any change to the manifest gives a new UID, and so a new pod.
     origin = f"host:{node}file:{place}" if source == "file" else f"url:{place}"
-    uid = hashlib.sha256(orjson.dumps(given, option=orjson.OPT_SORT_KEYS) + origin.encode()).hexdigest()[:32]
-    notes = {**(meta.get("annotations") or {}), HASH: uid, SOURCE: source, SEEN: now}
+    uid = hashlib.sha256(orjson.dumps(decoded, option=orjson.OPT_SORT_KEYS) + origin.encode()).hexdigest()[:32]
+    annotations = {**(meta.get("annotations") or {}), HASH: uid, SOURCE: source, SEEN: now}
     pod: Object = {
         "apiVersion": "v1",
         "kind": "Pod",
@@ -76,12 +76,13 @@ def _pod(value: Object, source: str, place: str, node: str, now: str) -> Object:
             "namespace": meta.get("namespace") or "default",
             "uid": uid,
             "labels": meta.get("labels") or {},
-            "annotations": notes,
+            "annotations": annotations,
         },
         "spec": {**spec, "nodeName": node},
     }
     default_pod(pod)
-    if source == "file" and _TOLERATE_NO_EXECUTE not in (tolerations := pod["spec"].get("tolerations") or []):
+    tolerations = pod["spec"].get("tolerations") or []
+    if source == "file" and _TOLERATE_NO_EXECUTE not in tolerations:
         pod["spec"]["tolerations"] = [*tolerations, _TOLERATE_NO_EXECUTE]
     if problem := next(_validate(pod), None):
         raise ManifestError(problem)
@@ -103,7 +104,7 @@ def _validate(pod: Object) -> Iterator[str]:
         "spec.containers", [*(spec.get("initContainers") or ()), *(spec.get("containers") or ())]
     )
     yield from _validate_names("spec.volumes", spec.get("volumes") or [])
-    if resource := _reference(pod):
+    if resource := _referenced_resource(pod):
         yield f"static pods may not reference {resource}"
 
 
@@ -111,25 +112,25 @@ def _invalid(field: str, value: str, problems: list[str]) -> Iterator[str]:
     yield from (f"invalid pod: {field}: Invalid value: {value!r}: {problem}" for problem in problems)
 
 
-def _validate_names(field: str, things: list[Object]) -> Iterator[str]:
+def _validate_names(field: str, items: list[Object]) -> Iterator[str]:
     seen = set()
-    for thing in things:
-        name = thing["name"]
+    for item in items:
+        name = item["name"]
         yield from _invalid(f"{field}.name", name, names.dns1123_label(name))
         if name in seen:
             yield f"invalid pod: {field}.name: Duplicate value: {name!r}"
         seen.add(name)
 
 
-def _reference(pod: Object) -> str:
+def _referenced_resource(pod: Object) -> str:
     """Return the name of an API resource that the pod refers to, such as ``secrets``, or "" if it refers to none.
     Static pods must be able to run without the API server.
     """
     spec = pod["spec"]
     if spec.get("serviceAccountName"):
         return "serviceaccounts"
-    if held := sorted(kind for kind, _, _ in references_of(pod)):
-        return f"{held[0].lower()}s"
+    if kinds := sorted(kind for kind, _, _ in references_of(pod)):
+        return f"{kinds[0].lower()}s"
     if spec.get("resourceClaims"):
         return "resourceclaims"
     sources: list[dict[str, Any]] = []

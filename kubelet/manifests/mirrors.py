@@ -63,9 +63,9 @@ class MirrorPodController:
                 self._status_manager.set_mirror_pod(pod, None)
                 await self._api.create(_mirror_of(pod, self._node()))
         elif pod is None or not _is_mirror_of(mirror, pod) or meta.is_deleting(mirror):
-            of = mirror["metadata"]
+            metadata = mirror["metadata"]
             uid = meta.uid(mirror)
-            await self._api.delete(of["name"], of["namespace"], grace_period_seconds=0, uid=uid)
+            await self._api.delete(metadata["name"], metadata["namespace"], grace_period_seconds=0, uid=uid)
             if meta.is_deleting(mirror):
                 await asyncio.sleep(_FREE_SECONDS)
         else:
@@ -77,7 +77,7 @@ def _is_mirror_of(mirror: Object, pod: Object) -> bool:
 
 
 def _mirror_of(pod: Object, node: Object) -> Object:
-    of = {name: value for name, value in pod["metadata"].items() if name != "uid"}
+    metadata = {name: value for name, value in pod["metadata"].items() if name != "uid"}
     owner = {"apiVersion": "v1", "kind": "Node", "name": meta.name(node), "uid": meta.uid(node), "controller": True}
-    notes = {**of["annotations"], MIRROR: meta.uid(pod)}
-    return {**pod, "metadata": {**of, "annotations": notes, "ownerReferences": [owner]}}
+    annotations = {**metadata["annotations"], MIRROR: meta.uid(pod)}
+    return {**pod, "metadata": {**metadata, "annotations": annotations, "ownerReferences": [owner]}}

@@ -20,15 +20,15 @@ class Unreadable(Exception):
 def from_path(path: Path) -> dict[str, bytes]:
     """Return manifest contents by file name. A missing path gives none; unreadable files are logged and skipped."""
     files = sorted(p for p in path.iterdir() if not p.name.startswith(".")) if path.is_dir() else [path]
-    found = {}
+    manifests = {}
     for file in files:
         if file.is_dir() or not file.exists():
             continue
         try:
-            found[str(file)] = _read(file)
+            manifests[str(file)] = _read(file)
         except (OSError, Unreadable) as error:
             log.error("manifest %s: %s", file, error)
-    return found
+    return manifests
 
 
 def _read(path: Path) -> bytes:
@@ -58,11 +58,11 @@ async def from_url(url: str, headers: Iterable[tuple[str, str]]) -> bytes:
         async with (
             asyncio.timeout(_SECONDS),
             egress.async_client(follow_redirects=True) as client,
-            client.stream("GET", url, headers=list(headers)) as answer,
+            client.stream("GET", url, headers=list(headers)) as response,
         ):
-            if answer.status_code != 200:
-                raise Unreadable(f"{answer.status_code} {answer.reason_phrase}")
-            async for part in answer.aiter_bytes(1 << 16):
+            if response.status_code != 200:
+                raise Unreadable(f"{response.status_code} {response.reason_phrase}")
+            async for part in response.aiter_bytes(1 << 16):
                 text += part
                 if len(text) > MAX_BYTES:
                     raise Unreadable(_TOO_LONG)

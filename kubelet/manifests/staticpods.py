@@ -31,13 +31,13 @@ class StaticPods:
             self._loops["file"] = self._follow_path
         if options.manifest_url:
             self._loops["http"] = self._follow_url
-        self._found: dict[str, dict[str, Object]] = {}  # source -> key -> pod
+        self._pods_by_source: dict[str, dict[str, Object]] = {}  # source -> key -> pod
         self._active: dict[str, Object] = {}  # running and terminating pods
-        self._ending: set[str] = set()
+        self._terminating: set[str] = set()
         self._handlers: list[tuple[AddHandler | None, DeleteHandler | None]] = []
-        self._read = asyncio.Event()
+        self._synced = asyncio.Event()
         if not self._loops:
-            self._read.set()
+            self._synced.set()
         self.changed: Callable[[str], None] = lambda key: None
 
     # --- informer interface
@@ -50,8 +50,8 @@ class StaticPods:
         return self._active.get(key)
 
     def has(self, pod: Object) -> bool:
-        ours = self._active.get(key_of(pod))
-        return ours is not None and ours["metadata"]["uid"] == pod["metadata"]["uid"]
+        active = self._active.get(key_of(pod))
+        return active is not None and active["metadata"]["uid"] == pod["metadata"]["uid"]
 
     def on(
         self, add: AddHandler | None = None, update: UpdateHandler | None = None, delete: DeleteHandler | None = None
@@ -61,7 +61,7 @@ class StaticPods:
 
     async def wait_synced(self) -> None:
         """Wait until every source has been read once; only then is it known which pods are orphans."""
-        await self._read.wait()
+        await self._synced.wait()
 
     # --- adding and removing pods
 
@@ -71,9 +71,9 @@ class StaticPods:
         """
         key = key_of(pod)
         uid = pod["metadata"]["uid"]
-        if uid not in self._ending:
+        if uid not in self._terminating:
             return
-        self._ending.discard(uid)
+        self._terminating.discard(uid)
         del self._active[key]
         self.changed(key)
         self._reconcile()
@@ -82,29 +82,30 @@ class StaticPods:
         """Replace all manifests of ``source`` (``file`` or ``http``) and start or stop pods accordingly. ``texts`` maps
         each path or URL to its content. Invalid manifests are logged and skipped.
         """
-        found: dict[str, Object] = {}
-        for place, text in texts.items():
+        pods_by_key: dict[str, Object] = {}
+        for origin, text in texts.items():
             from minik8s.kubelet.manifests import manifest  # loads the API schemas, so only on demand
 
             try:
-                pods = manifest.pods_of(text, source, place, self._options.node_name, now_rfc3339())
+                pods = manifest.pods_of(text, source, origin, self._options.node_name, now_rfc3339())
             except manifest.ManifestError as error:
-                log.error("manifest %s: %s", place, error)
+                log.error("manifest %s: %s", origin, error)
                 continue
             for pod in pods:
-                if found.setdefault(key_of(pod), pod) is not pod:
-                    log.error("manifest %s: another manifest has a pod of that name", place)
-        self._found[source] = found
+                if pods_by_key.setdefault(key_of(pod), pod) is not pod:
+                    log.error("manifest %s: another manifest has a pod of that name", origin)
+        self._pods_by_source[source] = pods_by_key
         self._reconcile()
-        if len(self._found) == len(self._loops):
-            self._read.set()
+        if len(self._pods_by_source) == len(self._loops):
+            self._synced.set()
 
     def _reconcile(self) -> None:
-        wanted = {**self._found.get("http", {}), **self._found.get("file", {})}
+        """Terminate the pods whose manifest has changed or gone, and start those whose name is free."""
+        wanted = {**self._pods_by_source.get("http", {}), **self._pods_by_source.get("file", {})}
         for key, pod in list(self._active.items()):
             uid = pod["metadata"]["uid"]
-            if uid not in self._ending and (key not in wanted or wanted[key]["metadata"]["uid"] != uid):
-                self._ending.add(uid)
+            if uid not in self._terminating and (key not in wanted or wanted[key]["metadata"]["uid"] != uid):
+                self._terminating.add(uid)
                 for _, delete in self._handlers:
                     if delete:
                         delete(pod)
@@ -124,15 +125,15 @@ class StaticPods:
 
     async def _follow_path(self) -> None:
         path = Path(self._options.pod_manifest_path)
-        before = None
+        previous = None
         while True:
             # Watch before reading, so that no change is missed.
             watcher = Watcher(path / "any" if path.is_dir() else path, SETTLED)
             try:
                 texts = sources.from_path(path)
-                if texts != before:
+                if texts != previous:
                     self.set_manifests("file", texts)
-                    before = texts
+                    previous = texts
                 await watcher.wait(self._options.file_check_frequency)
             except OSError as error:
                 log.error("manifests in %s: %s", path, error)
@@ -142,13 +143,13 @@ class StaticPods:
 
     async def _follow_url(self) -> None:
         url = self._options.manifest_url
-        before = b""
+        previous = b""
         while True:
             try:
                 text = await sources.from_url(url, self._options.manifest_url_header)
-                if text != before:
+                if text != previous:
                     self.set_manifests("http", {url: text})
-                    before = text
+                    previous = text
             except Unreadable as error:
                 log.error("manifests at %s: %s", url, error)
             await asyncio.sleep(self._options.http_check_frequency)

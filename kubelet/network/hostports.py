@@ -30,21 +30,22 @@ def rules(mappings: Mapping[str, tuple[str, list[PortMapping]]]) -> list[str]:
     """Return the DNAT rules for ``{sandbox: (pod IP, ports)}``, skipping ports without a hostPort or with a ``hostIP``
     of the other family.
     """
-    wanted = []
+    dnat_rules = []
     for sandbox, (ip, ports) in sorted(mappings.items()):
-        target = f"[{ip}]" if ":" in ip else ip
+        version = 6 if ":" in ip else 4
+        target = f"[{ip}]" if version == 6 else ip
         for port in ports:
             anywhere = port.host_ip in ("", "0.0.0.0", "::")
-            host_ip = None if anywhere else parsed(port.host_ip, 6 if ":" in ip else 4)
+            host_ip = None if anywhere else parsed(port.host_ip, version)
             if not port.host_port or not (anywhere or host_ip):
                 continue
             protocol = port.protocol.lower()
             address = f"-d {host_ip} " if host_ip else ""
-            wanted.append(
+            dnat_rules.append(
                 f"{address}-p {protocol} -m {protocol} --dport {port.host_port} -m comment --comment {sandbox[:12]} "
                 f"-j DNAT --to-destination {target}:{port.container_port}"
             )
-    return wanted
+    return dnat_rules
 
 
 def _decode(data: bytes) -> tuple[str, list[PortMapping]]:
@@ -62,27 +63,30 @@ async def _delete_flows(ports: set[int], version: int) -> None:
 
         def delete() -> None:
             for flow in conntrack.udp_flows():
-                if flow.port in ports and ((ip := ip_address(flow.destination)) in own or ip.is_loopback):
+                if flow.port not in ports:
+                    continue
+                destination = ip_address(flow.destination)
+                if destination in own or destination.is_loopback:
                     conntrack.forget(flow)
 
         await asyncio.to_thread(delete)  # the table may be large
 
 
 class HostPorts:
-    """Manages hostPort rules. Mappings are saved in one file per sandbox, so that a restarted kubelet can rewrite them."""
+    """Manages hostPort rules. Each sandbox's mappings are saved, so that a restarted kubelet can rewrite them."""
 
     def __init__(self, directory: Path, bridge: str) -> None:
         self._directory = directory
         self._bridge = bridge
         self._mappings: dict[str, tuple[str, list[PortMapping]]] = {}
         self._hooked = False
-        #: A pod's first address -> its second, where pods have two.
+        #: Maps a pod's IPv4 address to its IPv6 one. None unless the node is dual-stack.
         self.second: Callable[[str], str] | None = None
 
     def load(self) -> None:
         self._directory.mkdir(parents=True, exist_ok=True)
-        found = {file.stem: statefile.load(file, _decode) for file in self._directory.glob("*.json")}
-        self._mappings = {id: mapping for id, mapping in found.items() if mapping is not None}
+        saved = {file.stem: statefile.load(file, _decode) for file in self._directory.glob("*.json")}
+        self._mappings = {sandbox: mapping for sandbox, mapping in saved.items() if mapping is not None}
 
     @property
     def sandboxes(self) -> list[str]:
@@ -120,16 +124,17 @@ class HostPorts:
         return self._directory / f"{sandbox}.json"
 
     async def write(self) -> None:
+        """Replace the node's hostPort rules with those of all mappings, using nftables if iptables is missing."""
         if not iptables.installed():
             from minik8s.kubelet.network import nftables
 
-            nftables.host_ports(self._bridge, [found for _, found in sorted(self._mappings.items())])
+            nftables.host_ports(self._bridge, [mapping for _, mapping in sorted(self._mappings.items())])
             sysctl.put({f"net/ipv4/conf/{self._bridge}/route_localnet": "1"})
             return
         await iptables.replace_chain("nat", CHAIN, rules(self._mappings))
         if self.second is not None:
-            both = {sandbox: (self.second(ip), ports) for sandbox, (ip, ports) in self._mappings.items()}
-            await iptables.replace_chain("nat", CHAIN, rules(both), 6)
+            ipv6_mappings = {sandbox: (self.second(ip), ports) for sandbox, (ip, ports) in self._mappings.items()}
+            await iptables.replace_chain("nat", CHAIN, rules(ipv6_mappings), 6)
         if not self._hooked:
             # route_localnet makes hostPorts work on 127.0.0.1, but must not open the node's loopback to pods
             # (CVE-2020-8558).

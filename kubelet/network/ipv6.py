@@ -49,7 +49,7 @@ class IPv6Addresses:
             raise ValueError(f"podCIDR {cidr} has no room for as many pods as {first}")
         self._gateway = self._network[1]
 
-    def of(self, ip: str) -> str:
+    def for_ipv4(self, ip: str) -> str:
         """Return the IPv6 address of the pod with this IPv4 address."""
         return str(self._network[int(IPv4Address(ip)) - int(self._first.network_address)])
 
@@ -79,16 +79,19 @@ class IPv6Addresses:
 
     def plug_in(self, netlink: Rtnetlink, link: str, ip: IPv4Address, gateway: IPv4Address) -> None:
         """Configure the node's end of a pod's veth pair: gateway addresses, and routes to both of the pod's IPs."""
-        found = netlink.link(link)
-        assert found is not None
+        node_end = netlink.link(link)
+        assert node_end is not None
         sysctl.put({f"net/ipv4/conf/{link}/route_localnet": "1"})
-        both: tuple[tuple[Address, Address], ...] = ((ip, gateway), (IPv6Address(self.of(str(ip))), self._gateway))
-        for address, own in both:
-            netlink.add_address(found.index, ip_interface(own))
-            netlink.put_route(Route(ip_interface(address).network, None, found.index, _BOOT_PROTOCOL))
+        addresses_and_gateways: tuple[tuple[Address, Address], ...] = (
+            (ip, gateway),
+            (IPv6Address(self.for_ipv4(str(ip))), self._gateway),
+        )
+        for address, gateway_address in addresses_and_gateways:
+            netlink.add_address(node_end.index, ip_interface(gateway_address))
+            netlink.put_route(Route(ip_interface(address).network, None, node_end.index, _BOOT_PROTOCOL))
 
     def plug_in_pod(self, inside: Rtnetlink, link: Link, ip: IPv4Address) -> None:
         """Configure the IPv6 address and routes on the pod's end of its veth pair."""
-        inside.add_address(link.index, ip_interface(self.of(str(ip))))
+        inside.add_address(link.index, ip_interface(self.for_ipv4(str(ip))))
         inside.put_route(Route(ip_interface(self._gateway).network, None, link.index, _BOOT_PROTOCOL))
         inside.put_route(Route(_DEFAULT_ROUTE, self._gateway, link.index, _BOOT_PROTOCOL))

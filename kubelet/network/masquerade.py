@@ -7,12 +7,12 @@ CHAIN = "MK8S-MASQ"
 
 def rules(pod_cidr: str, exempt: list[str]) -> list[str]:
     """Return the masquerade rules for traffic from ``pod_cidr``; destinations in ``exempt`` are not masqueraded."""
-    stay = [f"-d {network} -j RETURN" for network in sorted({pod_cidr, *exempt})]
+    exemptions = [f"-d {network} -j RETURN" for network in sorted({pod_cidr, *exempt})]
     if ":" in pod_cidr:
-        return [f"! -s {pod_cidr} -j RETURN", *stay, "-d ff00::/8 -j RETURN", "-j MASQUERADE"]
+        return [f"! -s {pod_cidr} -j RETURN", *exemptions, "-d ff00::/8 -j RETURN", "-j MASQUERADE"]
     # hostPort traffic from 127.0.0.1 needs SNAT too, so that replies return.
     local = "-s 127.0.0.0/8 ! -o lo -j MASQUERADE"
-    return [local, f"! -s {pod_cidr} -j RETURN", *stay, "-d 224.0.0.0/4 -j RETURN", "-j MASQUERADE"]
+    return [local, f"! -s {pod_cidr} -j RETURN", *exemptions, "-d 224.0.0.0/4 -j RETURN", "-j MASQUERADE"]
 
 
 class Masquerade:

@@ -1,4 +1,4 @@
-"""Opening sockets inside another network namespace: a socket belongs for ever to the namespace it was made in."""
+"""Opens sockets in another network namespace. A socket stays in the namespace in which it was created."""
 
 import socket
 

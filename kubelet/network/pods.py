@@ -93,7 +93,7 @@ class PodNetwork:
 
         assert self._bridge is not None
         self._ipv6 = IPv6Addresses(ipv4_network, cidr)
-        self._ports.second = self._ipv6.of
+        self._ports.second = self._ipv6.for_ipv4
         await self._ipv6.set_up(netlink, self._bridge)
 
     def _set_up_bridge(self, netlink: Rtnetlink, ipam: Ipam) -> None:
@@ -191,7 +191,7 @@ class PodNetwork:
         ip = self._ipam.owners().get(sandbox) if self._ipam is not None else None
         if ip is None:
             return []
-        return [ip, self._ipv6.of(ip)] if self._ipv6 else [ip]
+        return [ip, self._ipv6.for_ipv4(ip)] if self._ipv6 else [ip]
 
     async def detach(self, sandbox: str) -> None:
         """Remove a sandbox's link, address and hostPorts, if it is attached."""

@@ -18,12 +18,15 @@ _RETRY = Backoff(0.2, cap=7.0)
 
 
 class NodeLease:
-    """Renews the node's Lease. ``node_uid()`` returns the current Node's UID, which owns the Lease and changes on
-    re-registration. A ``duration``, in seconds, replaces the default; as upstream, the Lease is renewed four times in it.
+    """Renews the node's Lease.
+
+    ``node_uid()`` returns the current Node's UID, which owns the Lease and changes on re-registration. A ``duration``,
+    in seconds, replaces the default; as upstream, the Lease is renewed four times in it.
     """
 
     def __init__(self, client: Client, node_name: str, node_uid: Callable[[], str], *, duration: int = 0) -> None:
-        self._duration, self._period = (duration, duration / 4) if duration else (DURATION, RENEW_SECONDS)
+        self._duration = duration or DURATION
+        self._period = duration / 4 if duration else RENEW_SECONDS
         self._leases = client.resource("coordination.k8s.io/v1", "leases")
         self._name = node_name
         self._node_uid = node_uid
@@ -33,7 +36,7 @@ class NodeLease:
     async def run(self, phase: float | None = None) -> None:
         """Renew the Lease until cancelled. Failures are retried quickly, since late heartbeats make the node NotReady.
 
-        ``phase``, from 0 to 1, pins renewals to that point of each period, which spreads those of many nodes in one process.
+        ``phase``, from 0 to 1, pins renewals to that point of each period, to spread those of many nodes.
         """
         delays = _RETRY.delays()
         retries = RetryLog(log, self._leases.client.config.server)
@@ -42,12 +45,16 @@ class NodeLease:
                 await self._renew(self._node_uid())
                 self.renewed = asyncio.get_running_loop().time()
                 delays = _RETRY.delays()
-                early = 0.0 if phase is None else (self.renewed - phase * self._period) % self._period
-                await asyncio.sleep(self._period - early if early < 0.9 * self._period else self._period)
+                await asyncio.sleep(self._pause(phase))
             except (ApiError, TransportError) as error:
                 self._lease = None
                 retries.failed("node lease not renewed", error)
                 await asyncio.sleep(next(delays))
+
+    def _pause(self, phase: float | None) -> float:
+        """Return the seconds until the next renewal. One that would follow almost at once waits a whole period."""
+        past_phase = 0.0 if phase is None else (self.renewed - phase * self._period) % self._period
+        return self._period - past_phase if past_phase < 0.9 * self._period else self._period
 
     async def _renew(self, node_uid: str) -> None:
         if self._lease is None:

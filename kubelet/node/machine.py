@@ -32,12 +32,12 @@ class MachineInfo:
 
 def inspect(root_dir: Path, claimed: Mapping[str, int] = MappingProxyType({}), reserved_cpus: int = 0) -> MachineInfo:
     """Inspect the machine. ``claimed`` overrides the detected ``cpu`` and ``memory`` (bytes)."""
-    machine_id = _first("/etc/machine-id", "/var/lib/dbus/machine-id")
+    machine_id = _read_first("/etc/machine-id", "/var/lib/dbus/machine-id")
     disk = os.statvfs(root_dir)
     return MachineInfo(
         machine_id=machine_id,
-        system_uuid=_first("/sys/class/dmi/id/product_uuid") or machine_id,
-        boot_id=_first("/proc/sys/kernel/random/boot_id"),
+        system_uuid=_read_first("/sys/class/dmi/id/product_uuid") or machine_id,
+        boot_id=_read_first("/proc/sys/kernel/random/boot_id"),
         kernel=os.uname().release,
         os_image=_os_image(),
         architecture=_ARCHITECTURES.get(platform.machine(), platform.machine()),
@@ -49,7 +49,8 @@ def inspect(root_dir: Path, claimed: Mapping[str, int] = MappingProxyType({}), r
     )
 
 
-def _first(*paths: str) -> str:
+def _read_first(*paths: str) -> str:
+    """Return the stripped content of the first readable file, or ""."""
     for path in paths:
         try:
             return Path(path).read_text().strip()
@@ -59,19 +60,20 @@ def _first(*paths: str) -> str:
 
 
 def _os_image() -> str:
-    for line in _first("/etc/os-release").splitlines():
+    for line in _read_first("/etc/os-release").splitlines():
         if line.startswith("PRETTY_NAME="):
             return line.partition("=")[2].strip('"')
     return "Linux"
 
 
 def meminfo() -> dict[str, int]:
-    found = {}
+    """Return the fields of ``/proc/meminfo``, with sizes in bytes."""
+    values = {}
     for line in Path("/proc/meminfo").read_text().splitlines():
         name, _, rest = line.partition(":")
         words = rest.split()
-        found[name] = int(words[0]) * (1024 if words[1:] == ["kB"] else 1)
-    return found
+        values[name] = int(words[0]) * (1024 if words[1:] == ["kB"] else 1)
+    return values
 
 
 def observe(root_dir: Path) -> Observations:
@@ -79,7 +81,7 @@ def observe(root_dir: Path) -> Observations:
     memory = meminfo()
     disk = os.statvfs(root_dir)
     running = int(Path("/proc/loadavg").read_text().split()[3].partition("/")[2])
-    pids = int(_first("/proc/sys/kernel/pid_max") or 32768)
+    pids = int(_read_first("/proc/sys/kernel/pid_max") or 32768)
     return Observations(
         available={
             "memory.available": memory["MemAvailable"],

@@ -24,6 +24,17 @@ log = logging.getLogger(__name__)
 _REPORT_SECONDS = 300.0
 _RETRY_SECONDS = 10.0
 _RETRY = Backoff(0.1, cap=5.0)
+#: A condition's type and new status -> the reason of the event that announces it.
+_CONDITION_EVENTS = {
+    ("Ready", "True"): "NodeReady",
+    ("Ready", "False"): "NodeNotReady",
+    ("MemoryPressure", "True"): "NodeHasInsufficientMemory",
+    ("MemoryPressure", "False"): "NodeHasSufficientMemory",
+    ("DiskPressure", "True"): "NodeHasDiskPressure",
+    ("DiskPressure", "False"): "NodeHasNoDiskPressure",
+    ("PIDPressure", "True"): "NodeHasInsufficientPID",
+    ("PIDPressure", "False"): "NodeHasSufficientPID",
+}
 
 
 class NodeRegistration:
@@ -37,7 +48,7 @@ class NodeRegistration:
         self,
         client: Client,
         options: Options,
-        found: MachineInfo,
+        machine: MachineInfo,
         runtime: RuntimeService,
         image_service: ImageService,
         record_event: Callable[[str, str, str], None],
@@ -50,7 +61,7 @@ class NodeRegistration:
     ) -> None:
         self._nodes = client.resource("v1", "nodes")
         self._options = options
-        self._machine = found
+        self._machine = machine
         self._runtime = runtime
         self._images = image_service
         self._record_event = record_event
@@ -92,19 +103,19 @@ class NodeRegistration:
 
     async def _register(self) -> Object:
         name = self._options.node_name
-        fresh = await self._initial_node()
+        initial = await self._initial_node()
         self._sent_at = asyncio.get_running_loop().time()
         try:
-            return await self._nodes.create(fresh)
+            return await self._nodes.create(initial)
         except ApiError as error:
             if not error.already_exists:
                 raise
         node = await self._nodes.get(name)
         patch = {}
         for field in ("labels", "annotations"):
-            wanted = fresh["metadata"][field]
-            there = node["metadata"].get(field) or {}
-            if missing := {key: value for key, value in wanted.items() if there.get(key) != value}:
+            wanted = initial["metadata"][field]
+            existing = node["metadata"].get(field) or {}
+            if missing := {key: value for key, value in wanted.items() if existing.get(key) != value}:
                 patch[field] = missing
         if patch:
             node = await self._nodes.patch(name, {"metadata": patch})
@@ -161,20 +172,20 @@ class NodeRegistration:
         state. Return one message, in upstream's wording, for each problem; the list is empty if both are ready.
         """
         try:
-            said = await self._runtime.status()
+            conditions = await self._runtime.status()
         except RuntimeServiceError as error:
             return [f"container runtime is down: {error}"]
         problems = []
-        good, why = said.get("RuntimeReady", (False, "no answer"))
-        if not good:
-            problems.append(f"container runtime not ready: RuntimeReady=false reason:{why}")
-        good, why = said.get("NetworkReady", (False, "no answer"))
+        is_ready, detail = conditions.get("RuntimeReady", (False, "no answer"))
+        if not is_ready:
+            problems.append(f"container runtime not ready: RuntimeReady=false reason:{detail}")
+        is_ready, detail = conditions.get("NetworkReady", (False, "no answer"))
         before = self.network_problem
-        self._state.network_error = "" if good else why
-        if not good:
+        self._state.network_error = "" if is_ready else detail
+        if not is_ready:
             problems.append(
                 "container runtime network not ready: NetworkReady=false reason:NetworkPluginNotReady message:"
-                f"Network plugin returns error: {why}"
+                f"Network plugin returns error: {detail}"
             )
         elif before:
             self.on_network_ready()
@@ -190,11 +201,11 @@ class NodeRegistration:
         for amounts in {"capacity", "allocatable"} & patch.keys():
             patch[amounts] = {**dict.fromkeys(old.get(amounts) or ()), **patch[amounts]}
         if "addresses" in patch:
-            gone = [a["type"] for a in old.get("addresses") or [] if a not in new["addresses"]]
-            kept = {a["type"] for a in new["addresses"]}
+            removed_types = [a["type"] for a in old.get("addresses") or [] if a not in new["addresses"]]
+            current_types = {a["type"] for a in new["addresses"]}
             patch["addresses"] = [
                 *patch["addresses"],
-                *({"$patch": "delete", "type": t} for t in gone if t not in kept),
+                *({"$patch": "delete", "type": t} for t in removed_types if t not in current_types),
             ]
         return await self._nodes.patch(
             self._options.node_name, {"status": patch}, content_type=STRATEGIC_MERGE_PATCH, subresource="status"
@@ -244,15 +255,6 @@ class NodeRegistration:
         for condition in new["conditions"]:
             if before.get(condition["type"]) == condition["status"]:
                 continue
-            reason = {
-                ("Ready", "True"): "NodeReady",
-                ("Ready", "False"): "NodeNotReady",
-                ("MemoryPressure", "True"): "NodeHasInsufficientMemory",
-                ("MemoryPressure", "False"): "NodeHasSufficientMemory",
-                ("DiskPressure", "True"): "NodeHasDiskPressure",
-                ("DiskPressure", "False"): "NodeHasNoDiskPressure",
-                ("PIDPressure", "True"): "NodeHasInsufficientPID",
-                ("PIDPressure", "False"): "NodeHasSufficientPID",
-            }.get((condition["type"], condition["status"]))
+            reason = _CONDITION_EVENTS.get((condition["type"], condition["status"]))
             if reason:
                 self._record_event("Normal", reason, f"Node {name} status is now: {reason}")

@@ -9,7 +9,7 @@ from minik8s.kubelet.cri.api import RuntimeFeatures
 
 @dataclass
 class NodeState:
-    """The latest Node object and the runtime's state. It depends on nothing, so it can be built before the managers that use it."""
+    """The latest Node object and the runtime's state. It has no dependencies, so it is built before the managers."""
 
     #: Empty until the node is registered.
     node: Object = field(default_factory=dict)

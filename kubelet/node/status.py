@@ -60,11 +60,12 @@ def extended(old: Object) -> dict[str, str]:
 
 
 def allocatable(machine: MachineInfo, max_pods: int) -> dict[str, str]:
-    found = capacity(machine, max_pods)
-    found["cpu"] = str(max(0, machine.cpus - machine.reserved_cpus))
-    found["memory"] = f"{max(0, machine.memory - _RESERVED_MEMORY - sum(machine.huge_pages.values())) // 1024}Ki"
-    found["ephemeral-storage"] = str(machine.disk // 1024 * 1024 * 9 // 10)
-    return found
+    """Return the capacity minus reserved CPUs, huge pages, the memory eviction threshold and a tenth of the disk."""
+    amounts = capacity(machine, max_pods)
+    amounts["cpu"] = str(max(0, machine.cpus - machine.reserved_cpus))
+    amounts["memory"] = f"{max(0, machine.memory - _RESERVED_MEMORY - sum(machine.huge_pages.values())) // 1024}Ki"
+    amounts["ephemeral-storage"] = str(machine.disk // 1024 * 1024 * 9 // 10)
+    return amounts
 
 
 def addresses(name: str, ips: list[str]) -> list[Object]:
@@ -95,27 +96,27 @@ def runtime_handlers(supported: RuntimeFeatures) -> list[Object]:
     """Return the Node's ``status.runtimeHandlers``: the handler names that a RuntimeClass may use. They all select the
     same runtime, so each lists the same ``supported`` features.
     """
-    shown = {
+    features = {
         "recursiveReadOnlyMounts": supported.recursive_read_only_mounts,
         "userNamespaces": supported.user_namespaces,
     }
-    return [{"name": name, "features": shown} for name in HANDLERS]
+    return [{"name": name, "features": features} for name in HANDLERS]
 
 
-def images(found: list[Any]) -> list[Object]:
+def images(stored: list[Any]) -> list[Object]:
     """Return the Node's ``status.images``, largest first, for the scheduler's ImageLocality plugin."""
-    largest = sorted(found, key=lambda image: image.size, reverse=True)[:_MAX_IMAGES]
+    largest = sorted(stored, key=lambda image: image.size, reverse=True)[:_MAX_IMAGES]
     return [{"names": [*i.repo_digests, *i.repo_tags], "sizeBytes": i.size} for i in largest if i.repo_tags]
 
 
 def pressures(pressed: Collection[str]) -> list[Object]:
     """Build the MemoryPressure, DiskPressure and PIDPressure conditions; those in ``pressed`` are true."""
-    found = []
+    conditions = []
     for type_, (bad, good) in _PRESSURES.items():
         reason, message = bad if type_ in pressed else good
         status = "True" if type_ in pressed else "False"
-        found.append({"type": type_, "status": status, "reason": reason, "message": message})
-    return found
+        conditions.append({"type": type_, "status": status, "reason": reason, "message": message})
+    return conditions
 
 
 def ready(problems: list[str]) -> Object:
@@ -131,20 +132,20 @@ def with_conditions(old: list[Object], new: list[Object], now: str) -> list[Obje
     """
     before = {c["type"]: c for c in old}
     types = {c["type"] for c in new}
-    found = [c for c in old if c["type"] not in types]
+    merged = [c for c in old if c["type"] not in types]
     for condition in new:
         earlier = before.get(condition["type"])
         same = earlier is not None and earlier.get("status") == condition["status"]
         since = earlier.get("lastTransitionTime", now) if earlier is not None and same else now
-        found.append({**condition, "lastHeartbeatTime": now, "lastTransitionTime": since})
-    return found
+        merged.append({**condition, "lastHeartbeatTime": now, "lastTransitionTime": since})
+    return merged
 
 
 def changed(old: Object, new: Object) -> bool:
     """Return whether two statuses differ in more than their heartbeat times."""
 
-    def still(status: Object) -> Object:
+    def without_heartbeats(status: Object) -> Object:
         conditions = [{k: v for k, v in c.items() if k != "lastHeartbeatTime"} for c in status.get("conditions") or []]
         return {**status, "conditions": conditions}
 
-    return still(old) != still(new)
+    return without_heartbeats(old) != without_heartbeats(new)

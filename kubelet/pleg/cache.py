@@ -24,7 +24,12 @@ from minik8s.kubelet.pleg import termination
 log = logging.getLogger(__name__)
 
 RELIST_SECONDS = 30.0
-_ORDER = {ContainerState.CREATED: 0, ContainerState.UNKNOWN: 1, ContainerState.RUNNING: 1, ContainerState.EXITED: 2}
+_STATE_ORDER = {
+    ContainerState.CREATED: 0,
+    ContainerState.UNKNOWN: 1,
+    ContainerState.RUNNING: 1,
+    ContainerState.EXITED: 2,
+}
 
 
 class PLEG:
@@ -75,42 +80,42 @@ class PLEG:
         else:
             await self._refresh_sandbox(sandbox_id)
 
-    async def _refresh_sandbox(self, id: str) -> None:
-        before = self._sandboxes.get(id)
+    async def _refresh_sandbox(self, sandbox_id: str) -> None:
+        previous = self._sandboxes.get(sandbox_id)
         try:
-            now = await self._runtime.pod_sandbox_status(id)
+            status = await self._runtime.pod_sandbox_status(sandbox_id)
         except NotFound:
             # Another task may have removed the entry while we waited.
-            if before is not None and id in self._sandboxes:
-                self.forget_sandbox(id)
-                self._on_change(pod_uid(before))
+            if previous is not None and sandbox_id in self._sandboxes:
+                self.forget_sandbox(sandbox_id)
+                self._on_change(pod_uid(previous))
             return
-        self._sandboxes[id] = now
-        self._ids.setdefault(pod_uid(now), set()).add(id)
-        if before is None or before.state is not now.state or before.ips != now.ips:
-            self._on_change(pod_uid(now))
+        self._sandboxes[sandbox_id] = status
+        self._ids.setdefault(pod_uid(status), set()).add(sandbox_id)
+        if previous is None or previous.state is not status.state or previous.ips != status.ips:
+            self._on_change(pod_uid(status))
 
-    async def _refresh_container(self, id: str) -> None:
-        before = self._containers.get(id)
+    async def _refresh_container(self, container_id: str) -> None:
+        previous = self._containers.get(container_id)
         try:
-            now = await self._runtime.container_status(id)
+            status = await self._runtime.container_status(container_id)
         except NotFound:
-            if before is not None and id in self._containers:
-                self.forget_container(id)
-                self._on_change(pod_uid(before))
+            if previous is not None and container_id in self._containers:
+                self.forget_container(container_id)
+                self._on_change(pod_uid(previous))
             return
-        before = self._containers.get(id)
-        if before is not None and _ORDER[now.state] < _ORDER[before.state]:
+        previous = self._containers.get(container_id)
+        if previous is not None and _STATE_ORDER[status.state] < _STATE_ORDER[previous.state]:
             return  # a stale response: container states never go backwards
-        if now.state is ContainerState.EXITED and (before is None or before.state is not ContainerState.EXITED):
+        if status.state is ContainerState.EXITED and (previous is None or previous.state is not ContainerState.EXITED):
             if self._layout.on_disk:
-                now.message = await asyncio.to_thread(termination.message, self._layout, now)
-        elif before is not None and now.state is ContainerState.EXITED:
-            now.message = before.message
-        self._containers[id] = now
-        self._ids.setdefault(pod_uid(now), set()).add(id)
-        if before is None or before.state is not now.state:
-            self._on_change(pod_uid(now))
+                status.message = await asyncio.to_thread(termination.message, self._layout, status)
+        elif previous is not None and status.state is ContainerState.EXITED:
+            status.message = previous.message
+        self._containers[container_id] = status
+        self._ids.setdefault(pod_uid(status), set()).add(container_id)
+        if previous is None or previous.state is not status.state:
+            self._on_change(pod_uid(status))
 
     def forget_container(self, id: str) -> None:
         self._forget(self._containers.pop(id, None))
@@ -118,12 +123,12 @@ class PLEG:
     def forget_sandbox(self, id: str) -> None:
         self._forget(self._sandboxes.pop(id, None))
 
-    def _forget(self, gone: PodSandboxStatus | ContainerStatus | None) -> None:
-        if gone is None:
+    def _forget(self, removed: PodSandboxStatus | ContainerStatus | None) -> None:
+        if removed is None:
             return
-        uid = pod_uid(gone)
+        uid = pod_uid(removed)
         ids = self._ids.get(uid, set())
-        ids.discard(gone.id)
+        ids.discard(removed.id)
         if not ids:
             self._ids.pop(uid, None)
 
@@ -132,14 +137,18 @@ class PLEG:
         sandboxes = {s.id: s for s in await self._runtime.list_pod_sandbox()}
         containers = {c.id: c for c in await self._runtime.list_containers()}
         for id in sandboxes | self._sandboxes:
-            known = self._sandboxes.get(id)
-            listed = sandboxes.get(id)
-            if known is None or listed is None or known.state is not listed.state:
+            cached_sandbox = self._sandboxes.get(id)
+            listed_sandbox = sandboxes.get(id)
+            if cached_sandbox is None or listed_sandbox is None or cached_sandbox.state is not listed_sandbox.state:
                 await self._refresh_sandbox(id)
         for id in containers | self._containers:
-            seen = self._containers.get(id)
-            entry = containers.get(id)
-            if seen is None or entry is None or seen.state is not entry.state:
+            cached_container = self._containers.get(id)
+            listed_container = containers.get(id)
+            if (
+                cached_container is None
+                or listed_container is None
+                or cached_container.state is not listed_container.state
+            ):
                 await self._refresh_container(id)
         self.relisted = asyncio.get_running_loop().time()
 

@@ -45,6 +45,7 @@ def _read(path: Path) -> str:
 
 
 def _log_tail(path: Path) -> str:
+    """Return the last lines of a CRI log as plain text, with partial entries joined."""
     try:
         with path.open("rb") as file:
             size = file.seek(0, 2)
@@ -56,5 +57,6 @@ def _log_tail(path: Path) -> str:
     for line in lines:
         parts = line.split(b" ", 3)
         if len(parts) == 4:
-            content += parts[3] if parts[2] == b"F" else parts[3].rstrip(b"\n")
+            _time, _stream, tag, text = parts
+            content += text if tag == b"F" else text.rstrip(b"\n")
     return content[-_MAX_LOG:].decode(errors="replace")

@@ -26,15 +26,17 @@ class PluginConnection:
         self._folder = os.open(socket.parent, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
         # Some servers refuse a request whose authority is a path.
         options = [("grpc.default_authority", "localhost"), ("grpc.enable_http_proxy", 0)]
-        place = f"unix:/proc/self/fd/{self._folder}/{socket.name}"
-        self.channel = grpc.aio.insecure_channel(place, options=options)
+        target = f"unix:/proc/self/fd/{self._folder}/{socket.name}"
+        self.channel = grpc.aio.insecure_channel(target, options=options)
 
-    async def call(self, method: str, request: Any, answer: Any, *, seconds: float) -> Any:
+    async def call(self, method: str, request: Any, response_type: Any, *, seconds: float) -> Any:
         try:
-            ask = self.channel.unary_unary(
-                method, request_serializer=type(request).SerializeToString, response_deserializer=answer.FromString
+            send = self.channel.unary_unary(
+                method,
+                request_serializer=type(request).SerializeToString,
+                response_deserializer=response_type.FromString,
             )
-            return await ask(request, timeout=seconds)
+            return await send(request, timeout=seconds)
         except (asyncio.CancelledError, grpc.aio.UsageError):
             # Closing the channel, as when a driver registers again, cancels its calls. That must not end the caller.
             if (task := asyncio.current_task()) and task.cancelling():
@@ -53,22 +55,24 @@ class RegistrationClient:
     """A client of the Registration service on a socket in ``plugins_registry``."""
 
     def __init__(self, socket: Path) -> None:
-        self._wire = PluginConnection(socket)
+        self._connection = PluginConnection(socket)
 
     async def info(self) -> PluginInfo:
         """Call GetInfo. Raises DriverError if it fails or the driver's name is invalid."""
-        found = await self._call("GetInfo", registration.InfoRequest(), registration.PluginInfo)
-        if wrong := names.dns1123_subdomain(found.name.lower()):
-            raise DriverError(f"driver name {found.name!r}: {wrong[0]}")
-        return PluginInfo(found.type, found.name, found.endpoint, tuple(found.supported_versions))
+        response = await self._call("GetInfo", registration.InfoRequest(), registration.PluginInfo)
+        if errors := names.dns1123_subdomain(response.name.lower()):
+            raise DriverError(f"driver name {response.name!r}: {errors[0]}")
+        return PluginInfo(response.type, response.name, response.endpoint, tuple(response.supported_versions))
 
     async def notify_status(self, problem: str = "") -> None:
         """Send the plugin the result of its registration; an empty ``problem`` means success."""
-        said = registration.RegistrationStatus(plugin_registered=not problem, error=problem)
-        await self._call("NotifyRegistrationStatus", said, registration.RegistrationStatusResponse)
+        status = registration.RegistrationStatus(plugin_registered=not problem, error=problem)
+        await self._call("NotifyRegistrationStatus", status, registration.RegistrationStatusResponse)
 
-    async def _call(self, method: str, request: Any, answer: Any) -> Any:
-        return await self._wire.call(f"/pluginregistration.Registration/{method}", request, answer, seconds=10.0)
+    async def _call(self, method: str, request: Any, response_type: Any) -> Any:
+        return await self._connection.call(
+            f"/pluginregistration.Registration/{method}", request, response_type, seconds=10.0
+        )
 
     async def close(self) -> None:
-        await self._wire.close()
+        await self._connection.close()

@@ -25,7 +25,7 @@ class PluginManager:
 
     def __init__(self, folder: Path, kinds: Mapping[str, Callable[[], PluginHandler]]) -> None:
         self._folder = folder
-        self._kinds = kinds
+        self._handler_factories = kinds
         #: Registration socket -> (its identity at registration, plugin type, plugin name).
         self._sockets: dict[Path, tuple[object, str, str]] = {}
 
@@ -43,35 +43,37 @@ class PluginManager:
             # Watch before listing, so that no change is missed.
             watcher = Watcher(self._folder / "any", GROWING | SETTLED)
             try:
-                done = await self._reconcile()
-                delays = _RETRY.delays() if done else delays
-                await watcher.wait(_RESYNC_SECONDS if done else next(delays))
+                succeeded = await self._reconcile()
+                delays = _RETRY.delays() if succeeded else delays
+                await watcher.wait(_RESYNC_SECONDS if succeeded else next(delays))
             finally:
                 watcher.close()
 
     async def _reconcile(self) -> bool:
         """Register new sockets and deregister removed ones. Return whether all registrations succeeded."""
-        found = {path: born for path in self._folder.iterdir() if (born := _socket_identity(path))}
-        gone = [path for path, (born, *_) in self._sockets.items() if found.get(path) != born]
-        new = [path for path, born in found.items() if path in gone or path not in self._sockets]
-        for path in gone:
-            await self._unregister(path, again=path in found)
-        return all(await asyncio.gather(*(self._register(path, found[path]) for path in new)))
+        identities = {path: identity for path in self._folder.iterdir() if (identity := _socket_identity(path))}
+        stale = [path for path, (identity, *_) in self._sockets.items() if identities.get(path) != identity]
+        new = [path for path, identity in identities.items() if path in stale or path not in self._sockets]
+        for path in stale:
+            await self._unregister(path, replaced=path in identities)
+        return all(await asyncio.gather(*(self._register(path, identities[path]) for path in new)))
 
-    async def _register(self, socket: Path, born: object) -> bool:
+    async def _register(self, socket: Path, identity: object) -> bool:
         from minik8s.kubelet.plugins.client import RegistrationClient  # import grpc only on nodes that have a plugin
 
         plugin = RegistrationClient(socket)
         try:
             info = await plugin.info()
             try:
-                if info.type not in self._kinds:
+                if info.type not in self._handler_factories:
                     raise PluginError(f"no handler registered for plugin type: {info.type}")
-                await self._kinds[info.type]().register_plugin(info._replace(endpoint=info.endpoint or str(socket)))
+                await self._handler_factories[info.type]().register_plugin(
+                    info._replace(endpoint=info.endpoint or str(socket))
+                )
             except (PluginError, ApiError, TransportError, OSError) as error:
                 await plugin.notify_status(f"{error or type(error).__name__}")
                 raise
-            self._sockets[socket] = born, info.type, info.name
+            self._sockets[socket] = identity, info.type, info.name
             await plugin.notify_status()
         except (PluginError, ApiError, TransportError, OSError) as error:
             log.warning("plugin %s: %s", socket.name, error or type(error).__name__)
@@ -80,21 +82,20 @@ class PluginManager:
             await plugin.close()
         return True
 
-    async def _unregister(self, socket: Path, *, again: bool) -> None:
+    async def _unregister(self, socket: Path, *, replaced: bool) -> None:
         """Forget a registration socket that has disappeared, and deregister its plugin.
 
-        The plugin stays registered if it has another socket, or if ``again`` says that a new socket has appeared at
-        the same path.
+        The plugin stays registered if it has another socket, or if it is ``replaced`` by a new one at the same path.
         """
         _, kind, name = self._sockets.pop(socket)
-        if not again and (kind, name) not in [known[1:] for known in self._sockets.values()]:
-            await self._kinds[kind]().deregister_plugin(name)
+        if not replaced and (kind, name) not in [known[1:] for known in self._sockets.values()]:
+            await self._handler_factories[kind]().deregister_plugin(name)
 
 
 def _socket_identity(path: Path) -> object:
     """Return a value that changes when the socket is recreated, or None if the path is not a socket."""
     try:
-        found = path.lstat()
+        info = path.lstat()
     except FileNotFoundError:
         return None
-    return (found.st_ino, found.st_mtime_ns) if stat.S_ISSOCK(found.st_mode) else None
+    return (info.st_ino, info.st_mtime_ns) if stat.S_ISSOCK(info.st_mode) else None

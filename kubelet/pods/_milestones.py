@@ -63,15 +63,16 @@ def _is_ready(status: Object) -> bool:
 
 
 def _reached(pod: Object, status: Object, *, terminating: bool) -> Iterator[_Milestone]:
-    sidecars = {
-        each["name"] for each in pod["spec"].get("initContainers") or () if each.get("restartPolicy") == "Always"
-    }
+    """Yield every milestone that ``status`` shows, new or not."""
+    init_containers = pod["spec"].get("initContainers") or ()
+    sidecars = {container["name"] for container in init_containers if container.get("restartPolicy") == "Always"}
     for container in (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())):
         name = container["name"]
         if terminating and name in sidecars:  # the kubelet stops them, so their exit code means nothing
             continue
         state = container.get("state") or {}
-        for ended in filter(None, ((container.get("lastState") or {}).get("terminated"), state.get("terminated"))):
+        last_state = container.get("lastState") or {}
+        for ended in filter(None, (last_state.get("terminated"), state.get("terminated"))):
             code = ended["exitCode"]
             reason = ended.get("reason", "")
             detail = "" if reason in ("", "Error", "Completed") else f" ({reason})"

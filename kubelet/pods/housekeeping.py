@@ -49,9 +49,9 @@ class Housekeeping:
         """Clean up orphans at once and then periodically, until cancelled."""
         delays = _RETRY.delays()
         while True:
-            done = await self.clean_up_orphans()
-            await asyncio.sleep(_SECONDS if done else next(delays))
-            delays = _RETRY.delays() if done else delays
+            all_released = await self.clean_up_orphans()
+            await asyncio.sleep(_SECONDS if all_released else next(delays))
+            delays = _RETRY.delays() if all_released else delays
 
     async def clean_up_orphans(self) -> bool:
         """Remove all orphaned pods, and return whether all their volumes and devices were released."""
@@ -59,18 +59,19 @@ class Housekeeping:
         cache = self._cache
         orphans = {uid for uid in cache.pods() if uid and uid not in known} - self._removing
         await asyncio.gather(*(self._remove_orphan(uid, cache.pod(uid)) for uid in orphans))
-        left = [path.name for path in self._layout.pods.iterdir() if path.name not in {*known, *cache.pods()}]
-        results = [await self._remove(uid) for uid in left]
+        leftover_uids = [path.name for path in self._layout.pods.iterdir() if path.name not in {*known, *cache.pods()}]
+        results = [await self._remove_directory(uid) for uid in leftover_uids]
         results.append(await self._devices.release_orphans({*known, *cache.pods()}))
         results.append(await self._volumes.claims.csi.unstage())
         self._layout.make()  # a pod that mounts /var/log may have emptied it
-        _loglinks.sync(self._layout, [one for uid in cache.pods() if uid for one in cache.pod(uid).containers])
+        containers = [container for uid in cache.pods() if uid for container in cache.pod(uid).containers]
+        _loglinks.sync(self._layout, containers)
         for path in self._layout.logs.iterdir():
             if path.name.rpartition("_")[2] not in {*known, *cache.pods()}:
                 await remove_logs(path)
         return all(results)
 
-    async def _remove(self, uid: str) -> bool:
+    async def _remove_directory(self, uid: str) -> bool:
         try:
             await self._volumes.tear_down(uid)
             await self._volumes.remove_pod_directory(uid)

@@ -9,7 +9,7 @@ from minik8s.kubelet.status.manager import StatusManager
 
 
 class PodWorkers:
-    """Holds the workers by pod UID, so that other managers can list, wake and fail pods. The dispatcher adds and removes them."""
+    """Holds the workers by pod UID, so that managers can list, wake and fail pods. The dispatcher fills it."""
 
     def __init__(self, status_manager: StatusManager, record_event: RecordEvent) -> None:
         self._status_manager = status_manager
@@ -32,7 +32,7 @@ class PodWorkers:
     def active_pods(self) -> list[Object]:
         """Return the pods that admission counts against the node.
 
-        As upstream, a force-deleted pod is left out even while it terminates: the scheduler has already reused its resources.
+        As upstream, a force-deleted pod is left out while it terminates: the scheduler has reused its resources.
         """
         return [w.pod for w in self._workers.values() if w.holds_resources and not w.removed]
 
@@ -61,11 +61,11 @@ class PodWorkers:
 
     def pods(self) -> list[Object]:
         """Return all pods, each with the latest status that this kubelet computed."""
-        found = []
+        pods = []
         for worker in self._workers.values():
             status = self._status_manager.get(worker.uid)
-            found.append({**worker.pod, "status": status} if status is not None else worker.pod)
-        return found
+            pods.append({**worker.pod, "status": status} if status is not None else worker.pod)
+        return pods
 
     def pod(self, namespace: str, name: str, uid: str = "") -> Object | None:
         for pod in self.pods():

@@ -32,7 +32,7 @@ class _Devices(Protocol):
 
 
 class Prerequisites:
-    """Sets up and releases a pod's dependencies. ``network_problem()`` returns why the pod network is not ready, or ""."""
+    """Sets up and releases a pod's dependencies. ``network_problem()`` says why the network is not ready, or is ""."""
 
     def __init__(
         self,

@@ -63,7 +63,7 @@ class StatusReporter:
         container's exit and its phase arrive together.
         """
         last = self._status_manager.get(pod["metadata"]["uid"])
-        seen = pod if last is None else {**pod, "status": _with_foreign(last, pod.get("status") or {})}
+        current_pod = pod if last is None else {**pod, "status": _with_foreign(last, pod.get("status") or {})}
         inputs = podstatus.Inputs(
             now=meta.now_rfc3339(),
             host_ips=self._host_ips,
@@ -75,13 +75,12 @@ class StatusReporter:
             was_initialized=was_initialized,
             recursive_read_only_supported=self._recursive_read_only_supported,
         )
-        reported = podstatus.generate(seen, observed, inputs)
+        reported = podstatus.generate(current_pod, observed, inputs)
         self._resizer.update_status(pod, reported)
-        only_sandbox = (
-            reported["phase"] in ("Succeeded", "Failed") and observed.ready_sandboxes and not observed.running
-        )
+        is_finished = reported["phase"] in ("Succeeded", "Failed")
+        only_sandbox = is_finished and observed.ready_sandboxes and not observed.running
         if send and not (await_sandbox and only_sandbox):
-            phase = self._phase_to_send(seen, reported["phase"], observed)
+            phase = self._phase_to_send(current_pod, reported["phase"], observed)
             if phase == "Pending" and not rejected and _only_sidecars_run(pod, observed):
                 phase = "Running"  # the containers ended before a status could show them
             withheld = () if phase == reported["phase"] else ("reason", "message")  # they explain the terminal phase
@@ -102,8 +101,8 @@ class StatusReporter:
 
     def started(self, pod: Object) -> str:
         """Return the pod's ``startTime`` in RFC 3339, or "" if none has been reported."""
-        shown = self._status_manager.get(pod["metadata"]["uid"]) or pod.get("status") or {}
-        return shown.get("startTime") or ""
+        status = self._status_manager.get(pod["metadata"]["uid"]) or pod.get("status") or {}
+        return status.get("startTime") or ""
 
     def is_ready(self, uid: str) -> bool:
         """Return whether the pod's latest reported status has the Ready condition."""
@@ -121,7 +120,9 @@ class StatusReporter:
 def _only_sidecars_run(pod: Object, observed: ObservedPod) -> bool:
     """Return whether all regular containers have exited while another container still runs."""
     latest = (observed.container(container["name"]) for container in spec.containers(pod))
-    return bool(observed.running) and all(each and each.state is ContainerState.EXITED for each in latest)
+    return bool(observed.running) and all(
+        container_status and container_status.state is ContainerState.EXITED for container_status in latest
+    )
 
 
 def _with_foreign(last: Object, server: Object) -> Object:

@@ -8,20 +8,23 @@ import grpc.aio
 
 from minik8s.etcd_raft.varint import encode_varint
 
+_SERVICE_TAG = b"\x0a"  # field 1, length-delimited
+_STATUS_TAG = 0x08  # field 1, varint
 _SERVING = 1
 _STATES = {0: "UNKNOWN", 1: "SERVING", 2: "NOT_SERVING", 3: "SERVICE_UNKNOWN"}
 
 
 def _encode(service: str) -> bytes:
     name = service.encode()
-    return b"\x0a" + encode_varint(len(name)) + name if name else b""
+    return _SERVICE_TAG + encode_varint(len(name)) + name if name else b""
 
 
 def _decode(data: bytes) -> int:
-    return data[1] if len(data) >= 2 and data[0] == 0x08 else 0
+    return data[1] if len(data) >= 2 and data[0] == _STATUS_TAG else 0
 
 
 async def check(target: str, service: str, timeout: float) -> tuple[bool, str]:
+    """Return whether ``service`` at ``target`` is serving, and upstream's message for the result."""
     async with grpc.aio.insecure_channel(target, [("grpc.enable_http_proxy", 0)]) as channel:
         call = channel.unary_unary(
             "/grpc.health.v1.Health/Check", request_serializer=_encode, response_deserializer=_decode
@@ -32,7 +35,8 @@ async def check(target: str, service: str, timeout: float) -> tuple[bool, str]:
             if error.code() is grpc.StatusCode.UNIMPLEMENTED:
                 return (
                     False,
-                    f"error: this server does not implement the grpc health protocol (grpc.health.v1.Health): {error.details()}",
+                    "error: this server does not implement the grpc health protocol "
+                    f"(grpc.health.v1.Health): {error.details()}",
                 )
             if error.code() is grpc.StatusCode.DEADLINE_EXCEEDED:
                 return (

@@ -63,14 +63,14 @@ def http_target(
 async def http_get(action: Object, container: Object, pod_ip: str, timeout: float) -> ProbeResult:
     url, headers = http_target(action, container, pod_ip)
     try:
-        answer = await http.get(url, headers, timeout)
+        response = await http.get(url, headers, timeout)
     except HttpError as error:
         return ProbeResult(False, str(error))
-    if 300 <= answer.status < 400:
-        return ProbeResult(True, f"Probe terminated redirects, Response body: {answer.body}", warning=True)
-    if 200 <= answer.status < 400:
-        return ProbeResult(True, answer.body)
-    return ProbeResult(False, f"HTTP probe failed with statuscode: {answer.status}")
+    if 300 <= response.status < 400:
+        return ProbeResult(True, f"Probe terminated redirects, Response body: {response.body}", warning=True)
+    if 200 <= response.status < 400:
+        return ProbeResult(True, response.body)
+    return ProbeResult(False, f"HTTP probe failed with statuscode: {response.status}")
 
 
 async def tcp_socket(action: Object, container: Object, pod_ip: str, timeout: float) -> ProbeResult:
@@ -89,12 +89,12 @@ async def tcp_socket(action: Object, container: Object, pod_ip: str, timeout: fl
 
 async def exec_command(runtime: RuntimeService, container_id: str, command: list[str], timeout: float) -> ProbeResult:
     try:
-        out, errors, code = await runtime.exec_sync(container_id, command, timeout)
+        stdout, stderr, code = await runtime.exec_sync(container_id, command, timeout)
     except TimeoutError:
         return ProbeResult(False, f"command timed out: {' '.join(command)!r} timed out after {timeout:g}s")
     except RuntimeServiceError as error:
         raise HandlerError(str(error)) from None
-    return ProbeResult(code == 0, (out + errors)[:_MAX_OUTPUT].decode(errors="replace"))
+    return ProbeResult(code == 0, (stdout + stderr)[:_MAX_OUTPUT].decode(errors="replace"))
 
 
 async def grpc_health(action: Object, pod_ip: str, timeout: float) -> ProbeResult:
@@ -102,5 +102,5 @@ async def grpc_health(action: Object, pod_ip: str, timeout: float) -> ProbeResul
     from minik8s.kubelet.probes.grpchealth import check
 
     host = f"[{pod_ip}]" if ":" in pod_ip else pod_ip
-    serving, why = await check(f"{host}:{action['port']}", action.get("service") or "", timeout)
-    return ProbeResult(serving, why)
+    serving, message = await check(f"{host}:{action['port']}", action.get("service") or "", timeout)
+    return ProbeResult(serving, message)

@@ -40,13 +40,13 @@ async def get(url: str, headers: dict[str, str], timeout: float | None) -> Respo
     try:
         async with asyncio.timeout(timeout):
             for _ in range(_MAX_REDIRECTS):
-                answer = await _once(url, headers)
-                location = answer.headers.get("location")
-                if answer.status not in (301, 302, 303, 307, 308) or not location:
-                    return answer
+                response = await _get_once(url, headers)
+                location = response.headers.get("location")
+                if response.status not in (301, 302, 303, 307, 308) or not location:
+                    return response
                 target = urljoin(url, location)
                 if urlsplit(target).hostname != urlsplit(url).hostname:
-                    return answer
+                    return response
                 url = target
     except TimeoutError:
         raise HttpError(
@@ -55,16 +55,16 @@ async def get(url: str, headers: dict[str, str], timeout: float | None) -> Respo
     raise HttpError(f'Get "{url}": stopped after {_MAX_REDIRECTS} redirects')
 
 
-async def _once(url: str, headers: dict[str, str]) -> Response:
+async def _get_once(url: str, headers: dict[str, str]) -> Response:
     parts = urlsplit(url)
     secure = parts.scheme == "https"
     location = Location(parts.hostname or "", parts.port or (443 if secure else 80), _tls() if secure else None)
     path = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
-    sent = [(name, _as_utf8(value)) for name, value in headers.items()] + [("Connection", "close")]
+    request_headers = [(name, _as_utf8(value)) for name, value in headers.items()] + [("Connection", "close")]
     try:
         connection = await httpstream.connect(location)
         # Like Go, accept the bare LF that servers written as shell scripts send.
-        response = await httpstream.exchange(connection, "GET", _as_utf8(path), sent, b"", bare_lf=True)
+        response = await httpstream.exchange(connection, "GET", _as_utf8(path), request_headers, b"", bare_lf=True)
     except HttpError as error:
         raise HttpError(f'Get "{url}": {error}') from None
     try:
@@ -80,11 +80,12 @@ def _as_utf8(text: str) -> str:
 
 
 async def _read_body(response: StreamedResponse) -> bytes:
-    """Return at most :data:`MAX_BODY` bytes of the body. A truncated body is not an error: only event messages use it."""
+    """Return at most :data:`MAX_BODY` bytes of the body. Truncation is no error, since only events show it."""
     body = b""
     with contextlib.suppress(HttpError):
         async with contextlib.aclosing(response.body()) as pieces:
             async for piece in pieces:
-                if len(body := body + piece) >= MAX_BODY:
+                body += piece
+                if len(body) >= MAX_BODY:
                     break
     return body[:MAX_BODY]

@@ -32,6 +32,10 @@ log = logging.getLogger(__name__)
 
 #: The pauses before the early attempts. They grow slowly, so that a server is found soon after it is up.
 _EARLY = (0.05, 0.05, 0.05, 0.05, 0.05, 0.1, 0.1, 0.15, 0.2, 0.3, 0.5, 0.8, 1.2, 1.6, 2.4)
+#: The field of a container's status that shows each probe's result.
+_STATUS_FIELDS = {ProbeType.READINESS: "ready", ProbeType.STARTUP: "started"}
+
+_ProbeKey = tuple[str, str, ProbeType]  # pod UID, container ID and probe type
 
 
 class _ProbeWorker:
@@ -51,9 +55,9 @@ class _ProbeWorker:
         self.spec: Object = container[kind.field]
         self.timer: asyncio.TimerHandle | None = None
         self.task: asyncio.Task[None] | None = None
-        self.in_a_row = 0
+        self.in_a_row = 0  # consecutive runs with the result ``last``
         self.last: bool | None = None
-        self.resting = False
+        self.resting = False  # whether no further run is scheduled
         self.early_until = 0.0
         delay = self.spec.get("initialDelaySeconds") or 0
         self.due = status.started_at / 1e9 + delay  # wall clock
@@ -102,9 +106,10 @@ class _ProbeWorker:
         self.task = asyncio.create_task(self._run(early), name=f"{self.kind.value} probe")
 
     async def _run(self, early: bool) -> None:
-        began = current_world().time()
-        waits = self.kind is not ProbeType.STARTUP and self.container.get("startupProbe")
-        if waits and not self.prober.results.get(ProbeType.STARTUP, self.id):
+        """Run the probe once and schedule the next run. The failure of an ``early`` attempt is not counted."""
+        started_at = current_world().time()
+        needs_startup = self.kind is not ProbeType.STARTUP and self.container.get("startupProbe")
+        if needs_startup and not self.prober.results.get(ProbeType.STARTUP, self.id):
             self.schedule(self.period)  # rescheduled as soon as the startup probe succeeds
             return
         outcome = await self.prober.run_probe(self, quiet=early)
@@ -117,13 +122,13 @@ class _ProbeWorker:
             return
         if outcome is not None:
             self.prober.metrics.record(
-                self.pod, self.container["name"], self.kind, outcome.good, current_world().time() - began
+                self.pod, self.container["name"], self.kind, outcome.good, current_world().time() - started_at
             )
-            self._count(outcome)
+            self._apply_thresholds(outcome)
         if not self.resting:
-            self.schedule(self.period - (current_world().time() - began))
+            self.schedule(self.period - (current_world().time() - started_at))
 
-    def _count(self, outcome: ProbeResult) -> None:
+    def _apply_thresholds(self, outcome: ProbeResult) -> None:
         self.in_a_row = self.in_a_row + 1 if self.last is outcome.good else 1
         self.last = outcome.good
         if self.in_a_row < (self.success_threshold if outcome.good else self.failure_threshold):
@@ -146,13 +151,13 @@ class ProbeManager:
         self.metrics = ProbeMetrics()
         self._runtime = runtime
         self._record_event = record_event
-        self._probes: dict[tuple[str, str, ProbeType], _ProbeWorker] = {}  # (pod uid, container id, kind)
+        self._probes: dict[_ProbeKey, _ProbeWorker] = {}
         self._ips: dict[str, str] = {}
 
     def sync(self, pod: Object, observed: ObservedPod, pod_ip: str) -> None:
         uid = pod["metadata"]["uid"]
         self._ips[uid] = pod_ip
-        wanted: set[tuple[str, str, ProbeType]] = set()
+        wanted: set[_ProbeKey] = set()
         for container in (*(c for c in spec.init_containers(pod) if spec.is_sidecar(c)), *spec.containers(pod)):
             status = observed.container(container["name"])
             if status is None or status.state is not ContainerState.RUNNING:
@@ -165,16 +170,14 @@ class ProbeManager:
                 if key not in self._probes:
                     self._start_worker(key, pod, container, status)
                 self._probes[key].pod = pod
-        for key in [k for k in self._probes if k[0] == uid and k not in wanted]:
+        for key in [key for key, probe in self._probes.items() if probe.uid == uid and key not in wanted]:
             self._stop_worker(key)
 
-    def _start_worker(
-        self, key: tuple[str, str, ProbeType], pod: Object, container: Object, status: ContainerStatus
-    ) -> None:
-        kind = key[2]
+    def _start_worker(self, key: _ProbeKey, pod: Object, container: Object, status: ContainerStatus) -> None:
+        uid, _container_id, kind = key
         if self.results.get(kind, status.id) is None and _was_successful(kind, pod, container, status):
             # Only the kubelet restarted: the container stays ready until a probe fails.
-            self.results.set(kind, status.id, True, key[0])
+            self.results.set(kind, status.id, True, uid)
         probe = _ProbeWorker(self, kind, pod, container, status)
         self._probes[key] = probe
         if kind is ProbeType.STARTUP and self.results.get(kind, status.id):
@@ -182,9 +185,10 @@ class ProbeManager:
             return
         probe.start()
 
-    def _stop_worker(self, key: tuple[str, str, ProbeType]) -> None:
+    def _stop_worker(self, key: _ProbeKey) -> None:
+        _uid, container_id, kind = key
         self._probes.pop(key).stop()
-        self.results.forget(key[2], key[1])
+        self.results.forget(kind, container_id)
 
     def started(self, uid: str, container_id: str) -> None:
         """Run the readiness and liveness probes at once, because the startup probe has succeeded."""
@@ -195,12 +199,12 @@ class ProbeManager:
 
     def stop_for_termination(self, uid: str) -> None:
         """Stop a terminating pod's liveness and startup probes. Readiness probing continues and results are kept."""
-        for key, probe in self._probes.items():
-            if key[0] == uid and key[2] is not ProbeType.READINESS:
+        for probe in self._probes.values():
+            if probe.uid == uid and probe.kind is not ProbeType.READINESS:
                 probe.stop()
 
     def forget(self, uid: str) -> None:
-        for key in [k for k in self._probes if k[0] == uid]:
+        for key in [key for key, probe in self._probes.items() if probe.uid == uid]:
             self._stop_worker(key)
         self._ips.pop(uid, None)
         self.metrics.forget(uid)
@@ -250,9 +254,9 @@ def _expand_command(command: list[str], container: Object) -> list[str]:
     Upstream: ``ExpandContainerCommandOnlyStatic``.
     """
     values = {entry["name"]: entry.get("value") or "" for entry in container.get("env") or ()}
-    room = SizeBudget()
+    budget = SizeBudget()
     try:
-        return [room.take(expand(word, values)) for word in command]
+        return [budget.take(expand(word, values)) for word in command]
     except ContainerFailure as failure:
         raise HandlerError(str(failure)) from None
 
@@ -264,5 +268,5 @@ def _was_successful(kind: ProbeType, pod: Object, container: Object, status: Con
     reported = pod.get("status") or {}
     for entry in (*(reported.get("containerStatuses") or []), *(reported.get("initContainerStatuses") or [])):
         if entry["name"] == container["name"] and entry.get("containerID", "").endswith(f"//{status.id}"):
-            return bool(entry.get({ProbeType.READINESS: "ready", ProbeType.STARTUP: "started"}.get(kind, ""), False))
+            return kind in _STATUS_FIELDS and bool(entry.get(_STATUS_FIELDS[kind]))
     return False

@@ -1,4 +1,4 @@
-"""Counts the results and durations of probes, for ``/metrics/probes``. Upstream: ``ProberResults`` and ``ProberDuration``."""
+"""Counts the results and durations of probes, for ``/metrics/probes``. Upstream: ``ProberResults``."""
 
 import bisect
 from collections.abc import Iterator

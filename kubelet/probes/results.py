@@ -19,16 +19,16 @@ class ResultsManager:
     """Caches probe results: True, False, or None while unknown. Calls ``on_change(uid)`` when one changes."""
 
     def __init__(self, on_change: Callable[[str], None] = lambda uid: None) -> None:
-        self._found: dict[tuple[ProbeType, str], bool] = {}
+        self._results: dict[tuple[ProbeType, str], bool] = {}
         self._on_change = on_change
 
     def get(self, kind: ProbeType, container_id: str) -> bool | None:
-        return self._found.get((kind, container_id))
+        return self._results.get((kind, container_id))
 
     def set(self, kind: ProbeType, container_id: str, good: bool, pod_uid: str) -> None:
-        if self._found.get((kind, container_id)) is not good:
-            self._found[kind, container_id] = good
+        if self._results.get((kind, container_id)) is not good:
+            self._results[kind, container_id] = good
             self._on_change(pod_uid)
 
     def forget(self, kind: ProbeType, container_id: str) -> None:
-        self._found.pop((kind, container_id), None)
+        self._results.pop((kind, container_id), None)

@@ -21,21 +21,23 @@ log = logging.getLogger(__name__)
 
 
 class Allocations:
+    """The allocated and the actual resources of this node's pods."""
+
     def __init__(self, layout: Layout) -> None:
         self._layout = layout
         self._allocated: dict[str, Resources] = {}  # by the pod's uid
-        self._given: dict[str, dict[str, Object]] = {}  # by the pod's uid and the container's id
+        self._actual: dict[str, dict[str, Object]] = {}  # by the pod's uid and the container's id
 
-    def of(self, pod: Object, observed: ObservedPod) -> Resources:
+    def allocated(self, pod: Object, observed: ObservedPod) -> Resources:
         """Return a pod's allocated resources. A new pod is allocated what its spec requests."""
         uid = pod["metadata"]["uid"]
         if uid not in self._allocated:
-            wanted = resources_of(pod)
-            kept = self._load(uid) if observed.containers and self._layout.on_disk else {}
-            made = {container_name(c): _initial_resources(c) for c in reversed(observed.containers)}
-            known = {name: resources for name, resources in made.items() if resources is not None}
-            self._allocated[uid] = {**wanted, **known, **kept.get("allocated", {})}
-            self._given[uid] = kept.get("given", {})
+            desired = resources_of(pod)
+            checkpoint = self._load(uid) if observed.containers and self._layout.on_disk else {}
+            initial = {container_name(c): _initial_resources(c) for c in reversed(observed.containers)}
+            known = {name: resources for name, resources in initial.items() if resources is not None}
+            self._allocated[uid] = {**desired, **known, **checkpoint.get("allocated", {})}
+            self._actual[uid] = checkpoint.get("given", {})
         return self._allocated[uid]
 
     def set_allocated(self, uid: str, resources: Resources) -> None:
@@ -44,17 +46,20 @@ class Allocations:
 
     def actual(self, uid: str, container: ContainerStatus) -> Object:
         """Return the resources last applied to a container."""
-        found = self._given.get(uid, {}).get(container.id)
-        made = _initial_resources(container) if found is None else found
-        return self._allocated.get(uid, {}).get(container_name(container), {}) if made is None else made
+        applied = self._actual.get(uid, {}).get(container.id)
+        if applied is None:
+            applied = _initial_resources(container)
+        if applied is None:
+            return self._allocated.get(uid, {}).get(container_name(container), {})
+        return applied
 
     def set_actual(self, uid: str, container: str, resources: Object) -> None:
-        self._given[uid][container] = resources
+        self._actual[uid][container] = resources
         self._save(uid)
 
     def forget(self, uid: str) -> None:
         self._allocated.pop(uid, None)
-        self._given.pop(uid, None)
+        self._actual.pop(uid, None)
 
     # --- on disk
 
@@ -64,7 +69,7 @@ class Allocations:
     def _save(self, uid: str) -> None:
         if not self._layout.on_disk:
             return
-        content = {"allocated": self._allocated[uid], "given": self._given[uid]}
+        content = {"allocated": self._allocated[uid], "given": self._actual[uid]}
         try:
             statefile.write(self._file(uid), orjson.dumps(content), durable=False)
         except OSError as error:

@@ -68,8 +68,11 @@ def check_feasibility(pod: Object, allocatable: Mapping[str, str], others: Itera
         if wanted.get(name, 0) > capacity:
             text = f"Node didn't have enough capacity: {name}, requested: {wanted[name]}, capacity: {capacity}"
             return "Infeasible", text
-    found = admission.insufficient(pod, allocatable, list(others))
-    return ("Deferred", found[1]) if found is not None else None
+    rejection = admission.insufficient(pod, allocatable, list(others))
+    if rejection is None:
+        return None
+    _reason, message = rejection
+    return "Deferred", message
 
 
 def needs_restart(container: Object, names: set[str]) -> bool:
@@ -87,21 +90,24 @@ def update_status(status: Object, pod: Object, given: Resources, pending: tuple[
     ``error`` is the runtime's error in applying the resize, or "".
     """
     allocated = {
-        each["name"]: each.get("resources") or {} for each in (*spec.init_containers(pod), *spec.containers(pod))
+        container["name"]: container.get("resources") or {}
+        for container in (*spec.init_containers(pod), *spec.containers(pod))
     }
-    under_way = False
+    in_progress = False
     for entry in (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())):
         name = entry["name"]
         if name not in allocated or not entry.get("containerID"):
             continue
         entry["resources"] = given.get(name, allocated[name])
-        under_way = under_way or bool(changed(entry["resources"], allocated[name]))
+        in_progress = in_progress or bool(changed(entry["resources"], allocated[name]))
         if requests := allocated[name].get("requests"):
             entry["allocatedResources"] = requests
-    conditions = {
-        PENDING: None if pending is None else {"reason": pending[0], "message": pending[1]},
-        IN_PROGRESS: None if not under_way else {"reason": "Error", "message": error} if error else {},
-    }
+    conditions: dict[str, Object | None] = {PENDING: None, IN_PROGRESS: None}
+    if pending is not None:
+        reason, message = pending
+        conditions[PENDING] = {"reason": reason, "message": message}
+    if in_progress:
+        conditions[IN_PROGRESS] = {"reason": "Error", "message": error} if error else {}
     for kind, condition in conditions.items():
         if condition is None:
             meta.remove_condition(status, kind)

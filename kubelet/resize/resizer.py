@@ -36,7 +36,7 @@ class Resizer:
         self._pods = pods
         self._wake = wake
         self._allocations = Allocations(layout)
-        self._wanted: dict[str, Object] = {}  # UID -> the API's pod, where it differs from the allocation
+        self._desired: dict[str, Object] = {}  # UID -> the API's pod, where it differs from the allocation
         self._pending: dict[str, tuple[str, str]] = {}
         self._errors: dict[str, str] = {}
 
@@ -45,33 +45,35 @@ class Resizer:
         If the two differ, remember the spec as a pending resize for :meth:`allocate`.
         """
         uid = pod["metadata"]["uid"]
-        found = plan.with_resources(pod, self._allocations.of(pod, self._cache.pod(uid)))
-        self._wanted.pop(uid, None)
-        if found is not pod:
-            self._wanted[uid] = pod
+        allocated_pod = plan.with_resources(pod, self._allocations.allocated(pod, self._cache.pod(uid)))
+        self._desired.pop(uid, None)
+        if allocated_pod is not pod:
+            self._desired[uid] = pod
         else:
             self._pending.pop(uid, None)
-        return found
+        return allocated_pod
 
     def allocate(self, pod: Object) -> Object:
         """Allocate a pending resize if it fits, and return the pod as it should now run."""
         uid = pod["metadata"]["uid"]
-        wanted = self._wanted.get(uid)
+        wanted = self._desired.get(uid)
         if wanted is not None:
             others = [
                 other for other in self._pods() if other["metadata"]["uid"] != uid and not spec.is_terminal(other)
             ]
-            refused = self._pinned(pod, wanted) or plan.check_feasibility(wanted, self._node.allocatable, others)
-            if refused is None:
+            rejection = self._check_static_cpus(pod, wanted) or plan.check_feasibility(
+                wanted, self._node.allocatable, others
+            )
+            if rejection is None:
                 pod = {**pod, "spec": wanted["spec"]}
                 self._allocations.set_allocated(uid, plan.resources_of(wanted))
-                self._wanted.pop(uid)
+                self._desired.pop(uid)
                 self._pending.pop(uid, None)
             else:
-                self._pending[uid] = refused
+                self._pending[uid] = rejection
         return pod
 
-    def _pinned(self, pod: Object, wanted: Object) -> tuple[str, str] | None:
+    def _check_static_cpus(self, pod: Object, wanted: Object) -> tuple[str, str] | None:
         """Return ``("Infeasible", message)`` if resizing ``pod`` to ``wanted`` changes the CPU of a Guaranteed pod
         under the static CPU manager policy, which assigns CPUs only at admission. Otherwise return None.
         """
@@ -129,13 +131,13 @@ class Resizer:
         """Add the containers' resources and the resize conditions to a pod's status."""
         uid = pod["metadata"]["uid"]
         running = [c for c in self._cache.pod(uid).containers if c.state is ContainerState.RUNNING]
-        given = {labels.container_name(c): self._allocations.actual(uid, c) for c in running}
-        plan.update_status(status, pod, given, self._pending.get(uid), self._errors.get(uid, ""))
+        actual = {labels.container_name(c): self._allocations.actual(uid, c) for c in running}
+        plan.update_status(status, pod, actual, self._pending.get(uid), self._errors.get(uid, ""))
 
     def forget(self, uid: str) -> None:
         """Forget a deleted pod and wake the pods with pending resizes, which may now fit."""
         self._allocations.forget(uid)
-        for known in (self._wanted, self._pending, self._errors):
-            known.pop(uid, None)
+        for by_uid in (self._desired, self._pending, self._errors):
+            by_uid.pop(uid, None)
         for waiting in self._pending:
             self._wake(waiting)

@@ -35,8 +35,8 @@ def _endpoint(text: str) -> tuple[str, int]:
 def in_state(table: str, protocol: str, state: str) -> Iterator[Object]:
     """Yield the sockets of a ``/proc/net`` table that are in a state: the remote end if connecting, else the local."""
     for line in table.splitlines()[1:]:
-        _, local, remote, found, *_ = line.split()
-        if found == state:
+        _, local, remote, socket_state, *_ = line.split()
+        if socket_state == state:
             address, port = _endpoint(remote if state == _SYN_SENT else local)
             yield {"protocol": protocol, "address": address, "port": port}
 
@@ -46,14 +46,15 @@ def of_process(pid: int, pod_ip: str) -> Object | None:
     tables = {name: process_file(pid, f"net/{name}") for name in ("tcp", "tcp6", "udp", "udp6")}
     # The pid of an engine in a virtual machine is that of some other process here.
     routes = process_file(pid, "net/fib_trie")
-    if not tables["tcp"] or (routes and "." in pod_ip and f" {pod_ip}\n" not in routes):
+    lacks_pod_ip = routes and "." in pod_ip and f" {pod_ip}\n" not in routes
+    if not tables["tcp"] or lacks_pod_ip:
         return None
-    found: Object = {"listening": [], "connecting": []}
+    sockets: Object = {"listening": [], "connecting": []}
     for name, table in tables.items():
         protocol = name[:3].upper()
-        found["listening"] += in_state(table, protocol, _LISTEN if protocol == "TCP" else _CLOSE)
-        found["connecting"] += in_state(table, protocol, _SYN_SENT)
-    return found
+        sockets["listening"] += in_state(table, protocol, _LISTEN if protocol == "TCP" else _CLOSE)
+        sockets["connecting"] += in_state(table, protocol, _SYN_SENT)
+    return sockets
 
 
 async def answer(kubelet: Host, request: Request) -> Response:
@@ -70,6 +71,6 @@ async def answer(kubelet: Host, request: Request) -> Response:
             pid = await kubelet.runtime.container_pid(container.id)
         except RuntimeServiceError:  # it has just been removed
             continue
-        if pid and (found := await asyncio.to_thread(of_process, pid, next(iter(observed.ips), ""))):
-            return JSONResponse(found)
+        if pid and (sockets := await asyncio.to_thread(of_process, pid, next(iter(observed.ips), ""))):
+            return JSONResponse(sockets)
     raise RequestError(409, f'pod "{name}" has no running container whose network the kubelet can see')

@@ -49,7 +49,7 @@ class User:
 
 
 class AuthFilter:
-    """Authenticates and authorizes requests. Without ``webhook``, any authenticated user is allowed (``AlwaysAllow``)."""
+    """Authenticates and authorizes requests. Without ``webhook``, it allows any authenticated user."""
 
     def __init__(
         self, client: Client, node: str, *, anonymous: bool = False, tokens: bool = True, webhook: bool = True
@@ -76,9 +76,9 @@ class AuthFilter:
                 if await self._authorize(user, verb, subresource):
                     return
             except (ApiError, TransportError) as error:
-                what = f"user={user.name}, verb={verb}, resource=nodes, subresource={subresource}"
-                log.error("authorization error (%s): %s", what, error or type(error).__name__)
-                raise Denied(500, f"Authorization error ({what})") from None
+                attributes = f"user={user.name}, verb={verb}, resource=nodes, subresource={subresource}"
+                log.error("authorization error (%s): %s", attributes, error or type(error).__name__)
+                raise Denied(500, f"Authorization error ({attributes})") from None
         shown = " ".join(wanted)
         raise Denied(403, f"Forbidden (user={user.name}, verb={verb}, resource=nodes, subresource(s)=[{shown}])\n")
 
@@ -95,30 +95,30 @@ class AuthFilter:
         return User(_ANONYMOUS, (_UNAUTHENTICATED,)) if self._anonymous and not token else None
 
     async def _review_token(self, token: str) -> User | None:
-        known, user = self._users.get(token, self._now())
-        if known:
+        is_cached, user = self._users.get(token, self._now())
+        if is_cached:
             return user
         review = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}}
         try:
-            answer = await self._client.resource("authentication.k8s.io/v1", "tokenreviews").create(review)
+            response = await self._client.resource("authentication.k8s.io/v1", "tokenreviews").create(review)
         except (ApiError, TransportError) as error:
             log.error("unable to authenticate the request: %s", error or type(error).__name__)
             return None
-        found = None
-        status = answer.get("status") or {}
+        reviewed = None
+        status = response.get("status") or {}
         if status.get("authenticated"):
             info = status.get("user") or {}
             groups = tuple(info.get("groups") or ())
-            found = User(info.get("username", ""), groups, info.get("uid", ""), info.get("extra") or {})
-        self._users.put(token, found, self._now() + _TOKEN_SECONDS)
-        return found
+            reviewed = User(info.get("username", ""), groups, info.get("uid", ""), info.get("extra") or {})
+        self._users.put(token, reviewed, self._now() + _TOKEN_SECONDS)
+        return reviewed
 
     # --- authorization
 
     async def _authorize(self, user: User, verb: str, subresource: str) -> bool:
-        what = (user, verb, subresource)
-        known, allowed = self._decisions.get(what, self._now())
-        if known:
+        cache_key = (user, verb, subresource)
+        is_cached, allowed = self._decisions.get(cache_key, self._now())
+        if is_cached:
             return bool(allowed)
         attributes = {"verb": verb, "version": "v1", "resource": "nodes", "subresource": subresource}
         spec = {
@@ -129,9 +129,9 @@ class AuthFilter:
             "resourceAttributes": {**attributes, "name": self._node},
         }
         review = {"apiVersion": "authorization.k8s.io/v1", "kind": "SubjectAccessReview", "spec": spec}
-        answer = await self._client.resource("authorization.k8s.io/v1", "subjectaccessreviews").create(review)
-        allowed = bool((answer.get("status") or {}).get("allowed"))
-        self._decisions.put(what, allowed, self._now() + (_ALLOWED_SECONDS if allowed else _DENIED_SECONDS))
+        response = await self._client.resource("authorization.k8s.io/v1", "subjectaccessreviews").create(review)
+        allowed = bool((response.get("status") or {}).get("allowed"))
+        self._decisions.put(cache_key, allowed, self._now() + (_ALLOWED_SECONDS if allowed else _DENIED_SECONDS))
         return allowed
 
     @staticmethod
@@ -143,23 +143,24 @@ class _TTLCache:
     """A bounded cache whose entries expire."""
 
     def __init__(self) -> None:
-        self._held: dict[Any, tuple[float, Any]] = {}
+        self._entries: dict[Any, tuple[float, Any]] = {}
 
     def get(self, key: Any, now: float) -> tuple[bool, Any]:
-        until, value = self._held.get(key, (now, None))
-        return until > now, value
+        """Return whether ``key`` has an unexpired entry, and its value."""
+        expires_at, value = self._entries.get(key, (now, None))
+        return expires_at > now, value
 
-    def put(self, key: Any, value: Any, until: float) -> None:
-        if len(self._held) >= _MAX_CACHE_ENTRIES:
-            del self._held[next(iter(self._held))]
-        self._held[key] = (until, value)
+    def put(self, key: Any, value: Any, expires_at: float) -> None:
+        if len(self._entries) >= _MAX_CACHE_ENTRIES:
+            del self._entries[next(iter(self._entries))]
+        self._entries[key] = (expires_at, value)
 
 
 def subresources(path: str) -> list[str]:
     """Return the node subresources that authorize a request path (upstream's ``GetRequestAttributes``)."""
-    found = [name for prefix, name in _FINE_GRAINED.items() if _is_subpath(path, prefix)]
+    fine_grained = [name for prefix, name in _FINE_GRAINED.items() if _is_subpath(path, prefix)]
     other = next((name for prefix, name in _OTHER.items() if _is_subpath(path, prefix)), "proxy")
-    return [*found, other]
+    return [*fine_grained, other]
 
 
 def _is_subpath(path: str, prefix: str) -> bool:

@@ -18,11 +18,11 @@ class Protocol(connection.Protocol):
         certificate = self.transport.get_extra_info("peercert")
         if not certificate:
             return None
-        found: Subject = {}
+        attributes: Subject = {}
         for part in certificate.get("subject", ()):
             for name, value in part:
-                found.setdefault(name, []).append(value)
-        return found
+                attributes.setdefault(name, []).append(value)
+        return attributes
 
 
 def build(app: Any, *, cert_file: str, key_file: str, client_ca_file: str) -> connection.Server:

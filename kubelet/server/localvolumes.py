@@ -16,7 +16,7 @@ def endpoint(kubelet: Host) -> Callable[[Request], Awaitable[Response]]:
     unless a pod uses it (409). Both are idempotent and respond with ``{"path": ...}``.
     """
 
-    async def answer(request: Request) -> Response:
+    async def handle(request: Request) -> Response:
         from minik8s.kubelet.volumes.local import LocalVolumes, NotAVolume
 
         local = LocalVolumes(kubelet.layout.root)
@@ -35,4 +35,4 @@ def endpoint(kubelet: Host) -> Callable[[Request], Awaitable[Response]]:
             raise RequestError(500, f"volume {name}: {error.strerror}") from None
         return JSONResponse({"path": str(path)})
 
-    return answer
+    return handle

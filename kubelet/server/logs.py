@@ -12,7 +12,7 @@ from minik8s.kubelet.inotify import Watcher
 from minik8s.kubelet.logfiles import rotated
 
 _CHUNK = 64 * 1024
-_LOOK_SECONDS = 0.25
+_POLL_SECONDS = 0.25
 
 
 class BadOptions(ValueError):
@@ -73,20 +73,20 @@ def tail_offset(file: BinaryIO, lines: int) -> int:
     position = end
     if not lines:
         return end
-    found = 0
+    newlines = 0
     block = b""
     while position > 0:
         size = min(_CHUNK, position)
         position -= size
         file.seek(position)
         block = file.read(size)
-        at = len(block)
-        while (at := block.rfind(b"\n", 0, at)) >= 0:
-            if position + at + 1 == end:
+        index = len(block)
+        while (index := block.rfind(b"\n", 0, index)) >= 0:
+            if position + index + 1 == end:
                 continue  # the last line's own newline
-            found += 1
-            if found == lines:
-                return position + at + 1
+            newlines += 1
+            if newlines == lines:
+                return position + index + 1
     return 0
 
 
@@ -95,13 +95,13 @@ class _Renderer:
 
     def __init__(self, options: LogOptions) -> None:
         self._options = options
-        self._left = options.limit
+        self._bytes_left = options.limit
         self._partial = {"stdout": False, "stderr": False}
-        self._late = options.since <= 0
+        self._reached_since = options.since <= 0
 
     @property
     def full(self) -> bool:
-        return self._left is not None and self._left <= 0
+        return self._bytes_left is not None and self._bytes_left <= 0
 
     def render(self, line: bytes) -> bytes:
         """Convert one CRI log line, including its newline; return nothing if it is filtered out."""
@@ -112,23 +112,24 @@ class _Renderer:
         name = stream.decode(errors="replace")
         if self._options.stream and self._options.stream != name:
             return b""
-        if not self._late:
+        if not self._reached_since:
             # Entries are in time order, so none after the first match needs checking.
-            if parse_time(_micro(time_.decode())) < self._options.since:
+            if parse_time(_to_microseconds(time_.decode())) < self._options.since:
                 return b""
-            self._late = True
-        if tag.split(b":")[0] == b"P":
+            self._reached_since = True
+        is_partial = tag.split(b":")[0] == b"P"
+        if is_partial:
             content = content[:-1]
         if self._options.timestamps and not self._partial.get(name):
             content = time_ + b" " + content
-        self._partial[name] = tag.split(b":")[0] == b"P"
-        if self._left is not None:
-            content = content[: max(0, self._left)]
-            self._left -= len(content)
+        self._partial[name] = is_partial
+        if self._bytes_left is not None:
+            content = content[: max(0, self._bytes_left)]
+            self._bytes_left -= len(content)
         return content
 
 
-def _micro(text: str) -> str:
+def _to_microseconds(text: str) -> str:
     """Truncate a timestamp to microseconds, which Python can parse."""
     head, dot, rest = text.partition(".")
     if not dot:
@@ -140,7 +141,7 @@ def _micro(text: str) -> str:
 
 
 async def read(path: Path, options: LogOptions, running: Callable[[], bool]) -> AsyncIterator[bytes]:
-    """Yield a container's log. With ``follow``, continue across rotations until ``running()`` is false and all is read."""
+    """Yield a container's log. With ``follow``, continue across rotations until ``running()`` is false."""
     renderer = _Renderer(options)
     following: BinaryIO | None = None
     watcher = Watcher(path) if options.follow else None
@@ -153,9 +154,9 @@ async def read(path: Path, options: LogOptions, running: Callable[[], bool]) -> 
             data = file.read(_CHUNK)
             if data:
                 *lines, rest = (rest + data).split(b"\n")
-                out = b"".join(renderer.render(line + b"\n") for line in lines)
-                if out:
-                    yield out
+                output = b"".join(renderer.render(line + b"\n") for line in lines)
+                if output:
+                    yield output
                 await asyncio.sleep(0)  # a long log must not delay probes
                 continue
             if following is not None:
@@ -164,12 +165,12 @@ async def read(path: Path, options: LogOptions, running: Callable[[], bool]) -> 
                 following = None
                 rest = b""
                 continue
-            following = _next(path, file)
+            following = _open_successor(path, file)
             if following is not None:
                 continue  # the old file may have grown just before its rotation
             if watcher is None or not alive:
                 return
-            await watcher.wait(_LOOK_SECONDS)
+            await watcher.wait(_POLL_SECONDS)
     finally:
         file.close()
         if following is not None:
@@ -178,26 +179,26 @@ async def read(path: Path, options: LogOptions, running: Callable[[], bool]) -> 
             watcher.close()
 
 
-def _next(path: Path, file: BinaryIO) -> BinaryIO | None:
+def _open_successor(path: Path, file: BinaryIO) -> BinaryIO | None:
     """Open the log file that follows ``file`` after a rotation; return None if it is still the newest.
 
     Under heavy output there may have been several rotations. If ``file`` was already removed, open the oldest
     remaining one.
     """
-    ours = os.fstat(file.fileno()).st_ino
+    current_inode = os.fstat(file.fileno()).st_ino
     while True:
         try:
-            if path.stat().st_ino == ours:
+            if path.stat().st_ino == current_inode:
                 return None
             files = [*rotated(path), path]
             inodes = [entry.stat().st_ino for entry in files]
-            place = inodes.index(ours) + 1 if ours in inodes else 0
-            found = files[place].open("rb")
+            index = inodes.index(current_inode) + 1 if current_inode in inodes else 0
+            successor = files[index].open("rb")
         except FileNotFoundError:
             if not path.exists():
                 return None  # mid-rotation: the new file does not exist yet
             continue
         # A rotation since the listing would have put a file between the last one listed and ``path``.
-        if os.fstat(found.fileno()).st_ino == inodes[place] and [*rotated(path), path] == files:
-            return found
-        found.close()  # rotated again meanwhile
+        if os.fstat(successor.fileno()).st_ino == inodes[index] and [*rotated(path), path] == files:
+            return successor
+        successor.close()  # rotated again meanwhile

@@ -9,6 +9,8 @@ from minik8s.kubelet.server.host import Host
 
 
 class RequestError(Exception):
+    """Ends a request with this HTTP status ``code`` and a plain-text message."""
+
     def __init__(self, code: int, message: str) -> None:
         super().__init__(message)
         self.code = code
@@ -28,7 +30,8 @@ def find(kubelet: Host, request: Request) -> tuple[Object, Object]:
 
 
 def running_container(kubelet: Host, pod: Object, name: str) -> str:
-    seen = kubelet.cache.pod(pod["metadata"]["uid"]).container(name)
-    if seen is None or seen.state is not ContainerState.RUNNING:
+    """Return the ID of the pod's running container ``name``. Raises RequestError (500) if it is not running."""
+    container = kubelet.cache.pod(pod["metadata"]["uid"]).container(name)
+    if container is None or container.state is not ContainerState.RUNNING:
         raise RequestError(500, f'unable to upgrade connection: container not found ("{name}")')
-    return seen.id
+    return container.id

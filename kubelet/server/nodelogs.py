@@ -26,12 +26,12 @@ def handler(folder: Path) -> Callable[[Request], Awaitable[Response]]:
     async def serve(request: Request) -> Response:
         path = request.path_params["path"]
         try:
-            found = paths.beneath(str(folder), path)
+            descriptor = paths.beneath(str(folder), path)
         except (OSError, ValueError):  # ValueError: a NUL byte in the name
             return PlainTextResponse("404 page not found\n", status_code=404)
         try:
-            mode = os.fstat(found).st_mode
-            opened = paths.by_descriptor(found)
+            mode = os.fstat(descriptor).st_mode
+            opened = paths.by_descriptor(descriptor)
             if stat.S_ISDIR(mode):
                 if path and not path.endswith("/"):
                     return RedirectResponse(f"{quote(path.rpartition('/')[2])}/", status_code=301)
@@ -40,7 +40,7 @@ def handler(folder: Path) -> Callable[[Request], Awaitable[Response]]:
                 return PlainTextResponse("404 page not found\n", status_code=404)
             return StreamingResponse(_content(os.open(opened, os.O_RDONLY | os.O_CLOEXEC)), media_type="text/plain")
         finally:
-            os.close(found)
+            os.close(descriptor)
 
     return serve
 

@@ -30,9 +30,12 @@ from minik8s.kubelet.server.lookup import RequestError, find, running_container
 log = logging.getLogger(__name__)
 
 _UNAUTHENTICATED_PATHS = ("/healthz", "/livez", "/readyz")
+_WAITING_DETAILS = {"ErrImagePull": "image can't be pulled", "ImagePullBackOff": "trying and failing to pull image"}
 
 
 class KubeletServer:
+    """The kubelet's HTTPS server. Call :meth:`start` to listen, and :meth:`stop` to shut it down."""
+
     def __init__(self, kubelet: Host) -> None:
         self._kubelet = kubelet
         self._slis = HealthMetrics()
@@ -142,7 +145,7 @@ class KubeletServer:
 
     async def _configz(self, request: Request) -> Response:
         options = self._kubelet.options
-        shown = {
+        configuration = {
             "address": options.address,
             "port": options.port,
             "clusterDNS": options.cluster_dns,
@@ -157,7 +160,7 @@ class KubeletServer:
             "kind": "KubeletConfiguration",
             "apiVersion": "kubelet.config.k8s.io/v1beta1",
         }
-        return _json({"kubeletconfig": shown})
+        return _json({"kubeletconfig": configuration})
 
     # --- logs ---------------------------------------------------------------------------------------------------
 
@@ -190,8 +193,8 @@ class KubeletServer:
         pod, container = find(self._kubelet, request)
         container_id = running_container(self._kubelet, pod, container["name"])
         command = request.query_params.get("cmd", "").split(" ")
-        out, errors, code = await self._kubelet.runtime.exec_sync(container_id, command, 0)
-        return Response(out + errors, status_code=500 if code else 200, media_type="text/plain")
+        stdout, stderr, code = await self._kubelet.runtime.exec_sync(container_id, command, 0)
+        return Response(stdout + stderr, status_code=500 if code else 200, media_type="text/plain")
 
 
 def _container_status(pod: Object, name: str) -> Object:
@@ -211,7 +214,9 @@ def _log_of_lost_run(logs: dict[int, Path], entry: Object, *, previous: bool) ->
     instance before the current one, except for a waiting container, whose latest instance is already the previous
     one.
     """
-    last = entry.get("restartCount", 0) - (previous and "waiting" not in (entry.get("state") or {}))
+    last = entry.get("restartCount", 0)
+    if previous and "waiting" not in (entry.get("state") or {}):
+        last -= 1
     runs = [run for run in logs if run <= last]
     if not runs:
         raise RequestError(
@@ -234,29 +239,22 @@ def _logged_run(pod: Object, entry: Object, *, previous: bool) -> str:
     if previous:
         if not last:
             raise RequestError(400, f'previous terminated container "{name}" in pod "{pod_name}" not found')
-        found = last.get("containerID", "")
+        container_id = last.get("containerID", "")
     elif "running" in state:
-        found = entry.get("containerID", "")
+        container_id = entry.get("containerID", "")
     elif "terminated" in state and state["terminated"].get("containerID"):
-        found = state["terminated"]["containerID"]
+        container_id = state["terminated"]["containerID"]
     elif state.get("terminated", {}).get("reason") == "ContainerStatusUnknown":
-        found = ""
+        container_id = ""
     elif last and last.get("containerID"):
-        found = last["containerID"]
+        container_id = last["containerID"]
     elif "waiting" in state:
         reason = state["waiting"].get("reason", "")
-        if reason == "ErrImagePull":
-            raise RequestError(
-                400, f'container "{name}" in pod "{pod_name}" is waiting to start: image can\'t be pulled'
-            )
-        if reason == "ImagePullBackOff":
-            raise RequestError(
-                400, f'container "{name}" in pod "{pod_name}" is waiting to start: trying and failing to pull image'
-            )
-        raise RequestError(400, f'container "{name}" in pod "{pod_name}" is waiting to start: {reason}')
+        detail = _WAITING_DETAILS.get(reason, reason)
+        raise RequestError(400, f'container "{name}" in pod "{pod_name}" is waiting to start: {detail}')
     else:
         raise RequestError(400, f'container "{name}" in pod "{pod_name}" is terminated')
-    return found.rpartition("//")[2]
+    return container_id.rpartition("//")[2]
 
 
 def _json(value: Any) -> Response:

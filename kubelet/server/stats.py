@@ -101,28 +101,32 @@ def metrics(kubelet: "Host") -> Handler:
 
 def _mounted_claims(kubelet: "Host") -> dict[tuple[str, str], Path]:
     """Return where the volumes of the node's pods are, by the namespace and name of their claims."""
-    found = {}
+    paths = {}
     for pod in kubelet.workers.pods() if kubelet.workers is not None else []:
         claims = claims_of(pod)
         for volume in pod["spec"].get("volumes") or ():
             with contextlib.suppress(KeyError):  # it has no claim, or is not set up
                 key = pod["metadata"]["namespace"], claims[volume["name"]]
-                found[key] = kubelet.volumes.path(pod, volume)
-    return found
+                paths[key] = kubelet.volumes.path(pod, volume)
+    return paths
 
 
 def summary(kubelet: "Host") -> Handler:
     sampler = RateSampler(lambda: sample.read(kubelet))
 
     async def handler(request: Request) -> Response:
-        short = request.query_params.get("only_cpu_and_memory") == "true"
+        only_cpu_and_memory = request.query_params.get("only_cpu_and_memory") == "true"
         try:
             before, now = await sampler()
         except RuntimeServiceError as error:
             return PlainTextResponse(f"failed to list pod stats: {error}\n", 500)
-        pods = _running(kubelet) if short else await asyncio.to_thread(_with_logs, kubelet, _running(kubelet))
-        room = None if short else machine.observe(kubelet.layout.root)
-        body = build_summary(kubelet.options.node_name, sample.boot_time(), before, now, pods, room)
+        pods = (
+            _running(kubelet)
+            if only_cpu_and_memory
+            else await asyncio.to_thread(_with_logs, kubelet, _running(kubelet))
+        )
+        observations = None if only_cpu_and_memory else machine.observe(kubelet.layout.root)
+        body = build_summary(kubelet.options.node_name, sample.boot_time(), before, now, pods, observations)
         return Response(orjson.dumps(body), media_type="application/json")
 
     return handler
@@ -130,15 +134,15 @@ def summary(kubelet: "Host") -> Handler:
 
 def _running(kubelet: "Host") -> list[Running]:
     pods = kubelet.workers.pods() if kubelet.workers is not None else []
-    found = []
+    running = []
     for pod in pods:
         containers = kubelet.cache.pod(pod["metadata"]["uid"]).containers
-        found.append(Running(pod, [c for c in containers if c.state is ContainerState.RUNNING], {}))
-    return found
+        running.append(Running(pod, [c for c in containers if c.state is ContainerState.RUNNING], {}))
+    return running
 
 
 def _with_logs(kubelet: "Host", pods: list[Running]) -> list[Running]:
-    def logs(one: Running) -> dict[str, int]:
-        return {container.id: log_bytes(kubelet.layout.log_of(container)) for container in one.containers}
+    def logs(pod: Running) -> dict[str, int]:
+        return {container.id: log_bytes(kubelet.layout.log_of(container)) for container in pod.containers}
 
-    return [one._replace(logs=logs(one)) for one in pods]
+    return [pod._replace(logs=logs(pod)) for pod in pods]

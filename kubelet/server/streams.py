@@ -38,12 +38,12 @@ def exec(kubelet: Host) -> Handler:
         command = request.query_params.getlist("command")
         if not command:
             raise RequestError(400, "you must specify at least 1 command for the container")
-        wanted = _stream_options(request)
+        options = _stream_options(request)
 
-        async def open_session(wanted: StreamOptions) -> ExecSession:
-            return await kubelet.runtime.exec(container_id, command, stdin=wanted.stdin, tty=wanted.tty)
+        async def open_session(options: StreamOptions) -> ExecSession:
+            return await kubelet.runtime.exec(container_id, command, stdin=options.stdin, tty=options.tty)
 
-        return await _serve(request, wanted, open_session)
+        return await _serve_session(request, options, open_session)
 
     return handler
 
@@ -52,12 +52,12 @@ def attach(kubelet: Host) -> Handler:
     async def handler(request: Request) -> Response:
         pod, container = find(kubelet, request)
         container_id = running_container(kubelet, pod, container["name"])
-        wanted = _stream_options(request)
+        options = _stream_options(request)
 
-        async def open_session(wanted: StreamOptions) -> ExecSession:
-            return await kubelet.runtime.attach(container_id, stdin=wanted.stdin, tty=wanted.tty)
+        async def open_session(options: StreamOptions) -> ExecSession:
+            return await kubelet.runtime.attach(container_id, stdin=options.stdin, tty=options.tty)
 
-        return await _serve(request, wanted, open_session, exit_code=False)
+        return await _serve_session(request, options, open_session, exit_code=False)
 
     return handler
 
@@ -88,12 +88,12 @@ def _stream_options(request: Request) -> StreamOptions:
     def flag(name: str) -> bool:
         return request.query_params.get(name, "").lower() in ("1", "true", "t")
 
-    wanted = StreamOptions(flag("input"), flag("output"), flag("error"), flag("tty"))
-    if not (wanted.stdin or wanted.stdout or wanted.stderr):
+    options = StreamOptions(flag("input"), flag("output"), flag("error"), flag("tty"))
+    if not (options.stdin or options.stdout or options.stderr):
         raise RequestError(400, "you must specify at least 1 of stdin, stdout, stderr")
-    if wanted.tty and wanted.stderr:
-        wanted.stderr = False  # a TTY merges stderr into stdout
-    return wanted
+    if options.tty and options.stderr:
+        options.stderr = False  # a TTY merges stderr into stdout
+    return options
 
 
 def _upgrade(request: Request) -> str:
@@ -107,6 +107,7 @@ def _offered(request: Request, header: str) -> list[str]:
 
 
 def _choose(offered: Iterable[str], supported: Iterable[str]) -> str | None:
+    """Return the first of the ``supported`` protocols that the client has offered, or None."""
     offered = set(offered)
     return next((protocol for protocol in supported if protocol in offered), None)
 
@@ -143,9 +144,10 @@ def _no_protocol(offered: list[str], supported: Iterable[str]) -> RequestError:
 # --- exec and attach --------------------------------------------------------------------------------------------
 
 
-async def _serve(
-    request: Request, wanted: StreamOptions, open_session: OpenSession, *, exit_code: bool = True
+async def _serve_session(
+    request: Request, options: StreamOptions, open_session: OpenSession, *, exit_code: bool = True
 ) -> Response:
+    """Negotiate a protocol, upgrade the connection, and run an exec or attach session on it to its end."""
     upgrade = _upgrade(request)
     if upgrade == "websocket":
         offered = _offered(request, "sec-websocket-protocol")
@@ -154,7 +156,7 @@ async def _serve(
         if protocol is None:
             raise _no_protocol(offered, supported)
         socket, writer = _upgrade_websocket(request, protocol)
-        streams: Any = WebSocketStreams(socket, protocol, wanted)
+        streams: Any = WebSocketStreams(socket, protocol, options)
         reading = None
     elif upgrade == "spdy/3.1":
         offered = _offered(request, "x-stream-protocol-version")
@@ -163,14 +165,14 @@ async def _serve(
         if protocol is None:
             raise _no_protocol(offered, supported)
         connection, writer = _upgrade_spdy(request, protocol)
-        streams = SpdyStreams(connection, wanted)
+        streams = SpdyStreams(connection, options)
         reading = asyncio.create_task(connection.run())
     else:
         raise RequestError(400, f"unable to upgrade: unknown protocol {upgrade!r}")
     status = protocol.startswith(("v4", "v5"))
     try:
         await streams.open()
-        await _run_session(streams, wanted, open_session, status=status, exit_code=exit_code)
+        await _run_session(streams, options, open_session, status=status, exit_code=exit_code)
     except (OSError, TimeoutError) as error:
         log.info("%s: %s", request.url.path, error)
     finally:
@@ -182,15 +184,15 @@ async def _serve(
 
 
 async def _run_session(
-    streams: Any, wanted: StreamOptions, open_session: OpenSession, *, status: bool, exit_code: bool
+    streams: Any, options: StreamOptions, open_session: OpenSession, *, status: bool, exit_code: bool
 ) -> None:
     try:
-        session = await open_session(wanted)
-        await remotecommand.serve(session, streams, wanted, status=status, exit_code=exit_code)
+        session = await open_session(options)
+        await remotecommand.serve(session, streams, options, status=status, exit_code=exit_code)
     except RuntimeServiceError as error:  # some runtimes report a missing program only now
         text = f"error executing command in container: {error}"
-        told = orjson.dumps(remotecommand.failure_status(text)) if status else text.encode()
-        await streams.write(remotecommand.ERROR, told)
+        report = orjson.dumps(remotecommand.failure_status(text)) if status else text.encode()
+        await streams.write(remotecommand.ERROR, report)
         await streams.close()
 
 

@@ -32,6 +32,8 @@ ERRORS = (OSError, DBusErrorResponse, RuntimeError, ValueError)
 
 
 class Logind:
+    """A connection to logind on the system bus. Create one with :meth:`connect`."""
+
     def __init__(self, bus: DBusConnection) -> None:
         self._bus = bus
         self._signals = deque[Message]()
@@ -43,14 +45,14 @@ class Logind:
     async def connect(cls) -> "Logind":
         """Connect to the system bus and subscribe to shutdown signals. Raises one of ``ERRORS``."""
         bus = await asyncio.to_thread(open_dbus_connection, "SYSTEM", enable_fds=True)
-        made = cls(bus)
+        logind = cls(bus)
         try:
             rule = MatchRule(type="signal", sender=_NAME, interface=_INTERFACE, member="PrepareForShutdown", path=_PATH)
-            await made._call(message_bus.AddMatch(rule))
+            await logind._call(message_bus.AddMatch(rule))
         except BaseException:
-            made.close()
+            logind.close()
             raise
-        return made
+        return logind
 
     async def _call(self, message: Message) -> Any:
         return unwrap_msg(await asyncio.to_thread(self._bus.send_and_get_reply, message, timeout=_SECONDS))
@@ -68,8 +70,8 @@ class Logind:
 
     async def inhibit(self) -> None:
         """Take the inhibitor lock, which delays a shutdown until ``release``."""
-        wanted = ("shutdown", "kubelet", "Kubelet needs time to handle node shutdown", "delay")
-        (lock,) = await self._call(new_method_call(_MANAGER, "Inhibit", "ssss", wanted))
+        arguments = ("shutdown", "kubelet", "Kubelet needs time to handle node shutdown", "delay")
+        (lock,) = await self._call(new_method_call(_MANAGER, "Inhibit", "ssss", arguments))
         self.release()
         self._lock = lock
 

@@ -72,17 +72,17 @@ class ShutdownManager:
                 await asyncio.sleep(wait)
 
     async def _check_delay(self, logind: Logind) -> None:
-        wanted = sum(self._periods.values())
-        longest = await logind.max_delay()
-        if wanted > longest:
+        needed = sum(self._periods.values())
+        max_delay = await logind.max_delay()
+        if needed > max_delay:
             log.warning(
                 "logind waits %g s for pods to end, not %d: set InhibitDelayMaxSec=%d in /etc/systemd/logind.conf",
-                longest, wanted, wanted,
+                max_delay, needed, needed,
             )  # fmt: skip
 
     async def _handle_event(self, shutting_down: bool, logind: Logind, workers: PodWorkers) -> None:
-        what = "event" if shutting_down else "cancellation"
-        self._record_event("Normal", "Shutdown", f"Shutdown manager detected shutdown {what}")
+        kind = "event" if shutting_down else "cancellation"
+        self._record_event("Normal", "Shutdown", f"Shutdown manager detected shutdown {kind}")
         self._shutting_down = shutting_down
         self._changed()
         if not shutting_down:
@@ -94,14 +94,15 @@ class ShutdownManager:
             logind.release()
 
     async def terminate_pods(self, workers: PodWorkers) -> None:
+        """Fail the pods phase by phase, then wait briefly for their final statuses to be sent."""
         pods = [pod for pod in workers.pods() if not spec.is_terminal(pod)]
-        for seconds, leaving in phases(self._periods, pods):
-            log.info("terminating %d pods with a grace period of %d s", len(leaving), seconds)
-            for pod in leaving:
+        for seconds, phase_pods in phases(self._periods, pods):
+            log.info("terminating %d pods with a grace period of %d s", len(phase_pods), seconds)
+            for pod in phase_pods:
                 if not spec.is_deleting(pod):
                     self._status_manager.set_disruption_condition(pod, MESSAGE)
                     workers.fail(pod, REASON, MESSAGE, seconds)
-            await _wait_until(partial(self._have_ended, leaving), seconds)
+            await _wait_until(partial(self._have_ended, phase_pods), seconds)
         await _wait_until(
             lambda: all(self._status_manager.is_terminal_status_synced(pod["metadata"]["uid"]) for pod in pods),
             _STATUS_FLUSH_SECONDS,

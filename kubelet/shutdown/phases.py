@@ -18,12 +18,15 @@ def periods(all_pods: float, critical_pods: float) -> Periods:
     return {0: int(all_pods - critical_pods), CRITICAL: int(critical_pods)} if all_pods else {}
 
 
-def phases(given: Periods, pods: Sequence[Object]) -> list[tuple[int, list[Object]]]:
-    """Group pods into shutdown phases by the priority thresholds in ``given``. Return ``(grace seconds, pods)`` for
-    each non-empty phase, lowest priority first. Pods below the lowest threshold join the first phase.
+def phases(grace_periods: Periods, pods: Sequence[Object]) -> list[tuple[int, list[Object]]]:
+    """Group pods into shutdown phases, and return ``(grace seconds, pods)`` for each non-empty one.
+
+    The lowest priority comes first. Pods below the lowest threshold join the first phase.
     """
-    priorities = sorted(given)
-    found: list[tuple[int, list[Object]]] = [(given[priority], []) for priority in priorities]
+    priorities = sorted(grace_periods)
+    members: list[list[Object]] = [[] for _ in priorities]
     for pod in pods:
-        found[max(bisect_right(priorities, pod["spec"].get("priority") or 0) - 1, 0)][1].append(pod)
-    return [phase for phase in found if phase[1]]
+        priority = pod["spec"].get("priority") or 0
+        index = max(bisect_right(priorities, priority) - 1, 0)
+        members[index].append(pod)
+    return [(grace_periods[priority], group) for priority, group in zip(priorities, members, strict=True) if group]

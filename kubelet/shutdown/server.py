@@ -91,7 +91,7 @@ class ShutdownServer:
         await self._workers.freeze()
         with contextlib.suppress(RuntimeServiceError):  # each pod's stop reports it
             await self._cache.relist()  # a worker may have been starting a container
-        self._running = {labels.pod_uid(each): _pod_name(each) for each in self._cache.running()}
+        self._running = {labels.pod_uid(container): _pod_name(container) for container in self._cache.running()}
         uids = list(self._running)
         log.info("stopping %d pods within %g s", len(uids), grace)
 

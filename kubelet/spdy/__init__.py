@@ -1,1 +1,4 @@
-"""SPDY/3.1, the transport of exec, attach and port-forward: :mod:`.frames` is the codec, :mod:`.connection` the multiplexer."""
+"""SPDY/3.1, the transport of exec, attach and port-forward.
+
+:mod:`.frames` is the codec, and :mod:`.connection` multiplexes streams.
+"""

@@ -10,7 +10,8 @@ from minik8s.kubelet.spdy import frames
 
 _CHUNK = 32 * 1024
 _MAX_STREAMS = 1000
-_MAX_WAITING = 1 << 20
+_REFUSED_STREAM = 3  # a status of RST_STREAM
+_MAX_UNREAD_BYTES = 1 << 20
 
 
 class Stream:
@@ -21,36 +22,36 @@ class Stream:
         self.number = number
         self.headers = headers
         self._received: asyncio.Queue[bytes | None] = asyncio.Queue()
-        self._waiting = 0  # unread bytes
-        self._room = asyncio.Event()
-        self._room.set()
+        self._unread_bytes = 0
+        self._has_room = asyncio.Event()
+        self._has_room.set()
         self._ended = False
 
     def feed(self, data: bytes, *, fin: bool) -> None:
         if data:
             self._received.put_nowait(data)
-            self._waiting += len(data)
-            if self._waiting > _MAX_WAITING:
-                self._room.clear()
+            self._unread_bytes += len(data)
+            if self._unread_bytes > _MAX_UNREAD_BYTES:
+                self._has_room.clear()
         if fin:
             self._received.put_nowait(None)
 
     async def read(self) -> AsyncIterator[bytes]:
         """Yield received data until the peer half-closes the stream or disconnects."""
         while (data := await self._received.get()) is not None:
-            self._waiting -= len(data)
-            if self._waiting <= _MAX_WAITING:
-                self._room.set()
+            self._unread_bytes -= len(data)
+            if self._unread_bytes <= _MAX_UNREAD_BYTES:
+                self._has_room.set()
             yield data
 
     async def wait_drained(self) -> None:
         """Wait until the stream's unread data is within the buffer limit, or until :meth:`leave` has been called
         because nobody reads the stream any more.
         """
-        await self._room.wait()
+        await self._has_room.wait()
 
     def leave(self) -> None:
-        self._room.set()
+        self._has_room.set()
 
     async def write(self, data: bytes) -> None:
         for start in range(0, len(data), _CHUNK):
@@ -73,13 +74,13 @@ class SpdyConnection:
         self._decoder = frames.Decoder()
         self._streams: dict[int, Stream] = {}
         self._opened: asyncio.Queue[Stream | None] = asyncio.Queue()
-        self._next = 1  # a client's streams have odd numbers
+        self._next_number = 1  # a client's streams have odd numbers
 
     async def open(self, headers: frames.Headers) -> Stream:
         """Open a new stream. Only the client side may call this."""
-        stream = Stream(self, self._next, headers)
-        self._streams[self._next] = stream
-        self._next += 2
+        stream = Stream(self, self._next_number, headers)
+        self._streams[self._next_number] = stream
+        self._next_number += 2
         await self.send(self.encoder.syn_stream(stream.number, headers))
         return stream
 
@@ -114,7 +115,7 @@ class SpdyConnection:
         """Handle a control frame, and return whether the connection stays open."""
         if frame.type == frames.SYN_STREAM:
             if len(self._streams) >= _MAX_STREAMS:
-                await self.send(self.encoder.reset(frame.stream, 3))
+                await self.send(self.encoder.reset(frame.stream, _REFUSED_STREAM))
                 return True
             stream = Stream(self, frame.stream, frame.headers)
             self._streams[frame.stream] = stream
@@ -125,9 +126,9 @@ class SpdyConnection:
         elif frame.type == frames.PING:
             await self.send(self.encoder.ping(frame.stream))
         elif frame.type == frames.RST_STREAM:
-            stream_ = self._streams.pop(frame.stream, None)
-            if stream_ is not None:
-                stream_.feed(b"", fin=True)
+            reset_stream = self._streams.pop(frame.stream, None)
+            if reset_stream is not None:
+                reset_stream.feed(b"", fin=True)
         elif frame.type == frames.GOAWAY:
             return False
         return True

@@ -37,7 +37,9 @@ GOAWAY = 7
 HEADERS = 8
 WINDOW_UPDATE = 9
 FIN = 0x01
-_VERSION = 0x8003
+_VERSION = 0x8003  # with the bit that marks a control frame
+_HEADER_SIZE = 8
+_STREAM_ID_MASK = 0x7FFFFFFF
 MAX_FRAME = 1 << 24
 _MAX_HEADERS = 1 << 16  # decompressed; Kubernetes' headers are under a hundred bytes
 
@@ -74,32 +76,34 @@ class Decoder:
         self._inflate = zlib.decompressobj(zdict=DICTIONARY)
 
     def feed(self, data: bytes) -> Iterator[Control | Data]:
+        """Add received bytes, and yield the frames that they complete. Raises SpdyError."""
         self._buffer += data
-        at = 0
+        offset = 0
         try:
-            while len(self._buffer) >= at + 8:
-                first, second = struct.unpack_from(">II", self._buffer, at)
-                length = second & 0xFFFFFF
-                flags = second >> 24
-                if len(self._buffer) < at + 8 + length:
+            while len(self._buffer) >= offset + _HEADER_SIZE:
+                # A control frame starts with its version and type, and a data frame with its stream ID.
+                identity, flags_and_length = struct.unpack_from(">II", self._buffer, offset)
+                flags = flags_and_length >> 24
+                end = offset + _HEADER_SIZE + (flags_and_length & 0xFFFFFF)
+                if len(self._buffer) < end:
                     return
-                body = bytes(self._buffer[at + 8 : at + 8 + length])
-                at += 8 + length
-                if not first >> 31:
-                    yield Data(first & 0x7FFFFFFF, body, bool(flags & FIN))
-                elif first >> 16 != _VERSION:
-                    raise SpdyError(f"version {first >> 16 & 0x7FFF} of SPDY, not 3")
+                body = bytes(self._buffer[offset + _HEADER_SIZE : end])
+                offset = end
+                if identity <= _STREAM_ID_MASK:
+                    yield Data(identity, body, bool(flags & FIN))
+                elif identity >> 16 != _VERSION:
+                    raise SpdyError(f"version {identity >> 16 & 0x7FFF} of SPDY, not 3")
                 else:
-                    yield self._control(first & 0xFFFF, flags, body)
+                    yield self._control(identity & 0xFFFF, flags, body)
         finally:
-            del self._buffer[:at]  # once per feed, even if the consumer stops early
+            del self._buffer[:offset]  # once per feed, even if the consumer stops early
 
     def _control(self, type_: int, flags: int, body: bytes) -> Control:
         try:
             if type_ in (SYN_STREAM, SYN_REPLY, HEADERS):
                 skip = 10 if type_ == SYN_STREAM else 4
                 (stream,) = struct.unpack(">I", body[:4])
-                return Control(type_, stream & 0x7FFFFFFF, self._headers(body[skip:]), bool(flags & FIN))
+                return Control(type_, stream & _STREAM_ID_MASK, self._headers(body[skip:]), bool(flags & FIN))
             if type_ in (PING, GOAWAY, RST_STREAM, WINDOW_UPDATE):
                 (number,) = struct.unpack(">I", body[:4])
                 status = struct.unpack(">I", body[4:8])[0] if len(body) >= 8 else 0
@@ -114,18 +118,21 @@ class Decoder:
             raise SpdyError(f"the headers of a frame are longer than {_MAX_HEADERS} bytes")
         (count,) = struct.unpack(">I", text[:4])
         position = 4
-        found = {}
+        headers = {}
         for _ in range(count):
             pair = []
             for _ in range(2):
                 (size,) = struct.unpack(">I", text[position : position + 4])
                 pair.append(text[position + 4 : position + 4 + size].decode())
                 position += 4 + size
-            found[pair[0].lower()] = pair[1]
-        return found
+            name, value = pair
+            headers[name.lower()] = value
+        return headers
 
 
 class Encoder:
+    """Encodes the frames of one connection. Send them in the order in which they were encoded."""
+
     def __init__(self) -> None:
         self._deflate = zlib.compressobj(zdict=DICTIONARY)
 

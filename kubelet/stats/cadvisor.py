@@ -1,7 +1,7 @@
 """Renders ``/metrics/cadvisor``: usage of each container, each pod and the machine, under cAdvisor's names and labels.
 
-Upstream: cAdvisor's ``metrics/prometheus.go``, with the kubelet's labels. As there, a pod's totals have no ``container``
-and no ``image``, network traffic belongs to the pod's sandbox, and the machine is ``id="/"``.
+Upstream: cAdvisor's ``metrics/prometheus.go``, with the kubelet's labels. As there, a pod's totals have no
+``container`` and no ``image``, network traffic belongs to the pod's sandbox, and the machine is ``id="/"``.
 """
 
 import asyncio
@@ -36,16 +36,14 @@ _COUNTERS = {
     "container_fs_writes_bytes_total": "Bytes written to the device.",
     "container_fs_reads_total": "Reads from the device.",
     "container_fs_writes_total": "Writes to the device.",
-    **{
-        f"container_network_{direction}_{what}_total": f"{text} on {direction}."
-        for direction in ("receive", "transmit")
-        for what, text in {
-            "bytes": "Bytes",
-            "packets": "Packets",
-            "errors": "Errors",
-            "packets_dropped": "Dropped packets",
-        }.items()
-    },
+    "container_network_receive_bytes_total": "Bytes on receive.",
+    "container_network_receive_packets_total": "Packets on receive.",
+    "container_network_receive_errors_total": "Errors on receive.",
+    "container_network_receive_packets_dropped_total": "Dropped packets on receive.",
+    "container_network_transmit_bytes_total": "Bytes on transmit.",
+    "container_network_transmit_packets_total": "Packets on transmit.",
+    "container_network_transmit_errors_total": "Errors on transmit.",
+    "container_network_transmit_packets_dropped_total": "Dropped packets on transmit.",
 }
 _GAUGES = {
     "container_memory_usage_bytes": "Memory in use, including all page cache.",
@@ -104,13 +102,16 @@ class Collector:
     async def scrape(self, reading: Sample, running: list[ContainerStatus]) -> str:
         """Measure the running containers and return the text of the scrape."""
         running = [container for container in running if container.id in reading.containers]
-        pids = {c.id: pid for c in running if (pid := self._pids.get(c.id) or await self._pid(c.id))}
+        pids = {}
+        for container in running:
+            if pid := self._pids.get(container.id) or await self._pid(container.id):
+                pids[container.id] = pid
         self._pids = pids
         node, measured = await asyncio.to_thread(self._measure_all, reading, [c for c in running if c.id in pids], pids)
-        layers = await self._layers.get([each.layer for each in measured.values() if each.layer])
-        for each in measured.values():
-            if each.layer in layers:
-                each.values |= _filesystem(layers[each.layer])
+        layers = await self._layers.get([measurement.layer for measurement in measured.values() if measurement.layer])
+        for measurement in measured.values():
+            if measurement.layer in layers:
+                measurement.values |= _filesystem(layers[measurement.layer])
         scrape = collect(reading, running, measured, node)
         machine = self._machine
         labels = {"boot_id": machine.boot_id, "machine_id": machine.machine_id, "system_uuid": machine.system_uuid}
@@ -136,19 +137,22 @@ class Collector:
         return node, {c.id: self._measure(c, reading.containers[c.id], pids[c.id], device) for c in running}
 
     def _measure(self, container: ContainerStatus, stats: ContainerStats, pid: int, device: str) -> Measured:
-        found = Measured(network=kernel.of_network(kernel.process_file(pid, "net/dev")))
-        found.layer = Path(stats.writable_layer) if stats.writable_layer else kernel.writable_layer(pid)
+        measurement = Measured(network=kernel.of_network(kernel.process_file(pid, "net/dev")))
+        measurement.layer = Path(stats.writable_layer) if stats.writable_layer else kernel.writable_layer(pid)
         if cgroup := kernel.locate(kernel.process_file(pid, "cgroup"), container.id, self._hierarchies):
-            found.cgroup, found.values = cgroup.name, kernel.of_cgroup(cgroup)
-            if pod_uid(container) in cgroup.parent.name.replace("_", "-").rpartition("/")[2]:
-                found.pod_cgroup, found.pod = cgroup.parent.name, kernel.of_cgroup(cgroup.parent)
-        if not any(name == "container_fs_reads_total" for name, _ in found.values):
-            # An orphan that exits takes its share along, but a counter must not fall.
+            measurement.cgroup = cgroup.name
+            measurement.values = kernel.of_cgroup(cgroup)
+            parent_name = cgroup.parent.name.rpartition("/")[2]
+            if pod_uid(container) in parent_name.replace("_", "-"):  # systemd writes a UID with underscores
+                measurement.pod_cgroup = cgroup.parent.name
+                measurement.pod = kernel.of_cgroup(cgroup.parent)
+        if not any(name == "container_fs_reads_total" for name, _ in measurement.values):
+            # The I/O of an orphan process is lost when it exits, but a counter must not fall.
             before = self._process_io.get(container.id, {})
             now = {key: max(value, before.get(key, 0)) for key, value in kernel.of_processes(pid, device).items()}
             self._process_io[container.id] = before | now
-            found.values |= before | now
-        return found
+            measurement.values |= before | now
+        return measurement
 
 
 def collect(
@@ -174,8 +178,9 @@ def collect(
 def _add_pod(
     scrape: Scrape, uid: str, containers: list[ContainerStatus], reading: Sample, measured: Mapping[str, Measured]
 ) -> None:
+    """Add the series of a pod's containers, the pod's totals, and its network traffic."""
     first = containers[0]
-    at = reading.node.timestamp
+    timestamp = reading.node.timestamp
     pod = {"namespace": first.labels.get(POD_NAMESPACE, ""), "pod": first.labels.get(POD_NAME, "")}
     parts = [measured.get(container.id) or Measured() for container in containers]
     parent = next((part.pod_cgroup for part in parts if part.pod_cgroup), f"/pod{uid}")
@@ -188,21 +193,22 @@ def _add_pod(
             if not key[0].startswith(_NOT_ADDITIVE):
                 sums[key] = sums.get(key, 0) + value
         values["container_start_time_seconds", ""] = container.started_at // 10**9
-        own = {"container": container_name(container), "image": container.image, "name": container.id}
-        _add(scrape, {**pod, **own, "id": part.cgroup or f"{parent}/{container.id}"}, values, at)
-    _add(scrape, {**pod, "id": parent}, sums | next((part.pod for part in parts if part.pod), {}), at)
+        container_labels = {"container": container_name(container), "image": container.image, "name": container.id}
+        _add(scrape, {**pod, **container_labels, "id": part.cgroup or f"{parent}/{container.id}"}, values, timestamp)
+    _add(scrape, {**pod, "id": parent}, sums | next((part.pod for part in parts if part.pod), {}), timestamp)
     if network := next((part.network for part in parts if part.network), None):
         sandbox = {"id": f"{parent}/{first.pod_sandbox_id}", "image": _SANDBOX_IMAGE, "name": first.pod_sandbox_id}
-        _add(scrape, {**pod, **sandbox}, network, at)
+        _add(scrape, {**pod, **sandbox}, network, timestamp)
 
 
-def _add(scrape: Scrape, known: dict[str, str], values: Values, at: int) -> None:
-    labels = {name: known.get(name, "") for name in ("container", "id", "image", "name", "namespace", "pod")}
-    for (name, detail), value in {**values, ("container_last_seen", ""): at // 10**9}.items():
-        own = {"interface" if name.startswith("container_network_") else "device": detail} if detail else {}
+def _add(scrape: Scrape, identity: dict[str, str], values: Values, timestamp: int) -> None:
+    labels = {name: identity.get(name, "") for name in ("container", "id", "image", "name", "namespace", "pod")}
+    for (name, detail), value in {**values, ("container_last_seen", ""): timestamp // 10**9}.items():
+        detail_label = "interface" if name.startswith("container_network_") else "device"
+        extra_labels = {detail_label: detail} if detail else {}
         if name == "container_cpu_usage_seconds_total":
-            own = {"cpu": "total"}
-        scrape.add(_FAMILIES[name], labels | own, value, at)
+            extra_labels = {"cpu": "total"}
+        scrape.add(_FAMILIES[name], labels | extra_labels, value, timestamp)
 
 
 def _basic(cpu_nanoseconds: int, working_set: int, usage: int, rss: int) -> Values:

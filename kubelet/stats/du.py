@@ -1,4 +1,4 @@
-"""Measures the disk usage of directories with ``du``, which copes with deep, wide and changing trees that pods control."""
+"""Measures the disk usage of directories with ``du``, which copes with the deep and changing trees of pods."""
 
 import asyncio
 import os
@@ -21,10 +21,10 @@ async def used(folders: Collection[Path], *, inodes: bool = False) -> dict[Path,
     )  # fmt: skip
     try:
         async with asyncio.timeout(_SECONDS):
-            said, _ = await process.communicate()
+            output, _ = await process.communicate()
     finally:
         if process.returncode is None:
             process.kill()
             await process.wait()
-    lines = (line.split("\t", 1) for line in os.fsdecode(said).splitlines())
+    lines = (line.split("\t", 1) for line in os.fsdecode(output).splitlines())
     return {Path(path): int(amount) for amount, path in lines}

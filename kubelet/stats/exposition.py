@@ -57,17 +57,17 @@ def exposition(reading: Sample, running: Iterable[ContainerStatus]) -> str:
         namespace = container.labels.get(POD_NAMESPACE, "")
         pod = container.labels.get(POD_NAME, "")
         labels = {"container": container_name(container), "namespace": namespace, "pod": pod}
-        at = stats.timestamp
+        timestamp = stats.timestamp
         cpu = stats.cpu_usage_nano_seconds
         memory = stats.memory_working_set_bytes
-        scrape.add(CONTAINER_CPU, labels, cpu / 1e9, at)
-        scrape.add(CONTAINER_MEMORY, labels, memory, at)
+        scrape.add(CONTAINER_CPU, labels, cpu / 1e9, timestamp)
+        scrape.add(CONTAINER_MEMORY, labels, memory, timestamp)
         scrape.add(CONTAINER_START, labels, container.started_at / 1e9)
-        latest, spent, used = pods.get((namespace, pod), (0, 0, 0))
-        pods[namespace, pod] = max(latest, at), spent + cpu, used + memory
-    for (namespace, pod), (at, cpu, memory) in pods.items():
-        scrape.add(POD_CPU, {"namespace": namespace, "pod": pod}, cpu / 1e9, at)
-        scrape.add(POD_MEMORY, {"namespace": namespace, "pod": pod}, memory, at)
+        latest, cpu_so_far, memory_so_far = pods.get((namespace, pod), (0, 0, 0))
+        pods[namespace, pod] = max(latest, timestamp), cpu_so_far + cpu, memory_so_far + memory
+    for (namespace, pod), (timestamp, cpu, memory) in pods.items():
+        scrape.add(POD_CPU, {"namespace": namespace, "pod": pod}, cpu / 1e9, timestamp)
+        scrape.add(POD_MEMORY, {"namespace": namespace, "pod": pod}, memory, timestamp)
     node = reading.node
     scrape.add(NODE_CPU, {}, node.cpu / 1e9, node.timestamp)
     scrape.add(NODE_MEMORY, {}, node.memory, node.timestamp)
@@ -120,9 +120,8 @@ def probe_metrics(probes: Iterable[ProbeCounts]) -> str:
         if any(probe.successes):  # without a pod_uid label, a pod's successor of the same name must replace it
             durations[tuple(probe.labels.values())] = probe
     for probe in durations.values():
-        for bound, count in zip(
-            [*(f"{b:g}" for b in BUCKETS), "+Inf"], itertools.accumulate(probe.successes), strict=True
-        ):
+        bounds = [*(f"{bucket:g}" for bucket in BUCKETS), "+Inf"]
+        for bound, count in zip(bounds, itertools.accumulate(probe.successes), strict=True):
             scrape.add(_PROBE_DURATION, {**probe.labels, "le": bound}, count, suffix="_bucket")
         scrape.add(_PROBE_DURATION, probe.labels, probe.seconds, suffix="_sum")
         scrape.add(_PROBE_DURATION, probe.labels, sum(probe.successes), suffix="_count")

@@ -36,9 +36,10 @@ class FsStats(NamedTuple):
 
 
 def of_filesystem(path: Path) -> FsStats | None:
-    """Return the statistics of the whole file system that holds a directory; None for anything else, such as a device."""
+    """Return the statistics of the whole file system that holds a directory; None if ``path`` is no directory."""
     try:
-        info, fs = path.stat(), os.statvfs(path)
+        info = path.stat()
+        fs = os.statvfs(path)
     except OSError:
         return None
     if not stat.S_ISDIR(info.st_mode):
@@ -71,18 +72,21 @@ class FsStatsCache:
     async def _measure(self, paths: set[Path]) -> None:
         began = current_world().monotonic()
         # In a thread, because the server of an NFS volume may hang.
-        stats = await asyncio.to_thread(lambda: {path: found for path in paths if (found := of_filesystem(path))})
-        shared = await asyncio.to_thread(lambda: [path for path in stats if not os.path.ismount(path)])
+        stats = await asyncio.to_thread(
+            lambda: {path: filesystem for path in paths if (filesystem := of_filesystem(path))}
+        )
+        plain_directories = await asyncio.to_thread(lambda: [path for path in stats if not os.path.ismount(path)])
         try:
-            used, inodes = await du.used(shared), await du.used(shared if self._inodes else (), inodes=True)
+            used = await du.used(plain_directories)
+            inodes = await du.used(plain_directories if self._inodes else (), inodes=True)
         except OSError as error:
             log.warning("cannot measure disk usage: %s", str(error) or type(error).__name__)
             used = {}
             inodes = {}
-        for path in shared:
-            whole = stats.pop(path)
+        for path in plain_directories:
+            filesystem = stats.pop(path)
             if path in used:
-                stats[path] = whole._replace(used=used[path], inodes_used=inodes.get(path, 0))
+                stats[path] = filesystem._replace(used=used[path], inodes_used=inodes.get(path, 0))
         now = current_world().monotonic()
         self._stats = stats
         self._measured = paths

@@ -19,6 +19,7 @@ HOST_ROOT = "/proc/1/root"
 #: A limit from here on is how cgroup v1 writes "unlimited".
 _UNLIMITED = 1 << 62
 _TICKS = os.sysconf("SC_CLK_TCK")
+_DEFAULT_CPU_WEIGHT = 100
 
 #: Metric -> (file, field or "" for the whole file, units of the file in one unit of the metric), by cgroup version.
 _FIELDS: dict[int, dict[str, tuple[str, str, float]]] = {
@@ -110,22 +111,22 @@ def locate(membership: str, container_id: str, hierarchies: Hierarchies) -> Cgro
     Every runtime names the cgroup after the container. That rules out a recycled pid, and a cgroup that the container
     merely shares with the kubelet.
     """
-    mounts = {os.path.basename(place): place for place in hierarchies.others} | hierarchies.mounts
+    mounts = {os.path.basename(mount): mount for mount in hierarchies.others} | hierarchies.mounts
     name = ""
     directories = {}
     for line in membership.splitlines():
         _, controllers, path = line.split(":", 2)
         parts = [part for part in PurePosixPath(path).parts[1:] if part != ".."]
-        own = next((number for number, part in enumerate(parts, 1) if container_id in part), 0)
-        for controller in controllers.split(",") if own else ():
-            if controller in mounts and (directory := _directory(mounts[controller], parts[:own])):
-                name = "/" + "/".join(parts[:own])
+        depth = next((number for number, part in enumerate(parts, 1) if container_id in part), 0)
+        for controller in controllers.split(",") if depth else ():
+            if controller in mounts and (directory := _directory(mounts[controller], parts[:depth])):
+                name = "/" + "/".join(parts[:depth])
                 directories[controller] = directory
     return Cgroup(name, directories) if directories else None
 
 
 def _directory(mount: str, parts: list[str]) -> Path | None:
-    """Find a cgroup below a mount point. In a container, the mount or the path may start lower than the machine's root."""
+    """Find a cgroup below a mount point. In a container, the mount or the path may start below the machine's root."""
     for root in (mount, HOST_ROOT + mount):
         for start in range(len(parts)):
             if os.path.isdir(directory := Path(root, *parts[start:])):
@@ -139,28 +140,39 @@ def _directory(mount: str, parts: list[str]) -> Path | None:
 def of_cgroup(cgroup: Cgroup) -> Values:
     """Return the CPU, throttling, memory, disk I/O and limit metrics of a cgroup."""
     version = 2 if "" in cgroup.directories else 1
-    texts = {file: cgroup.text(file).split() for file, _, _ in _FIELDS[version].values()}
-    found: dict[str, float] = {}
-    for metric, (file, field, units) in _FIELDS[version].items():
-        words = texts[file]
-        word = dict(zip(words[::2], words[1::2], strict=False)).get(field) if field else next(iter(words), None)
+    metrics = _read_fields(cgroup, _FIELDS[version])
+    if version == 2 and (cpu_max := cgroup.text("cpu.max").split()):
+        metrics["container_spec_cpu_period"] = int(cpu_max[1])
+        weight = metrics.get("container_spec_cpu_shares", _DEFAULT_CPU_WEIGHT)
+        metrics["container_spec_cpu_shares"] = 2 + (weight - 1) * 262142 // 9999  # the inverse of runc's conversion
+    if not metrics.get("container_spec_cpu_quota"):  # as in cAdvisor, only a CPU limit brings these series
+        metrics.pop("container_spec_cpu_quota", None)
+        metrics = {name: value for name, value in metrics.items() if "_cfs_" not in name}
+    if (usage := metrics.get("container_memory_usage_bytes")) is not None:
+        inactive = metrics.get("container_memory_total_inactive_file_bytes", 0)
+        metrics["container_memory_working_set_bytes"] = max(0, usage - inactive)
+    return {(name, ""): value for name, value in metrics.items()} | dict(_block_io(cgroup))
+
+
+def _read_fields(cgroup: Cgroup, fields: dict[str, tuple[str, str, float]]) -> dict[str, float]:
+    """Read the metrics of one version's ``_FIELDS``. A value that means "unlimited" becomes 0."""
+    words_by_file = {file: cgroup.text(file).split() for file, _, _ in fields.values()}
+    metrics: dict[str, float] = {}
+    for metric, (file, field, units) in fields.items():
+        words = words_by_file[file]
+        if field:
+            word = dict(zip(words[::2], words[1::2], strict=False)).get(field)
+        else:
+            word = next(iter(words), None)
         if word is not None:
-            found[metric] = int(word) / units if word.isdigit() and int(word) < _UNLIMITED else 0
-    if version == 2 and texts["cpu.max"]:
-        found["container_spec_cpu_period"] = int(texts["cpu.max"][1])
-        found["container_spec_cpu_shares"] = 2 + (found.get("container_spec_cpu_shares", 100) - 1) * 262142 // 9999
-    if not found.get("container_spec_cpu_quota"):  # as in cAdvisor, only a CPU limit brings these series
-        found = {name: v for name, v in found.items() if "_cfs_" not in name and name != "container_spec_cpu_quota"}
-    if (usage := found.get("container_memory_usage_bytes")) is not None:
-        inactive = found.get("container_memory_total_inactive_file_bytes", 0)
-        found["container_memory_working_set_bytes"] = max(0, usage - inactive)
-    return {(name, ""): value for name, value in found.items()} | dict(_block_io(cgroup))
+            metrics[metric] = int(word) / units if word.isdigit() and int(word) < _UNLIMITED else 0
+    return metrics
 
 
 def _block_io(cgroup: Cgroup) -> Iterator[tuple[tuple[str, str], float]]:
     for line in cgroup.text("io.stat").splitlines():
         device, *fields = line.split()
-        for field, _, value in (each.partition("=") for each in fields):
+        for field, _, value in (pair.partition("=") for pair in fields):
             if field in _IO:
                 yield (_IO[field], device_name(device)), int(value)
     for file in ("io_service_bytes", "io_serviced"):
@@ -177,15 +189,15 @@ def device_name(numbers: str) -> str:
 
 def of_network(table: str) -> Values:
     """Return the traffic of each interface in the text of ``/proc/PID/net/dev``, without loopback and veth ends."""
-    found: Values = {}
+    values: Values = {}
     for line in table.splitlines()[2:]:
         interface, _, numbers = line.strip().rpartition(":")
         if not interface.startswith(("lo", "veth", "docker", "pod")):
             columns = numbers.split()
             for direction, first in (("receive", 0), ("transmit", 8)):
-                for offset, what in enumerate(_NETWORK):
-                    found[f"container_network_{direction}_{what}_total", interface] = int(columns[first + offset])
-    return found
+                for offset, counter in enumerate(_NETWORK):
+                    values[f"container_network_{direction}_{counter}_total", interface] = int(columns[first + offset])
+    return values
 
 
 def of_processes(pid: int, device: str) -> Values:
@@ -193,22 +205,22 @@ def of_processes(pid: int, device: str) -> Values:
 
     This stands in where the cgroup counts no I/O. The kernel keeps no count of operations for a process.
     """
-    found: Values = {}
+    values: Values = {}
     pids = [str(pid)]
-    for each in pids:
-        counters = dict(line.split(": ") for line in _text(f"/proc/{each}/io").splitlines())
+    for process in pids:
+        counters = dict(line.split(": ") for line in _text(f"/proc/{process}/io").splitlines())
         for field, metric in (("read_bytes", _IO["rbytes"]), ("write_bytes", _IO["wbytes"])):
             if field in counters:
-                found[metric, device] = found.get((metric, device), 0) + int(counters[field])
+                values[metric, device] = values.get((metric, device), 0) + int(counters[field])
         try:
             pids += [
                 child
-                for task in os.listdir(f"/proc/{each}/task")
-                for child in _text(f"/proc/{each}/task/{task}/children").split()
+                for task in os.listdir(f"/proc/{process}/task")
+                for child in _text(f"/proc/{process}/task/{task}/children").split()
             ]
         except OSError:  # it has just exited
             continue
-    return found
+    return values
 
 
 def process_file(pid: int, name: str) -> str:

@@ -45,8 +45,8 @@ def _cpu(stat: str, ticks: int) -> int:
     """Return the machine's cumulative non-idle CPU time in nanoseconds, from the text of ``/proc/stat``: the sum of the
     columns from user to steal, except idle and iowait. ``ticks`` is the number of clock ticks per second.
     """
-    spent = [int(word) for word in stat.split("\n", 1)[0].split()[1:9]]
-    return (sum(spent) - spent[3] - spent[4]) * 1_000_000_000 // ticks
+    user, nice, system, _idle, _iowait, *others = map(int, stat.split("\n", 1)[0].split()[1:9])
+    return (user + nice + system + sum(others)) * 1_000_000_000 // ticks
 
 
 def node_usage() -> NodeUsage:

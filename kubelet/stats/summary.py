@@ -1,4 +1,4 @@
-"""Builds ``/stats/summary`` (upstream's ``stats.k8s.io/v1alpha1 Summary``) from two usage samples and disk statistics."""
+"""Builds ``/stats/summary`` (upstream's ``stats.k8s.io/v1alpha1``) from two usage samples and disk statistics."""
 
 from collections.abc import Iterable
 from pathlib import Path
@@ -28,15 +28,15 @@ def summary(
     the epoch. ``room`` holds the node's capacity and available amounts by eviction signal; if it is None, only CPU
     and memory are reported.
     """
-    at = _time(now.node.timestamp)
+    time = _time(now.node.timestamp)
     node = now.node
     usage = rate(before.node.cpu, node.cpu, before.node.timestamp, node.timestamp)
     stats: Object = {
         "nodeName": name,
         "startTime": _time(boot),
-        "cpu": _cpu(at, usage, node.cpu),
+        "cpu": _cpu(time, usage, node.cpu),
         "memory": {
-            "time": at,
+            "time": time,
             "availableBytes": node.available,
             "usageBytes": node.usage,
             "workingSetBytes": node.memory,
@@ -45,35 +45,42 @@ def summary(
     }
     if room is not None:
         capacity = room.capacity
-        left = room.available
-        stats["fs"] = {"time": at, **_disk(room), "usedBytes": capacity["nodefs.available"] - left["nodefs.available"]}
-        processes = capacity["pid.available"] - left["pid.available"]
-        stats["rlimit"] = {"time": at, "maxpid": capacity["pid.available"], "curproc": processes}
-    return {"node": stats, "pods": [_pod(one, before, now, room) for one in pods]}
+        available = room.available
+        stats["fs"] = {
+            "time": time,
+            **_disk(room),
+            "usedBytes": capacity["nodefs.available"] - available["nodefs.available"],
+        }
+        processes = capacity["pid.available"] - available["pid.available"]
+        stats["rlimit"] = {"time": time, "maxpid": capacity["pid.available"], "curproc": processes}
+    return {"node": stats, "pods": [_pod(running, before, now, room) for running in pods]}
 
 
-def _pod(one: Running, before: Sample, now: Sample, room: Observations | None) -> Object:
-    meta = one.pod["metadata"]
-    found: Object = {
+def _pod(running: Running, before: Sample, now: Sample, room: Observations | None) -> Object:
+    meta = running.pod["metadata"]
+    pod_stats: Object = {
         "podRef": {field: meta[field] for field in ("name", "namespace", "uid")},
-        "startTime": (one.pod.get("status") or {}).get("startTime"),
+        "startTime": (running.pod.get("status") or {}).get("startTime"),
     }
-    seen = [(container, now.containers[container.id]) for container in one.containers if container.id in now.containers]
-    parts = [_container(container, stats, before.containers.get(container.id)) for container, stats in seen]
+    measured = [
+        (container, now.containers[container.id]) for container in running.containers if container.id in now.containers
+    ]
+    containers = [_container(container, stats, before.containers.get(container.id)) for container, stats in measured]
     if room is not None:
-        for part, (container, stats) in zip(parts, seen, strict=True):
-            part["logs"] = {"time": _time(stats.timestamp), **_disk(room), "usedBytes": one.logs[container.id]}
-    if parts:
-        at = max(part["cpu"]["time"] for part in parts)
-        found["cpu"] = {"time": at, **_sums(parts, "cpu")}
-        found["memory"] = {"time": at, **_sums(parts, "memory")}
-    return {**found, "containers": parts}
+        for entry, (container, stats) in zip(containers, measured, strict=True):
+            entry["logs"] = {"time": _time(stats.timestamp), **_disk(room), "usedBytes": running.logs[container.id]}
+    if containers:
+        time = max(entry["cpu"]["time"] for entry in containers)
+        pod_stats["cpu"] = {"time": time, **_sums(containers, "cpu")}
+        pod_stats["memory"] = {"time": time, **_sums(containers, "memory")}
+    return {**pod_stats, "containers": containers}
 
 
 def _container(container: ContainerStatus, stats: ContainerStats, earlier: ContainerStats | None) -> Object:
     """Build one container's stats. Without an earlier sample, its CPU rate is averaged since its start."""
-    spent, since = (earlier.cpu_usage_nano_seconds, earlier.timestamp) if earlier else (0, container.started_at)
-    at = _time(stats.timestamp)
+    spent = earlier.cpu_usage_nano_seconds if earlier else 0
+    since = earlier.timestamp if earlier else container.started_at
+    time = _time(stats.timestamp)
     total = stats.cpu_usage_nano_seconds
     memory = {"workingSetBytes": stats.memory_working_set_bytes}
     if stats.memory_usage_bytes:
@@ -81,8 +88,8 @@ def _container(container: ContainerStatus, stats: ContainerStats, earlier: Conta
     return {
         "name": container_name(container),
         "startTime": _time(container.started_at),
-        "cpu": _cpu(at, rate(spent, total, since, stats.timestamp), total),
-        "memory": {"time": at, **memory},
+        "cpu": _cpu(time, rate(spent, total, since, stats.timestamp), total),
+        "memory": {"time": time, **memory},
     }
 
 
@@ -91,8 +98,8 @@ def rate(before: int, now: int, since: int, until: int) -> int:
     return max(0, now - before) * 1_000_000_000 // max(1, until - since)
 
 
-def _cpu(at: str, usage: int, total: int) -> Object:
-    return {"time": at, "usageNanoCores": usage, "usageCoreNanoSeconds": total}
+def _cpu(time: str, usage: int, total: int) -> Object:
+    return {"time": time, "usageNanoCores": usage, "usageCoreNanoSeconds": total}
 
 
 def _disk(room: Observations) -> dict[str, int]:
@@ -103,9 +110,10 @@ def _disk(room: Observations) -> dict[str, int]:
     return {**amounts, "inodes": total, "inodesFree": free}
 
 
-def _sums(parts: list[Object], what: str) -> dict[str, int]:
-    fields = dict.fromkeys(field for part in parts for field in part[what] if field != "time")
-    return {field: sum(part[what].get(field, 0) for part in parts) for field in fields}
+def _sums(containers: list[Object], section: str) -> dict[str, int]:
+    """Add up the numbers in one ``section`` (``cpu`` or ``memory``) of the containers' stats."""
+    fields = dict.fromkeys(field for entry in containers for field in entry[section] if field != "time")
+    return {field: sum(entry[section].get(field, 0) for entry in containers) for field in fields}
 
 
 def _time(nanoseconds: int) -> str:

@@ -1,1 +1,4 @@
-"""Pod status: :mod:`.podstatus` and :mod:`.conditions` compute it, :mod:`.manager` sends it. Upstream: ``pkg/kubelet/status``."""
+"""Pod status. Upstream: ``pkg/kubelet/status``.
+
+:mod:`.podstatus` and :mod:`.conditions` compute it, and :mod:`.manager` sends it.
+"""

@@ -1,4 +1,4 @@
-"""What the status of a pod that ends before all its containers have started depends on."""
+"""Helpers for the status of a pod that ends before all its containers have started."""
 
 from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.container import spec

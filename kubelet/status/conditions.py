@@ -56,15 +56,15 @@ def _initialized(pod: Object, status: Object) -> Object:
     if status["phase"] == "Succeeded":
         return {"type": "Initialized", "status": "True", "reason": "PodCompleted"}
     by_name = {s["name"]: s for s in status.get("initContainerStatuses") or []}
-    started = any(_has_started(s.get("state") or {}) for s in status.get("containerStatuses") or [])
+    regular_started = any(_has_started(s.get("state") or {}) for s in status.get("containerStatuses") or [])
     incomplete = []
     for container in spec.init_containers(pod):
         entry = by_name.get(container["name"])
-        done = entry is not None and (entry["started"] if spec.is_sidecar(container) else entry["ready"])
-        if not done and not (started and not spec.is_sidecar(container)):
+        is_complete = entry is not None and (entry["started"] if spec.is_sidecar(container) else entry["ready"])
+        if not is_complete and not (regular_started and not spec.is_sidecar(container)):
             incomplete.append(container["name"])
     starts_over = restarts.could_restart_all(pod["spec"]) and meta.condition_is_true({"status": status}, "Initialized")
-    if incomplete and not started and not starts_over:
+    if incomplete and not regular_started and not starts_over:
         message = f"containers with incomplete status: [{' '.join(incomplete)}]"
         return {"type": "Initialized", "status": "False", "reason": "ContainersNotInitialized", "message": message}
     return {"type": "Initialized", "status": "True"}
@@ -79,13 +79,13 @@ def _ready(pod: Object, status: Object) -> list[Object]:
     if containers_ready["status"] != "True":
         return [{**containers_ready, "type": "Ready"}, containers_ready]
     missing = []
-    found = {c["type"]: c["status"] for c in status["conditions"]}
+    status_by_type = {c["type"]: c["status"] for c in status["conditions"]}
     for gate in pod["spec"].get("readinessGates") or []:
         name = gate["conditionType"]
-        if name not in found:
+        if name not in status_by_type:
             missing.append(f'corresponding condition of pod readiness gate "{name}" does not exist.')
-        elif found[name] != "True":
-            missing.append(f'the status of pod readiness gate "{name}" is not "True", but {found[name]}')
+        elif status_by_type[name] != "True":
+            missing.append(f'the status of pod readiness gate "{name}" is not "True", but {status_by_type[name]}')
     if missing:
         message = ", ".join(missing)
         ready = {"type": "Ready", "status": "False", "reason": "ReadinessGatesNotReady", "message": message}

@@ -16,7 +16,7 @@ from minik8s.kubelet.status.conditions import BY_KUBELET
 log = logging.getLogger(__name__)
 
 PENDING_DELAY = 0.1
-_KEYED = {"conditions": "type", "podIPs": "ip", "hostIPs": "ip"}
+_MERGE_KEYS = {"conditions": "type", "podIPs": "ip", "hostIPs": "ip"}
 
 
 def status_patch(old: Object, new: Object) -> Object:
@@ -27,27 +27,27 @@ def status_patch(old: Object, new: Object) -> Object:
         after = new.get(field)
         if before == after:
             continue
-        if field in _KEYED and before:
-            if entries := _merged(before, after or [], _KEYED[field]):  # else only their order differs
+        if field in _MERGE_KEYS and before:
+            if entries := _keyed_list_patch(before, after or [], _MERGE_KEYS[field]):  # else only their order differs
                 patch[field] = entries
         else:
             patch[field] = after
     return patch
 
 
-def _merged(before: list[Object], after: list[Object], key: str) -> list[Object]:
+def _keyed_list_patch(before: list[Object], after: list[Object], key: str) -> list[Object]:
     known = {entry[key]: entry for entry in before}
-    kept = {entry[key] for entry in after}
+    current_keys = {entry[key] for entry in after}
     changed: list[Object] = []
     for entry in after:
         if entry != known.get(entry[key]):
             earlier = known.get(entry[key], {})
             changed.append({**{name: None for name in earlier if name not in entry}, **entry})
-    return changed + [{"$patch": "delete", key: name} for name in known if name not in kept]
+    return changed + [{"$patch": "delete", key: name} for name in known if name not in current_keys]
 
 
 class StatusManager:
-    """Holds each pod's latest status and syncs it to the API server through a work queue, ``workers`` pods at a time."""
+    """Holds each pod's latest status, and syncs it to the API server, ``workers`` pods at a time."""
 
     def __init__(self, client: Client, *, workers: int = 4) -> None:
         self._pods = client.resource("v1", "pods")
@@ -64,8 +64,8 @@ class StatusManager:
 
     def get(self, uid: str) -> Object | None:
         """Return the latest status set for a pod, whether or not it has been sent."""
-        found = self._wanted.get(uid)
-        return found[1] if found else None
+        _pod, status = self._wanted.get(uid, (None, None))
+        return status
 
     def seen(self, pod: Object) -> None:
         """Record the server's copy of a pod's status, the base of later patches."""
@@ -142,26 +142,28 @@ class StatusManager:
 
     async def _patch_status(self, uid: str) -> None:
         wanted = self._wanted.get(uid)
-        shown_as = self._mirrors.get(uid, uid)
-        if wanted is None or not shown_as:
+        api_uid = self._mirrors.get(uid, uid)
+        if wanted is None or not api_uid:
             return
         pod, status = wanted
         patch = status_patch(self._known.get(uid) or {}, status)
         if not patch:
             return
         meta = pod["metadata"]
-        answer = await self._pods.patch(
+        response = await self._pods.patch(
             meta["name"],
-            {"metadata": {"uid": shown_as}, "status": patch},
+            {"metadata": {"uid": api_uid}, "status": patch},
             meta["namespace"],
             content_type=STRATEGIC_MERGE_PATCH,
             subresource="status",
         )
         # The watch may have been faster than this response, and may even have brought somebody's later write.
         seen = self._versions.get(uid, "")
-        written = answer["metadata"].get("resourceVersion", "")
-        if (uid in self._known or uid in self._wanted) and (not seen or (len(seen), seen) < (len(written), written)):
-            self._known[uid] = answer.get("status") or {}
+        written = response["metadata"].get("resourceVersion", "")
+        is_tracked = uid in self._known or uid in self._wanted
+        is_newer = not seen or (len(seen), seen) < (len(written), written)
+        if is_tracked and is_newer:
+            self._known[uid] = response.get("status") or {}
 
 
 def _is_urgent(status: Object) -> bool:

@@ -49,10 +49,7 @@ class Inputs:
 def generate(pod: Object, observed: ObservedPod, inputs: Inputs) -> Object:
     """Return the pod's full status, keeping what others own: qosClass, their conditions and nominatedNodeName."""
     old = pod.get("status") or {}
-    status: Object = {k: v for k, v in old.items() if k not in ("reason", "message")}
-    if old.get("phase") in ("Succeeded", "Failed"):
-        status.update({k: old[k] for k in ("reason", "message") if k in old})
-    status["conditions"] = [dict(c) for c in old.get("conditions") or []]
+    status = _carried_over(old)
     status.setdefault("startTime", inputs.now)
     if (generation := pod["metadata"].get("generation")) and not spec.is_terminal(pod):  # else nothing acts on it
         status["observedGeneration"] = generation
@@ -86,6 +83,15 @@ def generate(pod: Object, observed: ObservedPod, inputs: Inputs) -> Object:
     if inputs.terminating and status["phase"] in ("Succeeded", "Failed") and not has_sandbox:
         _end_waiting_containers(status, was_initialized=inputs.was_initialized)
     conditions.update(pod, status, has_sandbox=has_sandbox, now=inputs.now, cut_short=cut_short, restarting=restarting)
+    return status
+
+
+def _carried_over(old: Object) -> Object:
+    """Copy the previous status. Its ``reason`` and ``message`` are kept only if the pod has ended."""
+    status: Object = {k: v for k, v in old.items() if k not in ("reason", "message")}
+    if old.get("phase") in ("Succeeded", "Failed"):
+        status.update({k: old[k] for k in ("reason", "message") if k in old})
+    status["conditions"] = [dict(c) for c in old.get("conditions") or []]
     return status
 
 
@@ -318,10 +324,8 @@ def phase(pod: Object, status: Object, *, terminal: bool = False) -> str:
         return "Failed"
     counts = _count_containers(pod, status)
     started = counts["running"] + counts["stopped"]
-    if terminal and not counts["running"] and not started and pending:
-        return "Failed"
     if pending and not started:
-        return "Pending"
+        return "Failed" if terminal else "Pending"
     if counts["waiting"] and (counts["running"] or not terminal):
         return "Pending"
     if counts["running"]:

@@ -22,7 +22,7 @@ Connect = Callable[[int], Awaitable[Any]]  # port -> (StreamReader, StreamWriter
 
 
 async def serve_spdy(connection: SpdyConnection, connect: Connect) -> None:
-    """Serve port-forward over SPDY. Each forwarded connection is a data stream and an error stream with one request ID."""
+    """Serve port-forward over SPDY. Each forwarded connection is a data and an error stream with one request ID."""
     waiting: dict[str, dict[str, Stream]] = {}
     running: set[asyncio.Task[None]] = set()
     reading = asyncio.create_task(connection.run())
@@ -54,7 +54,7 @@ async def _forward_pair(connection: SpdyConnection, data: Stream, error: Stream,
         await error.end()
         return
     try:
-        await _join(data.read(), data.write, data.end, reader, writer)
+        await _copy_both_ways(data.read(), data.write, data.end, reader, writer)
         await error.end()
     finally:
         writer.close()
@@ -62,7 +62,7 @@ async def _forward_pair(connection: SpdyConnection, data: Stream, error: Stream,
         connection.forget(error)
 
 
-async def _join(
+async def _copy_both_ways(
     source: AsyncIterator[bytes],
     write: Callable[[bytes], Awaitable[None]],
     end: Callable[[], Awaitable[None]],
@@ -111,15 +111,15 @@ async def serve_websocket(socket: WebSocket, ports: list[int], connect: Connect)
 async def _forward_channel(
     socket: WebSocket, index: int, port: int, source: "asyncio.Queue[bytes | None]", connect: Connect
 ) -> None:
-    data = bytes([2 * index])
-    errors = bytes([2 * index + 1])
-    number = struct.pack("<H", port)
-    await socket.send(data + number)
-    await socket.send(errors + number)
+    data_prefix = bytes([2 * index])
+    error_prefix = bytes([2 * index + 1])
+    port_bytes = struct.pack("<H", port)
+    await socket.send(data_prefix + port_bytes)
+    await socket.send(error_prefix + port_bytes)
     try:
         reader, writer = await connect(port)
     except (RuntimeServiceError, OSError) as failure:
-        await socket.send(errors + f"error forwarding port {port} to pod: {failure}".encode())
+        await socket.send(error_prefix + f"error forwarding port {port} to pod: {failure}".encode())
         return
 
     async def received() -> AsyncIterator[bytes]:
@@ -127,9 +127,9 @@ async def _forward_channel(
             yield chunk
 
     async def write(chunk: bytes) -> None:
-        await socket.send(data + chunk)
+        await socket.send(data_prefix + chunk)
 
     try:
-        await _join(received(), write, socket.close, reader, writer)
+        await _copy_both_ways(received(), write, socket.close, reader, writer)
     finally:
         writer.close()

@@ -20,6 +20,7 @@ log = logging.getLogger(__name__)
 
 STDIN, STDOUT, STDERR, ERROR, RESIZE = range(5)
 _CLOSE_CHANNEL = 255  # v5: half-closes the stream whose number follows
+_TEXT_FRAME = 1  # WebSocket's opcode
 _OPEN_SECONDS = 30.0  # as upstream's streamCreationTimeout
 _NAMES = {STDIN: "stdin", STDOUT: "stdout", STDERR: "stderr", ERROR: "error", RESIZE: "resize"}
 
@@ -48,15 +49,14 @@ class Streams(Protocol):
 class WebSocketStreams:
     def __init__(self, socket: WebSocket, protocol: str, wanted: StreamOptions) -> None:
         self._socket = socket
-        self._wanted = wanted
+        self._options = wanted
         self._base64 = "base64" in protocol
         self._v5 = protocol.startswith("v5")
 
     async def open(self) -> None:
         """Send an empty message on each output stream, as upstream does."""
-        asked = {STDOUT: self._wanted.stdout, STDERR: self._wanted.stderr, ERROR: True}
-        for stream in (STDOUT, STDERR, ERROR):
-            if asked[stream]:
+        for stream, requested in ((STDOUT, self._options.stdout), (STDERR, self._options.stderr), (ERROR, True)):
+            if requested:
                 await self.write(stream, b"")
 
     async def incoming(self) -> AsyncIterator[tuple[int, bytes | None]]:
@@ -66,7 +66,7 @@ class WebSocketStreams:
             async for message in self._socket.messages():
                 if not message:
                     continue
-                number = message[0] - 48 if self._base64 else message[0]
+                number = message[0] - ord("0") if self._base64 else message[0]
                 data = base64.b64decode(message[1:]) if self._base64 else message[1:]
                 if number == _CLOSE_CHANNEL and self._v5:
                     if data == bytes([STDIN]):
@@ -80,7 +80,7 @@ class WebSocketStreams:
         import base64
 
         if self._base64:
-            await self._socket.send(bytes([48 + stream]) + base64.b64encode(data), kind=1)
+            await self._socket.send(bytes([ord("0") + stream]) + base64.b64encode(data), kind=_TEXT_FRAME)
         else:
             await self._socket.send(bytes([stream]) + data)
 
@@ -95,13 +95,16 @@ class SpdyStreams:
 
     def __init__(self, connection: SpdyConnection, wanted: StreamOptions) -> None:
         self._connection = connection
-        self._wanted = wanted
+        self._options = wanted
         self._streams: dict[str, Stream] = {}
 
     async def open(self) -> None:
-        wanted = self._wanted
+        wanted = self._options
         names = {"error"}
-        names |= {n for n, asked in (("stdin", wanted.stdin), ("stdout", wanted.stdout)) if asked}
+        if wanted.stdin:
+            names.add("stdin")
+        if wanted.stdout:
+            names.add("stdout")
         if wanted.stderr and not wanted.tty:
             names.add("stderr")
         async with asyncio.timeout(_OPEN_SECONDS):
@@ -120,14 +123,14 @@ class SpdyStreams:
             if number == STDIN:
                 await merged.put((STDIN, None))
 
-        async def rest() -> None:
-            """Accept the resize stream, which the client opens last if at all, and signal when the client disconnects."""
+        async def accept_resize() -> None:
+            """Accept the resize stream, which the client opens last if at all, and signal a disconnect."""
             async for stream in self._connection.opened():
                 if stream.headers.get("streamtype") == "resize":
                     tasks.append(asyncio.create_task(pump(RESIZE, stream)))
             await merged.put(None)
 
-        tasks = [asyncio.create_task(rest())]
+        tasks = [asyncio.create_task(accept_resize())]
         for number in (STDIN, RESIZE):
             if _NAMES[number] in self._streams:
                 tasks.append(asyncio.create_task(pump(number, self._streams[_NAMES[number]])))
@@ -139,9 +142,9 @@ class SpdyStreams:
                 task.cancel()
 
     async def write(self, stream: int, data: bytes) -> None:
-        found = self._streams.get(_NAMES[stream])
-        if found is not None and data:
-            await found.write(data)
+        spdy_stream = self._streams.get(_NAMES[stream])
+        if spdy_stream is not None and data:
+            await spdy_stream.write(data)
 
     async def close(self) -> None:
         for stream in self._streams.values():
@@ -157,21 +160,21 @@ async def serve(
     With ``status`` the result is a JSON Status (protocol v4 and later); otherwise only a failure is reported, as
     text. If ``exit_code`` is false, as for attach, success is reported without waiting for an exit code.
     """
-    finished = asyncio.create_task(_pump_out(session, streams, wanted, status, exit_code))
-    fed = asyncio.create_task(_pump_in(session, streams))
+    output_task = asyncio.create_task(_pump_out(session, streams, wanted, status, exit_code))
+    input_task = asyncio.create_task(_pump_in(session, streams))
     try:
-        await asyncio.wait((finished, fed), return_when=asyncio.FIRST_COMPLETED)
-        if not finished.done():
+        await asyncio.wait((output_task, input_task), return_when=asyncio.FIRST_COMPLETED)
+        if not output_task.done():
             # The client is gone: kill its session.
             await session.kill()
-        await finished
+        await output_task
     except OSError as error:
         log.debug("client left: %s", error)
         await session.kill()
     finally:
-        for task in (finished, fed):
+        for task in (output_task, input_task):
             task.cancel()
-        await asyncio.gather(finished, fed, return_exceptions=True)
+        await asyncio.gather(output_task, input_task, return_exceptions=True)
 
 
 async def _pump_in(session: ExecSession, streams: Streams) -> None:

@@ -1,4 +1,4 @@
-"""The ``clusterTrustBundle`` and ``podCertificate`` sources of projected volumes. Loaded for the first pod that has one."""
+"""The ``clusterTrustBundle`` and ``podCertificate`` sources of projected volumes. Imported on first use."""
 
 from collections.abc import Callable
 
@@ -24,14 +24,16 @@ class CertificateProjections:
 
     async def contents(self, pod: Object, volume: Object) -> dict[int, dict[str, bytes]]:
         """Return the contents by path of each such source, by its index. Raises VolumeError until all are there."""
-        found = {}
+        contents_by_index = {}
         for index, source in enumerate(volume["projected"]["sources"]):
             if bundle := source.get("clusterTrustBundle"):
-                found[index] = {bundle["path"]: await self._bundles.trust_anchors(pod["metadata"]["uid"], bundle)}
+                contents_by_index[index] = {
+                    bundle["path"]: await self._bundles.trust_anchors(pod["metadata"]["uid"], bundle)
+                }
             elif certificate := source.get("podCertificate"):
                 credentials = await self._certificates.credentials(pod, (volume["name"], index), certificate)
-                found[index] = _credential_files(certificate, credentials)
-        return found
+                contents_by_index[index] = _credential_files(certificate, credentials)
+        return contents_by_index
 
     def renewal_in(self, uid: str) -> float | None:
         """Return the seconds until one of the pod's certificates needs attention, or None if it has none."""

@@ -45,7 +45,7 @@ def prepare(planned: list[Planned], files: list[str], scratch: Callable[[Path], 
     lasts as long as the pod, for :func:`_split`.
     """
     mounts = list(planned)
-    inner = [(one.target, bool(one.mount.image) or os.path.isdir(one.mount.host_path), one.implicit) for one in planned]
+    inner = [(entry.target, _is_directory(entry.mount), entry.implicit) for entry in planned]
     inner += [(Path(posixpath.normpath(path)), False, False) for path in files]
     for target, is_directory, implicit in sorted(inner):
         outer = _enclosing(mounts, target)
@@ -55,25 +55,31 @@ def prepare(planned: list[Planned], files: list[str], scratch: Callable[[Path], 
         if outer.backing is Backing.PAYLOAD and not outer.mount.volume:
             atomic.make_mount_point(Path(outer.mount.host_path), relative, is_directory=is_directory)
         elif outer.backing in (Backing.PAYLOAD, Backing.KUBELET):
-            _make(Path(outer.mount.host_path), relative, directory=is_directory)
-        elif outer.backing is Backing.MACHINE and (closed := _closed_parent(outer.mount, relative, implicit=implicit)):
-            copy = _split(mounts, outer, closed, scratch)
-            _make(Path(copy.mount.host_path), target.relative_to(copy.target), directory=is_directory)
-    return [one.mount for one in mounts]
+            _create_mount_point(Path(outer.mount.host_path), relative, directory=is_directory)
+        elif outer.backing is Backing.MACHINE and (
+            parent := _unwritable_parent(outer.mount, relative, implicit=implicit)
+        ):
+            copy = _split(mounts, outer, parent, scratch)
+            _create_mount_point(Path(copy.mount.host_path), target.relative_to(copy.target), directory=is_directory)
+    return [candidate.mount for candidate in mounts]
+
+
+def _is_directory(mount: Mount) -> bool:
+    return bool(mount.image) or os.path.isdir(mount.host_path)
 
 
 def _enclosing(mounts: list[Planned], target: Path) -> Planned | None:
     """Return the innermost mount that contains ``target``."""
-    around = [one for one in mounts if one.target in target.parents]
-    return max(around, key=lambda one: len(one.target.parts), default=None)
+    enclosing = [candidate for candidate in mounts if candidate.target in target.parents]
+    return max(enclosing, key=lambda candidate: len(candidate.target.parts), default=None)
 
 
-def _make(source: Path, relative: Path, *, directory: bool) -> None:
+def _create_mount_point(source: Path, relative: Path, *, directory: bool) -> None:
     if not os.path.lexists(source / relative):
         os.close(paths.inside(str(source), str(relative), make="directory" if directory else "file"))
 
 
-def _closed_parent(outer: Mount, relative: Path, *, implicit: bool) -> Path | None:
+def _unwritable_parent(outer: Mount, relative: Path, *, implicit: bool) -> Path | None:
     """Return the machine's directory in which the runtime would fail to create the mount point ``relative``, if any.
 
     A pod's own mount inside a read-only hostPath is left to fail, as upstream.
@@ -92,20 +98,20 @@ def _split(mounts: list[Planned], outer: Planned, directory: Path, scratch: Call
     entry into that. Add these mounts to ``mounts``, and return the cover, which can take further mount points.
     """
     target = outer.target / directory.relative_to(os.path.realpath(outer.mount.host_path))
-    place = scratch(target)
-    place.mkdir(parents=True, exist_ok=True)
-    place.chmod(0o755)
-    cover = Planned(Mount(str(target), str(place), readonly=True), Backing.KUBELET)
+    cover_directory = scratch(target)
+    cover_directory.mkdir(parents=True, exist_ok=True)
+    cover_directory.chmod(0o755)
+    cover = Planned(Mount(str(target), str(cover_directory), readonly=True), Backing.KUBELET)
     if target == outer.target:
         mounts.remove(outer)
     mounts.append(cover)
-    taken = {one.target for one in mounts}
+    taken = {candidate.target for candidate in mounts}
     for entry in sorted(directory.iterdir()):
         if entry.is_symlink():
-            if not os.path.lexists(place / entry.name):
-                (place / entry.name).symlink_to(entry.readlink())
+            if not os.path.lexists(cover_directory / entry.name):
+                (cover_directory / entry.name).symlink_to(entry.readlink())
             continue
-        _make(place, Path(entry.name), directory=entry.is_dir())
+        _create_mount_point(cover_directory, Path(entry.name), directory=entry.is_dir())
         if target / entry.name not in taken:
             mount = replace(outer.mount, container_path=str(target / entry.name), host_path=str(entry))
             mounts.append(Planned(mount, Backing.MACHINE))

@@ -49,11 +49,11 @@ class NodeFiles(HostPaths):
         return super().find(name)
 
     def place(self, name: str, kind: str) -> Path:
-        found = self.find(name)
+        machine_path = self.find(name)
         if kind not in _CREATING_TYPES or self._mount(_plain(name)) is not None:
-            return found
-        if os.path.lexists(found) or os.access(existing_parent(found), os.W_OK | os.X_OK):
-            return found
+            return machine_path
+        if os.path.lexists(machine_path) or os.access(existing_parent(machine_path), os.W_OK | os.X_OK):
+            return machine_path
         own = self._own_path(name)
         log.info("hostPath %s cannot be created on this machine, so this node keeps it in %s", name, own)
         own.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
@@ -63,12 +63,12 @@ class NodeFiles(HostPaths):
         if not self._sees_machine:
             return []
         prefix = _plain(name).rstrip("/") + "/"
-        found = []
+        mounts = []
         for path in (PUBLIC_ROOT, PUBLIC_LOGS, _POD_LOGS, _LOG_LINKS):
             parent, last = posixpath.split(path)
             if path.startswith(prefix) and self.find(parent) / last != self.find(path):
-                found.append(NodeMount(path.removeprefix(prefix), str(self.find(path)), self.readonly(path)))
-        return found
+                mounts.append(NodeMount(path.removeprefix(prefix), str(self.find(path)), self.readonly(path)))
+        return mounts
 
     def _own_path(self, name: str) -> Path:
         return self._own / os.path.realpath(name).lstrip("/")  # /var/run/x and /run/x are one path

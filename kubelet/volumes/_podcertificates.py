@@ -107,13 +107,13 @@ class PodCertificateManager:
             if projection.pending is not None and projection.pending.name == key_of(request):
                 projection.pending.abandon_at = 0.0
 
-    async def credentials(self, pod: Object, place: tuple[str, int], source: Object) -> Credentials:
-        """Return the credentials for the source at ``place`` (volume name, index), and request new ones when due.
+    async def credentials(self, pod: Object, position: tuple[str, int], source: Object) -> Credentials:
+        """Return the credentials for the source at ``position`` (volume name, index), and request new ones when due.
 
         Raises VolumeError until the first are issued. After that a failed renewal leaves the pod with the old ones.
         """
         uid = pod["metadata"]["uid"]
-        projection = self._projections.setdefault(uid, {}).setdefault(place, _Projection())
+        projection = self._projections.setdefault(uid, {}).setdefault(position, _Projection())
         try:
             self._collect(pod, projection, await self._watch.join(uid))
             if _needs_request(projection):
@@ -145,9 +145,9 @@ class PodCertificateManager:
                 projection.warned.clear()
             else:
                 outcome = condition["type"].lower()
-                why = f"reason={quote(condition.get('reason', ''))} message={quote(condition.get('message', ''))}"
-                projection.refusal = f"PodCertificateRequest was permanently {outcome}: {why}"
-                message = f"PodCertificateRequest {pending.name} {outcome}: {why}"
+                detail = f"reason={quote(condition.get('reason', ''))} message={quote(condition.get('message', ''))}"
+                projection.refusal = f"PodCertificateRequest was permanently {outcome}: {detail}"
+                message = f"PodCertificateRequest {pending.name} {outcome}: {detail}"
                 self._record_event(pod, "Warning", condition["type"], message)
             projection.pending = None
 
@@ -193,7 +193,11 @@ class PodCertificateManager:
     def renewal_in(self, uid: str) -> float | None:
         """Return the seconds until one of the pod's certificates is due, or a renewal in progress is checked again."""
         projections = self._projections.get(uid, {}).values()
-        due = [each.issued.refresh_at for each in projections if each.issued is not None and not each.refusal]
+        due = [
+            projection.issued.refresh_at
+            for projection in projections
+            if projection.issued is not None and not projection.refusal
+        ]
         if not due:
             return None
         seconds = min(due) - current_world().time()

@@ -44,7 +44,7 @@ def possible(mount: Mount, mountinfo: str) -> Mount:
     if not tags:  # in a chroot
         return mount
     mount = replace(mount, host_path=str(source))  # containerd looks the mount up without following links
-    found = tags[max(tags, key=lambda target: len(target.parts))]
-    if "shared" in found:
+    source_tags = tags[max(tags, key=lambda target: len(target.parts))]
+    if "shared" in source_tags:
         return mount
-    return replace(mount, propagation="HOST_TO_CONTAINER" if "master" in found else "PRIVATE")
+    return replace(mount, propagation="HOST_TO_CONTAINER" if "master" in source_tags else "PRIVATE")

@@ -23,7 +23,7 @@ class SharedWatch:
         if self._running is None:
             informer = self._new_informer()
             self._running = informer, asyncio.create_task(informer.run(), name=f"watch {informer.resource.plural}")
-        informer = self._running[0]
+        informer, _task = self._running
         try:
             async with asyncio.timeout(_SYNC_SECONDS):
                 await informer.wait_synced()
@@ -32,13 +32,16 @@ class SharedWatch:
         return informer
 
     def leave(self, uid: str) -> None:
+        """Record that a pod no longer needs the informer, and stop it if no other does."""
         self.uids.discard(uid)
         if not self.uids and self._running is not None:
-            self._running[1].cancel()
+            _informer, task = self._running
+            task.cancel()
             self._running = None
 
     async def close(self) -> None:
         if self._running is not None:
-            self._running[1].cancel()
-            await asyncio.gather(self._running[1], return_exceptions=True)
+            _informer, task = self._running
+            task.cancel()
+            await asyncio.gather(task, return_exceptions=True)
             self._running = None

@@ -39,25 +39,25 @@ def write(directory: Path, payload: Payload, *, group: int | None = None) -> boo
     ``group`` gets read access to every file, whatever its mode.
     """
     for name in payload:
-        _check(name)
+        _validate_path(name)
     if group is not None:
         payload = {name: replace(file, mode=file.mode | 0o440) for name, file in payload.items()}
     data = directory / _DATA
     current = _current(directory)
-    if current is not None and _same(current, payload):
+    if current is not None and _has_payload(current, payload):
         return False
-    fresh = directory / f"..{time.strftime('%Y_%m_%d_%H_%M_%S', time.gmtime())}.{secrets.randbelow(10**9):09d}"
-    fresh.mkdir(mode=0o755)
+    new_directory = directory / f"..{time.strftime('%Y_%m_%d_%H_%M_%S', time.gmtime())}.{secrets.randbelow(10**9):09d}"
+    new_directory.mkdir(mode=0o755)
     # Keep the setgid bit of a volume with an fsGroup, which the directories below then inherit too.
-    fresh.chmod(0o755 | fresh.stat().st_mode & stat.S_ISGID)
+    new_directory.chmod(0o755 | new_directory.stat().st_mode & stat.S_ISGID)
     try:
-        _fill(fresh, payload, group)
+        _write_files(new_directory, payload, group)
     except OSError:
-        shutil.rmtree(fresh, ignore_errors=True)  # otherwise each retry would fill the disk further
+        shutil.rmtree(new_directory, ignore_errors=True)  # otherwise each retry would fill the disk further
         raise
     temporary = directory / _NEW_DATA
     temporary.unlink(missing_ok=True)
-    temporary.symlink_to(fresh.name)
+    temporary.symlink_to(new_directory.name)
     temporary.rename(data)
     _link(directory)
     if current is not None:
@@ -65,9 +65,9 @@ def write(directory: Path, payload: Payload, *, group: int | None = None) -> boo
     return True
 
 
-def _fill(fresh: Path, payload: Payload, group: int | None) -> None:
+def _write_files(new_directory: Path, payload: Payload, group: int | None) -> None:
     for name, file in payload.items():
-        path = fresh / name
+        path = new_directory / name
         path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
         path.write_bytes(file.data)
         if group is not None or file.user is not None:
@@ -76,7 +76,7 @@ def _fill(fresh: Path, payload: Payload, group: int | None) -> None:
         path.chmod(file.mode)
 
 
-def _check(name: str) -> None:
+def _validate_path(name: str) -> None:
     """Raise OSError if a path breaks upstream's rules. The API server's validation is not relied on."""
     parts = name.split("/")
     if name.startswith("/") or not name:
@@ -101,9 +101,11 @@ def _current(directory: Path) -> Path | None:
         return None
 
 
-def _same(current: Path, payload: Payload) -> bool:
-    found = {str(Path(folder, name).relative_to(current)) for folder, _, names in os.walk(current) for name in names}
-    if found != set(payload):
+def _has_payload(current: Path, payload: Payload) -> bool:
+    present_files = {
+        str(Path(folder, name).relative_to(current)) for folder, _, names in os.walk(current) for name in names
+    }
+    if present_files != set(payload):
         return False
     return all(
         (current / name).read_bytes() == file.data and (current / name).stat().st_mode & 0o7777 == file.mode

@@ -14,7 +14,19 @@ from minik8s.kubelet.cri.shim import paths
 _MAX_BYTES = 1024 * 1024
 #: Matches one assignment, comment or blank line. As in a shell, a space after ``=`` gives an empty value.
 _STEP = re.compile(
-    r"[ \t]*(?:(?P<name>[^\s=#][^\s=]*)=(?:'(?P<value>[^']*)'[ \t]*(?:\#[^\n]*)?|(?=[ \t\n]|\Z)[^\n]*)|\#[^\n]*|)(?:\n|\Z)"
+    r"""
+    [ \t]*
+    (?:
+        (?P<name>[^\s=\#][^\s=]*) =
+        (?: '(?P<value>[^']*)' [ \t]* (?:\#[^\n]*)?  # a quoted value, and perhaps a comment
+          | (?=[ \t\n]|\Z) [^\n]*                    # an empty value
+        )
+      | \#[^\n]*                                     # a comment
+      |                                              # a blank line
+    )
+    (?:\n|\Z)
+    """,
+    re.VERBOSE,
 )
 
 
@@ -41,13 +53,13 @@ def variable(volume: str, path: str, key: str) -> str | None:
 
 
 def _find(text: str, key: str, path: str) -> str | None:
-    at = 0
-    while at < len(text):
-        step = _STEP.match(text, at)
+    offset = 0
+    while offset < len(text):
+        step = _STEP.match(text, offset)
         if step is None:
-            line = text.count("\n", 0, at) + 1
+            line = text.count("\n", 0, offset) + 1
             raise config_error(f"invalid environment variable format in {path!r} at line {line}: not NAME='value'")
         if step["name"] == key:
             return step["value"] or ""
-        at = step.end()
+        offset = step.end()
     return None

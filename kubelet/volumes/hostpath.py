@@ -31,6 +31,7 @@ class HostPaths:
         return next((m for m in self._mounts if f"{path}/".startswith(m.inside.rstrip("/") + "/")), None)
 
     def find(self, name: str) -> Path:
+        """Return the machine's path for the node's path ``name``."""
         path = _plain(name)
         mount = self._mount(path)
         return Path(mount.outside, path[len(mount.inside.rstrip("/")) :].lstrip("/")) if mount else Path(name)
@@ -42,7 +43,7 @@ class HostPaths:
         return self.find(name)
 
     def below(self, name: str) -> list[NodeMount]:
-        """Return what must be mounted on top of the directory ``name`` to complete it, with ``inside`` relative to it."""
+        """Return the mounts that complete the directory ``name``, each with ``inside`` relative to it."""
         return []
 
     def readonly(self, name: str) -> bool:

@@ -40,7 +40,7 @@ class LocalVolumes:
         return path
 
     async def remove(self, name: str) -> None:
-        """Remove a volume's directory and contents without following symlinks. Idempotent; raises OSError on failure."""
+        """Remove a volume's directory and contents without following symlinks. Idempotent. Raises OSError."""
         path = self.path(name)
         if os.path.lexists(path):
             await asyncio.to_thread(trees.remove, path)

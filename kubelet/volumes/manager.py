@@ -1,4 +1,4 @@
-"""Sets up a pod's volumes before its containers start, refreshes them while they run, and tears them down afterwards."""
+"""Sets up a pod's volumes before its containers start, refreshes them while they run, and tears them down."""
 
 import asyncio
 import logging
@@ -34,7 +34,12 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-_WRITTEN = {"configMap": "configmap", "secret": "secret", "downwardAPI": "downward-api", "projected": "projected"}
+_PAYLOAD_PLUGINS = {
+    "configMap": "configmap",
+    "secret": "secret",
+    "downwardAPI": "downward-api",
+    "projected": "projected",
+}
 
 
 class VolumeFailure(Exception):
@@ -124,11 +129,11 @@ class VolumeManager:
             hostpath.prepare(self.claims.host.place(source["path"], kind), kind)
         elif "emptyDir" in volume:
             self._empty_dir(pod, volume)
-        elif _has_source(volume):
+        elif _is_external(volume):
             await self.claims.set_up(pod, volume)
         elif "image" in volume:
             pass  # the container starter pulls it, and the runtime mounts it
-        elif plugin := next((p for field, p in _WRITTEN.items() if field in volume), None):
+        elif plugin := _payload_plugin(volume):
             await self._write(pod, volume, plugin)
         else:
             kinds = [key for key in volume if key != "name"]
@@ -139,9 +144,9 @@ class VolumeManager:
         name = volume["name"]
         if "hostPath" in volume:
             return self.claims.host.find(volume["hostPath"]["path"])
-        if _has_source(volume):
+        if _is_external(volume):
             return self.claims.source(pod, volume).path
-        plugin = "empty-dir" if "emptyDir" in volume else next(p for f, p in _WRITTEN.items() if f in volume)
+        plugin = "empty-dir" if "emptyDir" in volume else _payload_plugin(volume)
         return self._layout.volume(uid, plugin, name)
 
     def _empty_dir(self, pod: Object, volume: Object) -> None:
@@ -163,6 +168,7 @@ class VolumeManager:
             path.chmod(path.stat().st_mode & 0o7777 | 0o2770)
 
     async def _write(self, pod: Object, volume: Object, plugin: str) -> None:
+        """Write a ConfigMap, Secret, downward API or projected volume, unless its files are unchanged."""
         files = await self._payload(pod, volume)
         key = pod["metadata"]["uid"], volume["name"]
         if self._written.get(key) == files:
@@ -243,14 +249,16 @@ class VolumeManager:
                 raise config_error(
                     f'cannot find volume "{mount["name"]}" to mount into container "{container["name"]}"'
                 )
-            sub = _sub_path(mount, environment)
+            sub_path = _sub_path(mount, environment)
             recursive = is_recursive_read_only(mount, supported=recursive_supported)
-            one = self._mount(pod, container, volume, mount, sub, recursive=recursive)
-            planned.append(Planned(one, self._host_backing(one) if "hostPath" in volume else _backing(volume)))
+            resolved = self._mount(pod, container, volume, mount, sub_path, recursive=recursive)
+            planned.append(
+                Planned(resolved, self._host_backing(resolved) if "hostPath" in volume else _backing(volume))
+            )
             # A mount inside a bidirectional one would propagate, and cover the machine's own directory.
-            if "hostPath" in volume and one.propagation != "BIDIRECTIONAL":
-                implicit += self._node_directories(posixpath.join(volume["hostPath"]["path"], sub), planned[-1])
-        planned += [one for outer, one in implicit if not _is_covered(one, outer, planned)]
+            if "hostPath" in volume and resolved.propagation != "BIDIRECTIONAL":
+                implicit += self._node_directories(posixpath.join(volume["hostPath"]["path"], sub_path), planned[-1])
+        planned += [inner for outer, inner in implicit if not _is_covered(inner, outer, planned)]
         covers = self._layout.pod(pod["metadata"]["uid"]) / "covers" / container["name"]
         files = [container.get("terminationMessagePath") or "/dev/termination-log"]
         try:
@@ -259,39 +267,40 @@ class VolumeManager:
             raise config_error(f'cannot create a mount point for container "{container["name"]}": {error}') from None
 
     def _mount(
-        self, pod: Object, container: Object, volume: Object, mount: Object, sub: str, *, recursive: bool
+        self, pod: Object, container: Object, volume: Object, mount: Object, sub_path: str, *, recursive: bool
     ) -> Mount:
+        """Resolve one ``volumeMounts`` entry to its host path, read-only flag and propagation."""
         target = mount["mountPath"]
         target = target if target.startswith("/") else f"/{target}"
         if "image" in volume:
-            return Mount(target, "", True, image=volume["image"]["reference"], image_sub_path=sub)
+            return Mount(target, "", True, image=volume["image"]["reference"], image_sub_path=sub_path)
         source = str(self.path(pod, volume))
         within = ""
-        written = _backing(volume) is Backing.PAYLOAD
-        readonly = bool(mount.get("readOnly")) or written
-        readonly = readonly or (_has_source(volume) and self.claims.source(pod, volume).readonly)
+        is_payload = _backing(volume) is Backing.PAYLOAD
+        readonly = bool(mount.get("readOnly")) or is_payload
+        readonly = readonly or (_is_external(volume) and self.claims.source(pod, volume).readonly)
         if "hostPath" in volume:
             readonly = readonly or self.claims.host.readonly(volume["hostPath"]["path"])
             for below in self.claims.host.below(volume["hostPath"]["path"]):
-                if Path(sub).is_relative_to(below.inside):
+                if Path(sub_path).is_relative_to(below.inside):
                     source = below.outside
-                    sub = str(Path(sub).relative_to(below.inside))
+                    sub_path = str(Path(sub_path).relative_to(below.inside))
                     readonly = readonly or below.readonly
                     break
-        if sub:
-            sub = atomic.sub_path(Path(source), sub) if written else sub
-            within, source = subpath.prepare(source, sub, mount["name"], container["name"])
+        if sub_path:
+            sub_path = atomic.sub_path(Path(source), sub_path) if is_payload else sub_path
+            within, source = subpath.prepare(source, sub_path, mount["name"], container["name"])
         if self._root and propagation(mount) == "BIDIRECTIONAL" and Path(source).is_relative_to(self._layout.root):
             mounting.share(Path(source))  # a driver in a pod mounts volumes for other pods
         return Mount(target, source, readonly, propagation(mount), within, recursive_read_only=recursive)
 
     def _host_backing(self, mount: Mount) -> Backing:
-        ours = Path(mount.host_path).is_relative_to(self._layout.root) and not mount.volume
-        return Backing.KUBELET if ours else Backing.MACHINE
+        in_root_dir = Path(mount.host_path).is_relative_to(self._layout.root) and not mount.volume
+        return Backing.KUBELET if in_root_dir else Backing.MACHINE
 
     def _node_directories(self, path: str, outer: Planned) -> list[tuple[Planned, Planned]]:
         """Return ``(outer, mount)`` for each directory of the node, such as /var/log, below the hostPath ``path``."""
-        found = []
+        directories = []
         for below in self.claims.host.below(path):
             mount = replace(
                 outer.mount,
@@ -300,17 +309,17 @@ class VolumeManager:
                 readonly=outer.mount.readonly or below.readonly,
                 volume="",
             )
-            found.append((outer, Planned(mount, self._host_backing(mount), implicit=True)))
-        return found
+            directories.append((outer, Planned(mount, self._host_backing(mount), implicit=True)))
+        return directories
 
     def devices(self, pod: Object, container: Object) -> list[Device]:
         """Return the raw block devices for a container's ``volumeDevices``."""
         volumes = {v["name"]: v for v in pod["spec"].get("volumes") or []}
-        found = []
+        devices = []
         for device in container.get("volumeDevices") or []:
             source = self.claims.source(pod, volumes[device["name"]])
-            found.append(Device(device["devicePath"], str(source.path), "rm" if source.readonly else "rwm"))
-        return found
+            devices.append(Device(device["devicePath"], str(source.path), "rm" if source.readonly else "rwm"))
+        return devices
 
     def variable(self, pod: Object, reference: Object) -> str | None:
         """Resolve a ``fileKeyRef``; return None if its file or key is missing. Raises ContainerFailure."""
@@ -376,16 +385,21 @@ def _readable_by_all(file: atomic.File) -> atomic.File:
     return replace(file, mode=file.mode | 0o444, user=None)
 
 
+def _payload_plugin(volume: Object) -> str:
+    """Return the plugin name of a volume whose files the kubelet writes, or "" for any other volume."""
+    return next((plugin for field, plugin in _PAYLOAD_PLUGINS.items() if field in volume), "")
+
+
 def _backing(volume: Object) -> Backing:
-    return Backing.PAYLOAD if any(field in volume for field in _WRITTEN) else Backing.OTHER
+    return Backing.PAYLOAD if _payload_plugin(volume) else Backing.OTHER
 
 
 def _is_covered(inner: Planned, outer: Planned, mounts: list[Planned]) -> bool:
     """Return whether one of the pod's own ``mounts`` lies inside ``outer`` and hides the path of ``inner``."""
-    return any(outer.target in one.target.parents and inner.target.is_relative_to(one.target) for one in mounts)
+    return any(outer.target in mount.target.parents and inner.target.is_relative_to(mount.target) for mount in mounts)
 
 
-def _has_source(volume: Object) -> bool:
+def _is_external(volume: Object) -> bool:
     """Return whether a volume is backed by a claim, a CSI driver or NFS."""
     return any(kind in volume for kind in ("persistentVolumeClaim", "ephemeral", "csi", "nfs"))
 

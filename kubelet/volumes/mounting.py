@@ -45,7 +45,7 @@ def _mounts() -> Iterator[tuple[Path, bool]]:
 
 
 def is_mounted(path: Path) -> bool:
-    """Return whether a path is a mount point, including bind mounts within one file system, which ``is_mount`` misses."""
+    """Return whether a path is a mount point. Unlike ``is_mount``, this sees bind mounts within one file system."""
     return path in below(path)
 
 

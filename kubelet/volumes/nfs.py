@@ -26,20 +26,21 @@ def arguments(source: Object, target: Path, options: Sequence[str]) -> list[str]
         raise VolumeError(f"{server}:{path} is not a valid NFS export")
     if ":" in server and not server.startswith("["):
         server = f"[{server}]"
-    chosen = ["-o", ",".join(options)] if options else []
-    return ["-t", "nfs", *chosen, f"{server}:{path}", str(target)]
+    option_flags = ["-o", ",".join(options)] if options else []
+    return ["-t", "nfs", *option_flags, f"{server}:{path}", str(target)]
 
 
 async def set_up(source: Object, target: Path, options: Sequence[str], *, readonly: bool) -> None:
     """Mount an NFS export unless it is already mounted. Raises VolumeError or OSError."""
     if mounting.is_mounted(target):
         return
-    words = arguments(source, target, [*options, *(["ro"] if readonly else [])])
+    mount_arguments = arguments(source, target, [*options, *(["ro"] if readonly else [])])
     target.mkdir(mode=0o750, parents=True, exist_ok=True)
-    output = asyncio.subprocess.PIPE
-    process = await asyncio.create_subprocess_exec("mount", *words, stdout=output, stderr=asyncio.subprocess.STDOUT)
+    process = await asyncio.create_subprocess_exec(
+        "mount", *mount_arguments, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT
+    )
     try:
-        said, _ = await asyncio.wait_for(process.communicate(), _SECONDS)
+        output, _ = await asyncio.wait_for(process.communicate(), _SECONDS)
     except BaseException as error:
         process.kill()
         await process.wait()
@@ -48,6 +49,8 @@ async def set_up(source: Object, target: Path, options: Sequence[str], *, readon
         raise
     if process.returncode:
         raise VolumeError(
-            f"mount failed: exit status {process.returncode}\nMounting command: mount\nMounting arguments: {' '.join(words)}\n"
-            f"Output: {said.decode(errors='replace')}"
+            f"mount failed: exit status {process.returncode}\n"
+            "Mounting command: mount\n"
+            f"Mounting arguments: {' '.join(mount_arguments)}\n"
+            f"Output: {output.decode(errors='replace')}"
         )

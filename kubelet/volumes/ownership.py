@@ -11,8 +11,8 @@ from typing import Literal
 from minik8s.apimachinery.meta import Object
 from minik8s.kubelet.volumes.payload import VolumeError
 
-_FOLDER = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
-_FILE = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
+_OPEN_DIRECTORY = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
+_OPEN_FILE = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
 _FOLDER_MODE = 0o2770
 _FILE_MODE = 0o660
 #: Each level holds one descriptor. Files deeper than this keep their group.
@@ -41,8 +41,8 @@ async def set_volume_ownership(pod: Object, path: Path) -> None:
     if group is None:
         return
     if may_assign(group, "gid"):
-        once = context.get("fsGroupChangePolicy") == "OnRootMismatch"
-        await asyncio.to_thread(set_group, path, group, on_mismatch_only=once)
+        on_mismatch_only = context.get("fsGroupChangePolicy") == "OnRootMismatch"
+        await asyncio.to_thread(set_group, path, group, on_mismatch_only=on_mismatch_only)
     elif path.stat().st_mode & stat.S_IRWXO != stat.S_IRWXO:
         raise VolumeError(
             f"fsGroup {group} cannot be applied to {path} without root or a subordinate id; "
@@ -54,11 +54,11 @@ def set_group(path: Path, group: int, *, on_mismatch_only: bool = False) -> None
     """Set a tree's group recursively. Other pods may be writing, so it opens one path component at a time and follows
     no symlinks.
     """
-    folder = os.open(path, _FOLDER)
+    folder = os.open(path, _OPEN_DIRECTORY)
     try:
-        found = os.fstat(folder)
-        right = found.st_gid == group and found.st_mode & _FOLDER_MODE == _FOLDER_MODE
-        if not (right and on_mismatch_only):
+        info = os.fstat(folder)
+        root_matches = info.st_gid == group and info.st_mode & _FOLDER_MODE == _FOLDER_MODE
+        if not (root_matches and on_mismatch_only):
             _set_group_recursively(folder, group, _MAX_DEPTH)
     finally:
         os.close(folder)
@@ -71,34 +71,34 @@ def _set_group_recursively(folder: int, group: int, levels: int) -> None:
             with contextlib.suppress(FileNotFoundError, OSError):
                 if entry.is_dir(follow_symlinks=False):
                     if levels:
-                        _enter(entry.name, folder, group, levels - 1)
+                        _set_directory_group(entry.name, folder, group, levels - 1)
                 elif entry.is_file(follow_symlinks=False):
-                    _one_file(entry.name, folder, group)
+                    _set_file_group(entry.name, folder, group)
                 else:
                     os.chown(entry.name, -1, group, dir_fd=folder, follow_symlinks=False)
     # Change the directory last, so that its ownership proves that its contents are done.
-    _change(folder, group, _FOLDER_MODE)
+    _set_group_and_mode(folder, group, _FOLDER_MODE)
 
 
-def _enter(name: str, parent: int, group: int, levels: int) -> None:
-    folder = os.open(name, _FOLDER, dir_fd=parent)
+def _set_directory_group(name: str, parent: int, group: int, levels: int) -> None:
+    folder = os.open(name, _OPEN_DIRECTORY, dir_fd=parent)
     try:
         _set_group_recursively(folder, group, levels)
     finally:
         os.close(folder)
 
 
-def _one_file(name: str, parent: int, group: int) -> None:
-    file = os.open(name, _FILE, dir_fd=parent)
+def _set_file_group(name: str, parent: int, group: int) -> None:
+    file = os.open(name, _OPEN_FILE, dir_fd=parent)
     try:
-        _change(file, group, _FILE_MODE)
+        _set_group_and_mode(file, group, _FILE_MODE)
     finally:
         os.close(file)
 
 
-def _change(descriptor: int, group: int, mode: int) -> None:
-    found = os.fstat(descriptor)
-    if found.st_gid != group:
+def _set_group_and_mode(descriptor: int, group: int, mode: int) -> None:
+    info = os.fstat(descriptor)
+    if info.st_gid != group:
         os.fchown(descriptor, -1, group)
-    if found.st_mode & mode != mode:
-        os.fchmod(descriptor, stat.S_IMODE(found.st_mode) | mode)
+    if info.st_mode & mode != mode:
+        os.fchmod(descriptor, stat.S_IMODE(info.st_mode) | mode)

@@ -26,12 +26,12 @@ class SizeBudget:
     """Limits the total size of a volume's files."""
 
     def __init__(self) -> None:
-        self._left = _MAX_BYTES
+        self._remaining = _MAX_BYTES
 
     def take(self, data: bytes) -> bytes:
         """Charge ``data`` to the budget and return it. Raises VolumeError when the budget is exceeded."""
-        self._left -= len(data) + 1
-        if self._left < 0:
+        self._remaining -= len(data) + 1
+        if self._remaining < 0:
             raise VolumeError(f"the volume would hold more than {_MAX_BYTES >> 20} MiB")
         return data
 
@@ -64,16 +64,16 @@ def _select_keys(
 ) -> dict[str, File]:
     """Return the files for the keys in the source's ``items``, or for all keys. Only those are decoded."""
     items = source.get("items")
-    room = SizeBudget()
+    budget = SizeBudget()
     if not items:
-        return {key: File(room.take(read(key)), default_mode) for key in keys}
+        return {key: File(budget.take(read(key)), default_mode) for key in keys}
     files = {}
     for item in items:
         if item["key"] not in keys:
             if source.get("optional"):
                 continue
             raise VolumeError(f"{kind} references non-existent {kind.replace('map', '')} key: {item['key']}")
-        files[item["path"]] = File(room.take(read(item["key"])), _mode(item, default_mode))
+        files[item["path"]] = File(budget.take(read(item["key"])), _mode(item, default_mode))
     return files
 
 
@@ -91,7 +91,7 @@ def downward_api(pod: Object, source: Object, default_mode: int, allocatable: di
         return field_value(pod, path, ips, hosts)
 
     files = {}
-    room = SizeBudget()
+    budget = SizeBudget()
     for item in source.get("items") or []:
         if item.get("fieldRef"):
             text = field(item["fieldRef"]["fieldPath"])
@@ -101,7 +101,7 @@ def downward_api(pod: Object, source: Object, default_mode: int, allocatable: di
             if container is None:
                 raise VolumeError(f"no container named {reference.get('containerName')!r}")
             text = resource_value(pod, container, reference, allocatable)
-        files[item["path"]] = File(room.take(text.encode()), _mode(item, default_mode))
+        files[item["path"]] = File(budget.take(text.encode()), _mode(item, default_mode))
     return files
 
 
@@ -118,15 +118,15 @@ def projected(
     """
     default_mode = volume.get("defaultMode", DEFAULT_MODE)
     files: dict[str, File] = {}
-    room = SizeBudget()
+    budget = SizeBudget()
     for index, source in enumerate(volume.get("sources") or []):
         if certificates and index in certificates:
-            more = {path: _credential(pod, data, default_mode) for path, data in certificates[index].items()}
+            source_files = {path: _credential(pod, data, default_mode) for path, data in certificates[index].items()}
         else:
-            more = _projection(pod, source, lookup, token, allocatable, default_mode)
-        for file in more.values():
-            room.take(file.data)
-        files.update(more)
+            source_files = _projection(pod, source, lookup, token, allocatable, default_mode)
+        for file in source_files.values():
+            budget.take(file.data)
+        files.update(source_files)
     return files
 
 
@@ -134,16 +134,16 @@ def _projection(
     pod: Object, source: Object, lookup: Lookup, token: Token, allocatable: dict[str, str], default_mode: int
 ) -> dict[str, File]:
     if source.get("configMap") is not None:
-        inner = source["configMap"]
-        return config_map(lookup("ConfigMap", inner["name"]), inner, inner["name"], default_mode)
+        projection = source["configMap"]
+        return config_map(lookup("ConfigMap", projection["name"]), projection, projection["name"], default_mode)
     if source.get("secret") is not None:
-        inner = source["secret"]
-        return secret(lookup("Secret", inner["name"]), inner, inner["name"], default_mode)
+        projection = source["secret"]
+        return secret(lookup("Secret", projection["name"]), projection, projection["name"], default_mode)
     if source.get("downwardAPI") is not None:
         return downward_api(pod, source["downwardAPI"], default_mode, allocatable)
     if source.get("serviceAccountToken") is not None:
-        inner = source["serviceAccountToken"]
-        return {inner["path"]: _credential(pod, token(inner).encode(), default_mode)}
+        projection = source["serviceAccountToken"]
+        return {projection["path"]: _credential(pod, token(projection).encode(), default_mode)}
     raise VolumeError(f"unsupported projected volume source: {', '.join(source)}")
 
 

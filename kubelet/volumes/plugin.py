@@ -7,10 +7,16 @@ from minik8s.apimachinery.meta import Object
 
 
 class VolumePlugin(Protocol):
-    """Mounts the volumes of external drivers. :class:`kubelet.csi.plugin.CSIPlugin` implements and documents the methods."""
+    """Mounts the volumes of external drivers. :class:`kubelet.csi.plugin.CSIPlugin` documents the methods."""
 
     async def set_up(
-        self, pod: Object, volume: Object, found: Object | None = None, *, claim: str = "", readonly: bool = False
+        self,
+        pod: Object,
+        volume: Object,
+        persistent_volume: Object | None = None,
+        *,
+        claim: str = "",
+        readonly: bool = False,
     ) -> Path: ...
 
     async def refresh(self, pod: Object, volume: Object) -> None: ...

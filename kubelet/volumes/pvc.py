@@ -76,36 +76,41 @@ class ClaimVolumes:
         if key in self._sources:
             await self.csi.refresh(pod, volume)
         elif "nfs" in volume:
-            self._sources[key] = await self._from_server(pod, volume["name"], volume["nfs"])
+            self._sources[key] = await self._set_up_nfs(pod, volume["name"], volume["nfs"])
         elif "csi" in volume:
             path = await self.csi.set_up(pod, volume)
             self._sources[key] = Source(path, bool(volume["csi"].get("readOnly")))
         else:
             name = volumes.claims_of({**pod, "spec": {"volumes": [volume]}})[volume["name"]]
-            self._sources[key] = await self._claimed(pod, volume, name)
+            self._sources[key] = await self._set_up_claim(pod, volume, name)
 
-    async def _claimed(self, pod: Object, volume: Object, claim: str) -> Source:
-        where = f"{pod['metadata']['namespace']}/{claim}"
+    async def _set_up_claim(self, pod: Object, volume: Object, claim: str) -> Source:
+        claim_key = f"{pod['metadata']['namespace']}/{claim}"
         try:
-            found = await self._volume_of(pod, volume, claim)
+            persistent_volume = await self._volume_of(pod, volume, claim)
         except (ApiError, TransportError) as error:
-            raise ClaimError(f"error processing PVC {where}: {error or type(error).__name__}") from None
+            raise ClaimError(f"error processing PVC {claim_key}: {error or type(error).__name__}") from None
         except ClaimError as error:
-            raise ClaimError(f"error processing PVC {where}: {error}") from None
-        spec = found["spec"]
+            raise ClaimError(f"error processing PVC {claim_key}: {error}") from None
+        spec = persistent_volume["spec"]
         readonly = bool((volume.get("persistentVolumeClaim") or {}).get("readOnly"))
         _check_use(pod, volume["name"], spec.get("volumeMode") or "Filesystem")
         if "csi" in spec:
-            return Source(await self.csi.set_up(pod, volume, found, claim=claim, readonly=readonly), readonly)
+            return Source(
+                await self.csi.set_up(pod, volume, persistent_volume, claim=claim, readonly=readonly), readonly
+            )
         if "nfs" in spec:
             source = {**spec["nfs"], "readOnly": readonly or spec["nfs"].get("readOnly")}
-            return await self._from_server(pod, meta.name(found), source, spec.get("mountOptions") or [])
-        if _is_provisioned_locally(found):
-            return Source(await _prepare(pod, found, self._local_directory(pod, meta.name(found))), readonly)
-        place = (spec.get("hostPath") or spec.get("local") or {}).get("path", "")
+            return await self._set_up_nfs(pod, meta.name(persistent_volume), source, spec.get("mountOptions") or [])
+        if _is_provisioned_locally(persistent_volume):
+            return Source(
+                await _prepare(pod, persistent_volume, self._local_directory(pod, meta.name(persistent_volume))),
+                readonly,
+            )
+        node_path = (spec.get("hostPath") or spec.get("local") or {}).get("path", "")
         kind = (spec["hostPath"].get("type") or "") if "hostPath" in spec else "Directory"
-        path = await _prepare(pod, found, self.host.place(place, kind))
-        return Source(path, readonly or self.host.readonly(place))
+        path = await _prepare(pod, persistent_volume, self.host.place(node_path, kind))
+        return Source(path, readonly or self.host.readonly(node_path))
 
     def _local_directory(self, pod: Object, name: str) -> Path:
         """Return the directory of a provisioned volume, and create it if it is gone, as after a restore of the objects.
@@ -121,7 +126,7 @@ class ClaimVolumes:
                 self._record_event(pod, "Warning", "VolumeRecreated", message)
         return path
 
-    async def _from_server(self, pod: Object, name: str, source: Object, options: Sequence[str] = ()) -> Source:
+    async def _set_up_nfs(self, pod: Object, name: str, source: Object, options: Sequence[str] = ()) -> Source:
         path = self._layout.volume(meta.uid(pod), "nfs", name)
         readonly = bool(source.get("readOnly"))
         await nfs.set_up(source, path, options, readonly=readonly)
@@ -130,8 +135,8 @@ class ClaimVolumes:
     async def _volume_of(self, pod: Object, volume: Object, name: str) -> Object:
         """Return the claim's PersistentVolume. Raises ClaimError unless the two are bound to each other."""
         claim = await self._claims.get(name, pod["metadata"]["namespace"])
-        if "ephemeral" in volume and (why := volumes.not_for_pod(pod, claim)):
-            raise ClaimError(why)
+        if "ephemeral" in volume and (problem := volumes.not_for_pod(pod, claim)):
+            raise ClaimError(problem)
         if meta.is_deleting(claim) and not meta.has_finalizer(claim, _PROTECTION):
             raise ClaimError("PVC is being deleted")
         if (claim.get("status") or {}).get("phase") != "Bound":
@@ -139,18 +144,19 @@ class ClaimVolumes:
         bound_to = claim["spec"].get("volumeName")
         if not bound_to:
             raise ClaimError("PVC has empty pvc.Spec.VolumeName")
-        found = await self._volumes.get(bound_to)
-        reference = found["spec"].get("claimRef")
+        persistent_volume = await self._volumes.get(bound_to)
+        reference = persistent_volume["spec"].get("claimRef")
         if not reference:
             raise ClaimError(
-                f"found PV object {bound_to} but it has a nil pv.Spec.ClaimRef indicating it is not yet bound to the claim"
+                f"found PV object {bound_to} but it has a nil pv.Spec.ClaimRef "
+                "indicating it is not yet bound to the claim"
             )
         if reference.get("uid") != meta.uid(claim):
             raise ClaimError(
                 f"found PV object {bound_to} but its pv.Spec.ClaimRef.UID {reference.get('uid', '')} does not point to "
                 f"claim.UID {meta.uid(claim)}"
             )
-        return found
+        return persistent_volume
 
 
 def _is_provisioned_locally(volume: Object) -> bool:
@@ -161,10 +167,10 @@ def _is_provisioned_locally(volume: Object) -> bool:
 
 def _check_use(pod: Object, volume: str, mode: str) -> None:
     """Raise ClaimError if a Filesystem volume is listed in volumeDevices, or a Block volume in volumeMounts."""
-    wrong = "volumeDevices" if mode == "Filesystem" else "volumeMounts"
+    forbidden_field = "volumeDevices" if mode == "Filesystem" else "volumeMounts"
     containers = [c for field in ("initContainers", "containers") for c in pod["spec"].get(field) or ()]
-    if any(use["name"] == volume for container in containers for use in container.get(wrong) or ()):
-        raise ClaimError(f"volume {volume} has volumeMode {mode}, but is specified in {wrong}")
+    if any(use["name"] == volume for container in containers for use in container.get(forbidden_field) or ()):
+        raise ClaimError(f"volume {volume} has volumeMode {mode}, but is specified in {forbidden_field}")
 
 
 async def _prepare(pod: Object, volume: Object, path: Path) -> Path:

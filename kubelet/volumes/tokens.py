@@ -12,13 +12,14 @@ log = logging.getLogger(__name__)
 
 _DEFAULT_SECONDS = 3600
 _DAY = 24 * 3600.0
+_RENEW_FRACTION = 0.8
 
 
 class _Token:
     def __init__(self, value: str, issued: float, expires: float) -> None:
         self.value = value
         self.expires = expires
-        self.renew_at = issued + min((expires - issued) * 0.8, _DAY)
+        self.renew_at = issued + min((expires - issued) * _RENEW_FRACTION, _DAY)
 
 
 class TokenManager:
@@ -62,8 +63,8 @@ class TokenManager:
             request["spec"]["audiences"] = [audience]
         name = pod["spec"].get("serviceAccountName") or "default"
         issued = current_world().time()
-        answer = await self._accounts.create(request, meta["namespace"], name=name, subresource="token")
-        status = answer["status"]
+        response = await self._accounts.create(request, meta["namespace"], name=name, subresource="token")
+        status = response["status"]
         return _Token(status["token"], issued, parse_time(status["expirationTimestamp"]))
 
     def get(self, pod: Object, source: Object) -> str:

@@ -19,6 +19,9 @@ from minik8s.kubelet.network.cni import plugin
 from minik8s.kubelet.network.cni.configuration import Configuration, offered
 from minik8s.kubelet.network.cni.plugin import PluginError
 
+#: The fields whose key in the record differs from their name.
+_STORED_NAMES = {"capability_args": "told"}
+
 
 @dataclass(slots=True)
 class Attachment:
@@ -27,7 +30,7 @@ class Attachment:
     ``programs`` lists the directories of the plugin binaries.
     ``namespace`` is the path of the sandbox's network namespace.
     ``pod`` is the value of ``CNI_ARGS``.
-    ``told`` holds the capability arguments (``runtimeConfig``), such as port mappings.
+    ``capability_args`` become each plugin's ``runtimeConfig``, such as port mappings.
     """
 
     sandbox: str
@@ -36,7 +39,7 @@ class Attachment:
     namespace: str
     inode: int  # of the namespace, to detect pid reuse
     pod: str
-    told: dict[str, Any]
+    capability_args: dict[str, Any]
     result: Any = None
     ip: str = ""
     lock: threading.Lock = field(default_factory=threading.Lock)  # ADD and DEL of a sandbox never overlap
@@ -47,7 +50,8 @@ class Attachment:
             result = None
             for settings in self.network.plugins:
                 result = self._call("ADD", settings, result, self.namespace)
-            self.result, self.ip = result, plugin.address(result)
+            self.ip = plugin.address(result)
+            self.result = result
             self._save(file)
 
     def delete(self, file: Path) -> None:
@@ -58,18 +62,22 @@ class Attachment:
                 statefile.remove(file)
 
     def _call(self, command: str, settings: dict[str, Any], previous: Any, namespace: str) -> Any:
-        told = {name: self.told[name] for name in offered(settings) if name in self.told}
-        given = {key: value for key, value in settings.items() if key != "capabilities"}
-        given |= {"name": self.network.name, "cniVersion": self.network.version}
-        given |= {"runtimeConfig": told} if told else {}
-        given |= {"prevResult": previous} if previous is not None else {}
+        runtime_config = {
+            name: self.capability_args[name] for name in offered(settings) if name in self.capability_args
+        }
+        config = {key: value for key, value in settings.items() if key != "capabilities"}
+        config |= {"name": self.network.name, "cniVersion": self.network.version}
+        if runtime_config:
+            config["runtimeConfig"] = runtime_config
+        if previous is not None:
+            config["prevResult"] = previous
         variables = {
             "CNI_CONTAINERID": self.sandbox,
             "CNI_NETNS": namespace,
             "CNI_IFNAME": plugin.INTERFACE,
             "CNI_ARGS": self.pod,
         }
-        return plugin.call(command, given, self.programs, variables)
+        return plugin.call(command, config, self.programs, variables)
 
     @contextmanager
     def _netns_path_for_del(self) -> Iterator[str]:
@@ -77,29 +85,31 @@ class Attachment:
         during the block, or "" if the namespace no longer exists, as the CNI specification requires.
         """
         try:
-            held = os.open(self.namespace, os.O_RDONLY | os.O_CLOEXEC)
+            descriptor = os.open(self.namespace, os.O_RDONLY | os.O_CLOEXEC)
         except OSError:
             yield ""
             return
         try:
-            yield f"/proc/{os.getpid()}/fd/{held}" if os.fstat(held).st_ino == self.inode else ""
+            yield f"/proc/{os.getpid()}/fd/{descriptor}" if os.fstat(descriptor).st_ino == self.inode else ""
         finally:
-            os.close(held)
+            os.close(descriptor)
 
     def _save(self, file: Path) -> None:
-        kept = {name: getattr(self, name) for name in self.__slots__ if name != "lock"}
-        statefile.save(file, orjson.dumps(kept))
+        fields = {_STORED_NAMES.get(name, name): getattr(self, name) for name in self.__slots__ if name != "lock"}
+        statefile.save(file, orjson.dumps(fields))
 
 
 def _decode(data: bytes) -> Attachment:
-    found = orjson.loads(data)
-    return Attachment(**{**found, "network": Configuration(**found["network"])})
+    fields = orjson.loads(data)
+    for name, stored_name in _STORED_NAMES.items():
+        fields[name] = fields.pop(stored_name)
+    return Attachment(**{**fields, "network": Configuration(**fields["network"])})
 
 
 def load(directory: Path) -> dict[str, Attachment]:
     directory.mkdir(parents=True, exist_ok=True, mode=0o700)
-    found = [statefile.load(file, _decode) for file in directory.glob("*.json")]
-    return {attachment.sandbox: attachment for attachment in found if attachment is not None}
+    attachments = [statefile.load(file, _decode) for file in directory.glob("*.json")]
+    return {attachment.sandbox: attachment for attachment in attachments if attachment is not None}
 
 
 def purge(state_dir: Path) -> list[str]:

@@ -10,7 +10,7 @@ import orjson
 #: Their results all have ``ips``; older ones look different.
 _VERSIONS = ("0.3.0", "0.3.1", "0.4.0", "1.0.0", "1.1.0")
 _NAME = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9_.\-]*")
-_MOST = 1 << 20
+_MAX_BYTES = 1 << 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,11 +26,11 @@ class Configuration:
 
 
 def offered(plugin: dict[str, Any]) -> list[str]:
-    return [name for name, on in (plugin.get("capabilities") or {}).items() if on is True]
+    return [name for name, enabled in (plugin.get("capabilities") or {}).items() if enabled is True]
 
 
 def find(folder: str) -> tuple[Configuration | None, str]:
-    """Return the first valid CNI configuration in ``folder`` (or None), and a description of the invalid files skipped."""
+    """Return the first valid CNI configuration in ``folder``, or None and a description of what was wrong."""
     problems = []
     try:
         files = sorted(file for file in Path(folder).iterdir() if file.suffix in (".conf", ".conflist", ".json"))
@@ -39,7 +39,7 @@ def find(folder: str) -> tuple[Configuration | None, str]:
     for file in files:
         try:
             with file.open("rb") as opened:
-                return read(opened.read(_MOST)), ""
+                return read(opened.read(_MAX_BYTES)), ""
         except OSError as error:
             problems.append(f"{file}: {error.strerror}")
         except ValueError as error:
@@ -49,12 +49,12 @@ def find(folder: str) -> tuple[Configuration | None, str]:
 
 def read(text: bytes) -> Configuration:
     """Parse a CNI configuration list or a single plugin's configuration. Raises ValueError."""
-    found = orjson.loads(text)
-    if not isinstance(found, dict):
+    fields = orjson.loads(text)
+    if not isinstance(fields, dict):
         raise ValueError("want a mapping")
-    name = found.get("name")
-    version = found.get("cniVersion")
-    plugins = found.get("plugins", [found])
+    name = fields.get("name")
+    version = fields.get("cniVersion")
+    plugins = fields.get("plugins", [fields])
     if not isinstance(name, str) or not _NAME.fullmatch(name):
         raise ValueError("name: want letters, digits, and between them - _ .")
     if version not in _VERSIONS:

@@ -18,18 +18,18 @@ from minik8s.kubelet.network.namespaces import entered
 
 logger = logging.getLogger(__name__)
 
-_NOT_YET = "cni plugin not initialized"  # upstream's words
-_LEAST_RATE = 1000
-_MOST_RATE = 10**15
+_NOT_INITIALIZED = "cni plugin not initialized"  # upstream's words
+_MIN_RATE = 1000
+_MAX_RATE = 10**15
 _BURST = 2**32 - 1  # no limit, as containerd has it
 
 
 def _rate(text: str) -> int:
     """Parse a bandwidth annotation into bits per second, rejecting unreasonable values."""
     rate = quantity.value(text)
-    if rate < _LEAST_RATE:
+    if rate < _MIN_RATE:
         raise ValueError("resource is unreasonably small (< 1kbit)")
-    if rate > _MOST_RATE:
+    if rate > _MAX_RATE:
         raise ValueError("resource is unreasonably large (> 1Pbit)")
     return rate
 
@@ -37,7 +37,7 @@ def _rate(text: str) -> int:
 def capability_args(config: PodSandboxConfig, pod_cidr: str) -> dict[str, Any]:
     """Build a pod's CNI capability arguments (``runtimeConfig``), keyed by capability. Raises ValueError."""
     hostports.check(config.port_mappings)
-    found: dict[str, Any] = {}
+    arguments: dict[str, Any] = {}
     ports = [
         {
             "hostPort": p.host_port,
@@ -49,30 +49,30 @@ def capability_args(config: PodSandboxConfig, pod_cidr: str) -> dict[str, Any]:
         if p.host_port
     ]
     if ports:
-        found["portMappings"] = ports
+        arguments["portMappings"] = ports
     limits: dict[str, int] = {}
-    for way in ("ingress", "egress"):
-        if text := config.annotations.get(f"kubernetes.io/{way}-bandwidth"):
-            limits |= {f"{way}Rate": _rate(text), f"{way}Burst": _BURST}
+    for direction in ("ingress", "egress"):
+        if text := config.annotations.get(f"kubernetes.io/{direction}-bandwidth"):
+            limits |= {f"{direction}Rate": _rate(text), f"{direction}Burst": _BURST}
     if limits:
-        found["bandwidth"] = limits
+        arguments["bandwidth"] = limits
     if pod_cidr:
-        found["ipRanges"] = [[{"subnet": cidr}] for cidr in pod_cidr.split(",")]
-    return found
+        arguments["ipRanges"] = [[{"subnet": cidr}] for cidr in pod_cidr.split(",")]
+    return arguments
 
 
 def _arguments(sandbox: str, config: PodSandboxConfig) -> str:
     pod = config.metadata
-    given = {
+    arguments = {
         "IgnoreUnknown": "1",
         "K8S_POD_NAMESPACE": pod.namespace,
         "K8S_POD_NAME": pod.name,
         "K8S_POD_INFRA_CONTAINER_ID": sandbox,
         "K8S_POD_UID": pod.uid,
     }
-    if any(separator in value for value in given.values() for separator in ";=\0"):
+    if any(separator in value for value in arguments.values() for separator in ";=\0"):
         raise ValueError("the pod's name or uid has a character that plugins would misread")
-    return ";".join(f"{key}={value}" for key, value in given.items())
+    return ";".join(f"{key}={value}" for key, value in arguments.items())
 
 
 class CNINetwork:
@@ -93,17 +93,19 @@ class CNINetwork:
         That needs a valid CNI configuration, and a podCIDR if its plugins take ``ipRanges``. The configuration is
         reread each time, since it may be installed later.
         """
-        found = self._configuration()
-        if found is not None and "ipRanges" in found.capabilities and not self._pod_cidr:
+        configuration = self._configuration()
+        if configuration is None:
+            return False, _NOT_INITIALIZED
+        if "ipRanges" in configuration.capabilities and not self._pod_cidr:
             return False, "the node has no podCIDR yet"
-        return found is not None, "" if found is not None else _NOT_YET
+        return True, ""
 
     def _configuration(self) -> Configuration | None:
-        found, problem = find(self._plugins.configurations)
+        configuration, problem = find(self._plugins.configurations)
         if problem and problem != self._problem:
             logger.warning("no pod network yet: %s", problem)
         self._problem = problem
-        return found
+        return configuration
 
     async def set_up(self, pod_cidr: str) -> None:
         self._pod_cidr = pod_cidr
@@ -111,14 +113,18 @@ class CNINetwork:
     async def join(self, sandbox: str, namespace: str, config: PodSandboxConfig) -> list[str]:
         network = self._configuration()
         if network is None:
-            raise RuntimeServiceError(_NOT_YET)
+            raise RuntimeServiceError(_NOT_INITIALIZED)
         try:
-            asked, pod = capability_args(config, self._pod_cidr), _arguments(sandbox, config)
-            if unheard := asked.keys() - network.capabilities - {"ipRanges"}:
-                logger.warning("pod %s: no plugin of %s supports %s", config.metadata.name, network.name, min(unheard))
+            requested = capability_args(config, self._pod_cidr)
+            pod = _arguments(sandbox, config)
+            if unsupported := requested.keys() - network.capabilities - {"ipRanges"}:
+                logger.warning(
+                    "pod %s: no plugin of %s supports %s", config.metadata.name, network.name, min(unsupported)
+                )
             _raise_loopback(namespace)
-            programs, inode = list(self._plugins.programs), os.stat(namespace).st_ino
-            attachment = Attachment(sandbox, network, programs, namespace, inode, pod, asked)
+            programs = list(self._plugins.programs)
+            inode = os.stat(namespace).st_ino
+            attachment = Attachment(sandbox, network, programs, namespace, inode, pod, requested)
             self._attachments[sandbox] = attachment
             await asyncio.to_thread(attachment.add, self._file(sandbox))
         except (PluginError, ValueError, OSError) as error:
@@ -131,8 +137,8 @@ class CNINetwork:
         return self._directory / f"{sandbox}.json"
 
     def addresses_of(self, sandbox: str) -> list[str]:
-        found = self._attachments.get(sandbox)
-        return found.ip.split(",") if found is not None and found.ip else []
+        attachment = self._attachments.get(sandbox)
+        return attachment.ip.split(",") if attachment is not None and attachment.ip else []
 
     async def detach(self, sandbox: str) -> None:
         """Call ``DEL`` for a sandbox, if it is attached.
@@ -142,8 +148,8 @@ class CNINetwork:
         if sandbox in self._attachments:
             others = self._leaving - {sandbox}
             self._leaving.add(sandbox)
-            for one in (sandbox, *others):
-                if not await self._leave(one):
+            for leaving in (sandbox, *others):
+                if not await self._leave(leaving):
                     break
 
     async def _leave(self, sandbox: str) -> bool:

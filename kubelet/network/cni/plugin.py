@@ -16,8 +16,8 @@ from minik8s.componentbase.linux import syscalls
 
 INTERFACE = "eth0"
 _SECONDS = 60.0
-_MOST = 1 << 20  # bytes of an answer
-_MOST_WORDS = 1000  # characters of an error
+_MAX_OUTPUT_BYTES = 1 << 20
+_MAX_ERROR_CHARACTERS = 1000
 
 
 class PluginError(Exception):
@@ -32,43 +32,43 @@ def call(command: str, settings: dict[str, Any], programs: Sequence[str], variab
         raise PluginError(f'failed to find plugin "{kind}" in path [{" ".join(programs)}]')
     environment = {**os.environ, **variables, "CNI_COMMAND": command, "CNI_PATH": ":".join(programs)}
     try:
-        code, said = _run(program, orjson.dumps(settings), environment)
-        answer = orjson.loads(said) if said.strip() else None
+        code, output = _run(program, orjson.dumps(settings), environment)
+        response = orjson.loads(output) if output.strip() else None
     except OSError as error:
         raise PluginError(f'plugin type="{kind}" failed ({command.lower()}): {error.strerror}') from error
     except ValueError as error:
         raise PluginError(f'plugin type="{kind}" failed ({command.lower()}): its answer is no JSON') from error
     if code:
         raise PluginError(
-            f'plugin type="{kind}" failed ({command.lower()}): {_error_text(answer) or f"exit status {code}"}'
+            f'plugin type="{kind}" failed ({command.lower()}): {_error_text(response) or f"exit status {code}"}'
         )
-    return answer
+    return response
 
 
-def _run(program: Path, question: bytes, environment: dict[str, str]) -> tuple[int, bytes]:
+def _run(program: Path, config: bytes, environment: dict[str, str]) -> tuple[int, bytes]:
     """Run a plugin and return its exit code and stdout; its stderr goes to our log. Raises OSError."""
-    with open(syscalls.memfd_create("cni"), "w+b") as asked:
-        asked.write(question)
-        asked.seek(0)
+    with open(syscalls.memfd_create("cni"), "w+b") as stdin:
+        stdin.write(config)
+        stdin.seek(0)
         process = subprocess.Popen(
-            [program], stdin=asked, stdout=subprocess.PIPE, env=environment, start_new_session=True
+            [program], stdin=stdin, stdout=subprocess.PIPE, env=environment, start_new_session=True
         )
     with process:
-        # Plugins start others, which hold the pipe, too: all of them end.
-        late = threading.Timer(_SECONDS, _kill, (process,))
-        late.start()
+        # Kill the whole process group, since a plugin's children hold the pipe too.
+        deadline = threading.Timer(_SECONDS, _kill, (process,))
+        deadline.start()
         try:
             assert process.stdout is not None
-            said = process.stdout.read(_MOST + 1)
-            if len(said) > _MOST:
+            output = process.stdout.read(_MAX_OUTPUT_BYTES + 1)
+            if len(output) > _MAX_OUTPUT_BYTES:
                 _kill(process)
-                raise OSError(errno.EMSGSIZE, f"its answer is longer than {_MOST} bytes")
+                raise OSError(errno.EMSGSIZE, f"its answer is longer than {_MAX_OUTPUT_BYTES} bytes")
             code = process.wait()
-            if not late.is_alive():
+            if not deadline.is_alive():
                 raise OSError(errno.ETIMEDOUT, f"it did not end within {_SECONDS:g} s")
-            return code, said
+            return code, output
         finally:
-            late.cancel()
+            deadline.cancel()
 
 
 def _kill(process: "subprocess.Popen[bytes]") -> None:
@@ -76,27 +76,27 @@ def _kill(process: "subprocess.Popen[bytes]") -> None:
         os.killpg(process.pid, signal.SIGKILL)
 
 
-def _error_text(answer: Any) -> str:
-    if not isinstance(answer, dict):
+def _error_text(response: Any) -> str:
+    if not isinstance(response, dict):
         return ""
-    text = "; ".join(str(answer[key]) for key in ("msg", "details") if answer.get(key))
-    return "".join(c if c.isprintable() else " " for c in text[:_MOST_WORDS])
+    text = "; ".join(str(response[key]) for key in ("msg", "details") if response.get(key))
+    return "".join(c if c.isprintable() else " " for c in text[:_MAX_ERROR_CHARACTERS])
 
 
 def address(result: Any) -> str:
     """Extract the pod's IPs from an ``ADD`` result: its interface's first IPv4 address, then a comma and the first IPv6
     one, if any.
     """
-    found: dict[int, str] = {}
+    ip_by_version: dict[int, str] = {}
     try:
         for entry in result["ips"]:
             number = entry.get("interface")
-            ours = number is None or result["interfaces"][number]["name"] == INTERFACE
+            is_pod_interface = number is None or result["interfaces"][number]["name"] == INTERFACE
             ip = ip_interface(str(entry["address"]).partition("%")[0]).ip
-            if ours and not ip.is_link_local:
-                found.setdefault(ip.version, str(ip))
+            if is_pod_interface and not ip.is_link_local:
+                ip_by_version.setdefault(ip.version, str(ip))
     except (LookupError, TypeError, ValueError, AttributeError) as error:
         raise PluginError("the plugin output is not a valid CNI result") from error
-    if 4 not in found:
+    if 4 not in ip_by_version:
         raise PluginError(f"the plugins gave {INTERFACE} no IPv4 address")
-    return ",".join(found[version] for version in sorted(found))
+    return ",".join(ip_by_version[version] for version in sorted(ip_by_version))

@@ -11,12 +11,12 @@ from typing import Any
 
 import pytest
 
+from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 from minik8s.kubelet.cri.api import PortMapping, RuntimeServiceError
 from minik8s.kubelet.network import routes
 from minik8s.kubelet.network.masquerade import Masquerade
 from minik8s.kubelet.network.namespaces import entered
 from minik8s.kubelet.network.pods import BRIDGE, PodNetwork, link_name, purge
-from minik8s.kubelet.network.rtnetlink import Rtnetlink
 from tests.kubelet.network.places import CIDR, OWN, Namespaces, listen, talk
 from tests.security.wires import run
 
