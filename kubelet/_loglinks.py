@@ -1,4 +1,5 @@
 """The links in a node's ``/var/log/containers``, from whose names log collectors learn pod, namespace and container.
+
 Upstream: ``kuberuntime/legacy.go``.
 """
 
@@ -39,12 +40,12 @@ def remove(layout: Layout, container: Container) -> None:
 
 def sync(layout: Layout, containers: Iterable[Container]) -> None:
     """Add the links that started containers lack, and remove those of containers that the runtime no longer has."""
-    wanted = {_name(container): container for container in containers}
+    by_link_name = {_name(container): container for container in containers}
     present = set(os.listdir(layout.log_links))
-    for name in wanted.keys() - present:
-        if wanted[name].state is not ContainerState.CREATED:
-            add(layout, wanted[name])
-    for name in present - wanted.keys():
+    for name in by_link_name.keys() - present:
+        if by_link_name[name].state is not ContainerState.CREATED:
+            add(layout, by_link_name[name])
+    for name in present - by_link_name.keys():
         link = layout.log_links / name
         if link.is_symlink() and link.readlink().is_relative_to(f"{PUBLIC_LOGS}/pods"):
             link.unlink(missing_ok=True)

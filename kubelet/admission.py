@@ -14,8 +14,9 @@ Rejection = tuple[str, str]  # reason, message
 
 
 def check_predicates(pod: Object, node: Object, others: Iterable[Object]) -> Rejection | None:
-    """Check the pod against the node, on which the pods ``others`` are already admitted. Return the ``(reason,
-    message)`` of the first predicate that fails, or None if the pod can run.
+    """Check the pod against the node, on which the pods ``others`` are already admitted.
+
+    Return the ``(reason, message)`` of the first predicate that fails, or None if the pod can run.
     """
     others = list(others)
     return (
@@ -29,8 +30,9 @@ def check_predicates(pod: Object, node: Object, others: Iterable[Object]) -> Rej
 
 
 def _check_os(pod: Object) -> Rejection | None:
-    """Reject pods for another OS. The restricted Pod Security level relaxes its checks for Windows pods, so running one
-    would bypass it.
+    """Reject pods for another OS.
+
+    The restricted Pod Security level relaxes its checks for Windows pods, so running one would bypass it.
     """
     os_name = (pod["spec"].get("os") or {}).get("name") or "linux"
     if os_name == "linux":
@@ -69,6 +71,7 @@ def _check_taints(pod: Object, node: Object) -> Rejection | None:
 
 
 def _host_ports(pod: Object) -> set[HostPort]:
+    """Return the ``(IP, protocol, port)`` that a pod takes on the node. On the host network, that is every port."""
     host_network = spec.is_host_network(pod)
     ports = set()
     for container in spec.containers(pod):
@@ -80,8 +83,8 @@ def _host_ports(pod: Object) -> set[HostPort]:
 
 
 def _check_ports(pod: Object, others: list[Object]) -> Rejection | None:
-    wanted = _host_ports(pod)
-    if wanted and any(conflict(wanted, _host_ports(other)) for other in others):
+    requested = _host_ports(pod)
+    if requested and any(conflict(requested, _host_ports(other)) for other in others):
         return _predicate_failed("NodePorts", "node(s) didn't have free ports for the requested pod ports")
     return None
 
@@ -91,20 +94,21 @@ def _check_resources(pod: Object, node: Object, others: list[Object]) -> Rejecti
 
 
 def insufficient(pod: Object, allocatable: Mapping[str, str], others: list[Object]) -> Rejection | None:
-    """Check that the pod's requests, added to those of the pods ``others``, fit into the node's ``allocatable``. Return
-    ``("OutOf<resource>", message)`` for the first resource that does not fit, or None.
+    """Check that the pod's requests, added to those of the pods ``others``, fit into the node's ``allocatable``.
+
+    Return ``("OutOf<resource>", message)`` for the first resource that does not fit, or None.
     """
     capacity = quantity.value(allocatable.get("pods", "110"))
     if len(others) + 1 > capacity:
         return _insufficient("pods", 1, len(others), capacity)
-    wanted = pod_requests(pod)
-    if not any(wanted.values()):
+    requested = pod_requests(pod)
+    if not any(requested.values()):
         return None
     used: dict[str, int] = {}
     for other in others:
         for name, amount in pod_requests(other).items():
             used[name] = used.get(name, 0) + amount
-    for name, amount in wanted.items():
+    for name, amount in requested.items():
         if not amount:
             continue
         available = whole(name, allocatable.get(name, "0"))

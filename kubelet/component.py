@@ -89,8 +89,10 @@ def _shares_runtime_filesystem() -> bool:
 
 
 class Kubelet:
-    """The node agent. ``runtime`` must not be started yet; ``root`` says whether this kubelet may mount file systems.
-    With ``secrets_in_memory``, secret volumes are tmpfs mounts if the runtime can see them.
+    """The node agent.
+
+    ``runtime`` must not be started yet; ``root`` says whether this kubelet may mount file systems. With
+    ``secrets_in_memory``, secret volumes are tmpfs mounts if the runtime can see them.
 
     Each manager receives only objects that were built before it. ``NodeState`` and ``PodWorkers`` come first because
     most managers report through them. The parts that depend on the runtime's version and features are built once it
@@ -154,6 +156,7 @@ class Kubelet:
         self.references = ReferenceManager(self.client, self.workers.retry)
 
     def _build_volumes_and_devices(self, root: bool) -> None:
+        """Build the CSI and DRA managers, the plugin registry that feeds them, and the volume manager."""
         client = self.client
         layout = self.layout
         state = self.node_state
@@ -245,6 +248,7 @@ class Kubelet:
         return settings
 
     def _build_node_reporting(self) -> None:
+        """Build what maintains the Node and its Lease, and the informer that follows the other nodes."""
         options = self.options
         registration = NodeRegistration(
             self.client,
@@ -466,8 +470,9 @@ class Kubelet:
 
 
 class _RouteSyncer:
-    """Maintains the routes to other nodes' pods. However many Node changes arrive during a sync, they cause only one
-    further sync.
+    """Maintains the routes to other nodes' pods.
+
+    However many Node changes arrive during a sync, they cause only one further sync.
     """
 
     def __init__(self, node_name: str, cluster_cidr: str) -> None:
@@ -493,6 +498,7 @@ class _RouteSyncer:
 
 
 async def run(options: Options, world: World = MACHINE) -> int:
+    """Connect to the runtime and the API server, and run a kubelet until cancelled."""
     from minik8s.componentbase.linux.privileges import has_root
 
     enter(world)

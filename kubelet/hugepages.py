@@ -49,8 +49,9 @@ def is_medium(medium: str) -> bool:
 
 
 def page_size(medium: str, pod: Object) -> int:
-    """Return the page size in bytes for a volume's medium. Raises ValueError unless the pod requests exactly one
-    matching size.
+    """Return the page size in bytes for a volume's medium.
+
+    Raises ValueError unless the pod requests exactly one matching size.
     """
     sizes = set(_requested_page_sizes(pod))
     if medium != MEDIUM:

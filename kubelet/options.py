@@ -145,6 +145,8 @@ def _thresholds(text: str) -> dict[str, str]:
 
 @dataclass(frozen=True, kw_only=True)
 class Options(Connecting, Logging):
+    """The kubelet's configuration. Each field is a flag; ``__post_init__`` rejects invalid combinations."""
+
     kubeconfig: str = flag("", "kubeconfig file for the API server", required=True)
     node_name: str = flag("", "name of the Node; defaults to the hostname", name="hostname-override", read=_node_name)
     node_ips: list[str] = flag("", "IP addresses of the node; detected by default", name="node-ip", read=_addresses)

@@ -26,6 +26,7 @@ def references_of(pod: Object) -> set[Reference]:
 
 
 def _kinds_and_names(pod: Object) -> Iterator[tuple[str, str]]:
+    """Yield the kind and name of each ConfigMap and Secret in a pod's spec, with repeats."""
     for secret in pod["spec"].get("imagePullSecrets") or []:
         yield "Secret", secret.get("name", "")
     for container in spec.every_container(pod):
@@ -72,12 +73,12 @@ class ReferenceManager:
     def register(self, pod: Object) -> None:
         """Watch the objects that a pod refers to. Call again after each change of the pod."""
         uid = pod["metadata"]["uid"]
-        wanted = references_of(pod)
+        references = references_of(pod)
         before = self._references_by_uid.get(uid, set())
-        self._references_by_uid[uid] = wanted
-        for reference in sorted(wanted - before):
+        self._references_by_uid[uid] = references
+        for reference in sorted(references - before):
             self._watch(reference).users.add(uid)
-        for reference in before - wanted:
+        for reference in before - references:
             self._release(reference, uid)
 
     def unregister(self, uid: str) -> None:

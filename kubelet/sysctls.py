@@ -86,8 +86,9 @@ class Allowlist:
 
 
 def namespaced_paths(sysctls: Mapping[str, str], namespaces: Iterable[str]) -> dict[str, str]:
-    """Validate a pod's sysctls and return their values keyed by path under ``/proc/sys``. ``namespaces`` lists the
-    kinds (``net``, ``ipc``) that the sandbox does not share with the host.
+    """Validate a pod's sysctls and return their values keyed by path under ``/proc/sys``.
+
+    ``namespaces`` lists the kinds (``net``, ``ipc``) that the sandbox does not share with the host.
 
     Raises ValueError for an invalid name or one that would affect other pods. Runtimes call this to repeat the
     kubelet's admission check, as runc does.

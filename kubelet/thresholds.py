@@ -45,9 +45,9 @@ class Threshold:
     def resource(self) -> str:
         return SIGNALS[self.signal][1]
 
-    def least(self, room: Observations) -> int:
+    def least(self, observations: Observations) -> int:
         """Return the smallest available amount at which the threshold is not met."""
-        return units(self.amount, room.capacity[self.signal])
+        return units(self.amount, observations.capacity[self.signal])
 
 
 def units(amount: str, capacity: int) -> int:
@@ -56,8 +56,9 @@ def units(amount: str, capacity: int) -> int:
 
 
 class PressureTracker:
-    """Tracks which eviction thresholds are met and the node conditions that they cause. A condition stays true for
-    ``transition`` seconds after its thresholds were last met, so that it does not flap.
+    """Tracks which eviction thresholds are met and the node conditions that they cause.
+
+    A condition stays true for ``transition`` seconds after its thresholds were last met, so that it does not flap.
     """
 
     def __init__(self, thresholds: list[Threshold], transition: float) -> None:
@@ -67,9 +68,9 @@ class PressureTracker:
         self._condition_last_met: dict[str, float] = {}
         self.conditions: set[str] = set()
 
-    def synchronize(self, room: Observations, now: float) -> list[Threshold]:
+    def synchronize(self, observations: Observations, now: float) -> list[Threshold]:
         """Update ``conditions`` and return the thresholds that call for an eviction now, memory first."""
-        met = [t for t in self._thresholds if self._is_met(t, room)]
+        met = [t for t in self._thresholds if self._is_met(t, observations)]
         self._met_since = {t: self._met_since.get(t, now) for t in met}
         self._condition_last_met |= {t.condition: now for t in met}
         self.conditions = {
@@ -80,9 +81,9 @@ class PressureTracker:
         due = [t for t in met if now - self._met_since[t] >= (t.grace or 0)]
         return sorted(due, key=lambda t: t.resource != "memory")
 
-    def _is_met(self, threshold: Threshold, room: Observations) -> bool:
-        capacity = room.capacity.get(threshold.signal)
+    def _is_met(self, threshold: Threshold, observations: Observations) -> bool:
+        capacity = observations.capacity.get(threshold.signal)
         if not capacity:  # not measured, or unlimited
             return False
         reclaim_margin = units(threshold.reclaim, capacity) if threshold in self._met_since else 0
-        return room.available[threshold.signal] < threshold.least(room) + reclaim_margin
+        return observations.available[threshold.signal] < threshold.least(observations) + reclaim_margin

@@ -1,5 +1,6 @@
-"""Computes a pod's hostname and the contents of its /etc/hosts and /etc/resolv.conf. Upstream: ``GetPodDNS`` in
-``pkg/kubelet/network/dns``.
+"""Computes a pod's hostname and the contents of its /etc/hosts and /etc/resolv.conf.
+
+Upstream: ``GetPodDNS`` in ``pkg/kubelet/network/dns``.
 """
 
 from dataclasses import dataclass
@@ -31,10 +32,11 @@ class ClusterDns:
 
 
 def hostname(pod: Object) -> str:
+    """Return the pod's short hostname: ``hostnameOverride``, else its ``hostname`` or name cut to a DNS label."""
     if "hostnameOverride" in pod["spec"]:
         return str(pod["spec"]["hostnameOverride"])
-    wanted = pod["spec"].get("hostname") or pod["metadata"]["name"]
-    return wanted[:_MAX_LABEL].rstrip("-.")
+    name = pod["spec"].get("hostname") or pod["metadata"]["name"]
+    return name[:_MAX_LABEL].rstrip("-.")
 
 
 def domain(pod: Object, cluster_domain: str) -> str:
@@ -106,8 +108,9 @@ def host_dns(path: str) -> DNSConfig:
 
 
 def pod_dns(pod: Object, cluster: ClusterDns) -> DNSConfig:
-    """Return the pod's DNS configuration by ``dnsPolicy``. As upstream, ClusterFirst falls back to Default without a
-    cluster DNS.
+    """Return the pod's DNS configuration by ``dnsPolicy``.
+
+    As upstream, ClusterFirst falls back to Default without a cluster DNS.
     """
     policy = pod["spec"].get("dnsPolicy") or "ClusterFirst"
     cluster_first = policy == "ClusterFirstWithHostNet" or (policy == "ClusterFirst" and not spec.is_host_network(pod))

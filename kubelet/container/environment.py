@@ -234,8 +234,9 @@ def _escape(char: str) -> str:
 
 
 def resource_value(pod: Object, container: Object, reference: Object, allocatable: dict[str, str]) -> str:
-    """Return the value of a ``resourceFieldRef`` as text, in units of its divisor, rounded up. If the container has no
-    such limit, the pod-level limit is used, or else the node's allocatable amount.
+    """Return the value of a ``resourceFieldRef`` as text, in units of its divisor, rounded up.
+
+    If the container has no such limit, the pod-level limit is used, or else the node's allocatable amount.
     """
     name = reference.get("containerName")
     if name:

@@ -21,8 +21,10 @@ def is_recursive_read_only(mount: Object, *, supported: bool) -> bool:
 
 
 def mount_statuses(container: Object, *, recursive_supported: bool) -> list[Object]:
-    """Return ``volumeMounts`` for the container's status. ``recursiveReadOnly: IfPossible`` is reported as ``Enabled``
-    if the runtime supports it (``recursive_supported``), otherwise as ``Disabled``.
+    """Return ``volumeMounts`` for the container's status.
+
+    ``recursiveReadOnly: IfPossible`` is reported as ``Enabled`` if the runtime supports it (``recursive_supported``),
+    otherwise as ``Disabled``.
     """
     statuses = []
     for mount in container.get("volumeMounts") or ():

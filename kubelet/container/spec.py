@@ -66,8 +66,9 @@ def has_managed_hosts_file(pod: Object) -> bool:
 
 
 def is_mirror(pod: Object) -> bool:
-    """Return whether this is the mirror pod of a static pod. The kubelet must never run a mirror pod itself, since a
-    drain would not evict it.
+    """Return whether this is the mirror pod of a static pod.
+
+    The kubelet must never run a mirror pod itself, since a drain would not evict it.
     """
     return "kubernetes.io/config.mirror" in (pod["metadata"].get("annotations") or {})
 

@@ -37,22 +37,21 @@ def exclusive_cpu_count(pod: Object, container: Object) -> int:
     """Return the number of exclusive CPUs that a container is entitled to."""
     if pod["spec"].get("resources") or qos_class(pod) != "Guaranteed":
         return 0  # pod-level resources never give exclusive CPUs
-    wanted = quantity.milli(requests(container).get("cpu", "0"))
-    return 0 if wanted % 1000 else wanted // 1000
+    millicores = quantity.milli(requests(container).get("cpu", "0"))
+    return 0 if millicores % 1000 else millicores // 1000
 
 
-def assign(pod: Object, free: CpuSet, where: Cores) -> dict[str, CpuSet]:
+def assign(pod: Object, free: CpuSet, topology: Cores) -> dict[str, CpuSet]:
     """Choose exclusive CPUs from ``free`` for the pod's containers, and return them by container name.
 
-    ``where`` maps each CPU to its socket and core. Later containers reuse the CPUs of init containers other than
-    sidecars. Raises NotEnoughCPUs.
+    Later containers reuse the CPUs of init containers other than sidecars. Raises NotEnoughCPUs.
     """
     assigned: dict[str, CpuSet] = {}
     reusable: CpuSet = frozenset()
     for container in (*spec.init_containers(pod), *spec.containers(pod)):
         count = exclusive_cpu_count(pod, container)
         if count:
-            taken = take(reusable, free, count, where)
+            taken = take(reusable, free, count, topology)
             assigned[container["name"]] = taken
             free -= taken
             runs_to_completion = container in spec.init_containers(pod) and not spec.is_sidecar(container)
@@ -60,16 +59,14 @@ def assign(pod: Object, free: CpuSet, where: Cores) -> dict[str, CpuSet]:
     return assigned
 
 
-def take(first: CpuSet, free: CpuSet, count: int, where: Cores) -> CpuSet:
-    """Return ``count`` CPUs, taken from ``first`` as far as possible and then from ``free``. ``where`` maps each CPU to
-    its socket and core. Raises NotEnoughCPUs.
-    """
-    others = free - first
-    if count > len(first) + len(others):
-        available = len(first) + len(others)
+def take(preferred: CpuSet, free: CpuSet, count: int, topology: Cores) -> CpuSet:
+    """Return ``count`` CPUs, from ``preferred`` as far as possible and then from ``free``. Raises NotEnoughCPUs."""
+    others = free - preferred
+    if count > len(preferred) + len(others):
+        available = len(preferred) + len(others)
         raise NotEnoughCPUs(f"not enough cpus available to satisfy request: requested={count}, available={available}")
-    from_first = min(count, len(first))
-    return _take_by_topology(first, from_first, where) | _take_by_topology(others, count - from_first, where)
+    from_first = min(count, len(preferred))
+    return _take_by_topology(preferred, from_first, topology) | _take_by_topology(others, count - from_first, topology)
 
 
 def _take_by_topology(free: CpuSet, count: int, topology: Cores) -> CpuSet:

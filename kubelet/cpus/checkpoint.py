@@ -58,6 +58,7 @@ def load(folder: Path, cpus: CpuSet, reserved: CpuSet) -> Assigned:
 
 
 def _validate(content: Any, cpus: CpuSet, reserved: CpuSet) -> Assigned:
+    """Check a checkpoint's policy, checksum and CPUs as upstream does, and return its assignments."""
     policy = content["policyName"]
     entries = content.get("entries") or {}
     if policy != POLICY:

@@ -99,10 +99,10 @@ class CPUManager:
         running = self._cache.running()
         self._applied = {c.id: self._applied[c.id] for c in running if c.id in self._applied}
         for container in running:
-            wanted = self.cpuset_for(labels.pod_uid(container), labels.container_name(container))
-            if self._applied.get(container.id) != wanted:
+            cpus = self.cpuset_for(labels.pod_uid(container), labels.container_name(container))
+            if self._applied.get(container.id) != cpus:
                 try:
-                    await self._runtime.update_container_resources(container.id, LinuxResources(cpuset_cpus=wanted))
-                    self._applied[container.id] = wanted
+                    await self._runtime.update_container_resources(container.id, LinuxResources(cpuset_cpus=cpus))
+                    self._applied[container.id] = cpus
                 except RuntimeServiceError as error:
-                    log.warning("cannot move container %s to CPUs %s: %s", container.id[:12], wanted, error)
+                    log.warning("cannot move container %s to CPUs %s: %s", container.id[:12], cpus, error)

@@ -35,8 +35,9 @@ def connect(
     log_limits: "LogLimits | None" = None,
     cni: "Plugins | None" = None,
 ) -> "tuple[RuntimeService, ImageService]":
-    """Create the runtime and image services for a ``--container-runtime-endpoint``. No I/O happens before
-    ``runtime.start()``.
+    """Create the runtime and image services for a ``--container-runtime-endpoint``.
+
+    No I/O happens before ``runtime.start()``.
 
     ``native://`` is the embedded runtime; ``unix://...docker.sock`` and ``tcp://`` are Docker; any other ``unix://``
     socket serves CRI. Anything else raises ``ValueError``.

@@ -32,12 +32,12 @@ class _InvalidSpec(Exception):
 
 def inject(config: ContainerConfig) -> ContainerConfig:
     """Return the config with the edits of its ``cdi_devices`` applied. Raises RuntimeServiceError."""
-    wanted = list(dict.fromkeys(config.cdi_devices))
-    definitions = _find(wanted)
-    if missing := [name for name in wanted if name not in definitions]:
+    names = list(dict.fromkeys(config.cdi_devices))
+    definitions = _find(names)
+    if missing := [name for name in names if name not in definitions]:
         raise RuntimeServiceError(f"CDI device injection failed: unresolvable CDI devices {', '.join(missing)}")
     edits: list[Any] = []
-    for name in wanted:
+    for name in names:
         spec, device = definitions[name]
         # A spec's common edits apply once, before its devices' edits.
         edits += [part for part in (spec.get("containerEdits"), device.get("containerEdits")) if part not in edits]
@@ -45,16 +45,17 @@ def inject(config: ContainerConfig) -> ContainerConfig:
         for edit in filter(None, edits):
             config = _apply_edit(config, edit)
     except (_InvalidSpec, KeyError, TypeError, ValueError, AttributeError) as error:
-        raise RuntimeServiceError(f"CDI device injection failed: {', '.join(wanted)}: {error}") from None
+        raise RuntimeServiceError(f"CDI device injection failed: {', '.join(names)}: {error}") from None
     return replace(config, cdi_devices=[])
 
 
 # --- files ------------------------------------------------------------------------------------------------------------
 
 
-def _find(wanted: list[str]) -> dict[str, tuple[Any, Any]]:
-    """Map each resolvable device name to its spec and device entry. A name defined twice in one directory is
-    unresolvable.
+def _find(names: list[str]) -> dict[str, tuple[Any, Any]]:
+    """Map each resolvable device name to its spec and device entry.
+
+    A name defined twice in one directory is unresolvable.
     """
     definitions: dict[str, tuple[Any, Any]] = {}
     for folder in FOLDERS:
@@ -63,7 +64,7 @@ def _find(wanted: list[str]) -> dict[str, tuple[Any, Any]]:
         for spec in _specs(folder):
             for device in spec["devices"]:
                 name = f"{spec['kind']}={device['name']}"
-                if name in wanted:
+                if name in names:
                     if name in in_folder:
                         duplicates.add(name)
                     in_folder[name] = spec, device
@@ -117,6 +118,7 @@ def _check_ownership(file_stat: os.stat_result) -> None:
 
 
 def _apply_edit(config: ContainerConfig, edit: Any) -> ContainerConfig:
+    """Return the config with one ``containerEdits`` section applied. Its variables replace the container's."""
     if unsupported := sorted(name for name, value in edit.items() if value and name not in _EDITS):
         raise _InvalidSpec(f"{', '.join(unsupported)}: needs a runtime with native CDI support")
     variables = dict(entry.split("=", 1) for entry in edit.get("env") or ())

@@ -7,6 +7,8 @@ from minik8s.kubelet.cri.api import ContainerEvent
 
 
 class _Subscription:
+    """One subscriber's unread events, oldest first, keyed so that duplicates collapse."""
+
     def __init__(self) -> None:
         self.waiting: dict[tuple[str, str, str], ContainerEvent] = {}
         self.arrived = asyncio.Event()

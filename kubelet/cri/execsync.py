@@ -9,14 +9,17 @@ MAX_OUTPUT = 16 << 20  # bytes of each stream, as containerd; what follows is re
 
 
 class Session(ExecSession, Protocol):
+    """An exec session that its caller can close."""
+
     def close(self) -> None:
         """Close the session's streams, whether or not the command has exited."""
         ...
 
 
 async def finish(session: Session, command: list[str], timeout: float) -> tuple[bytes, bytes, int]:
-    """Wait for an exec and return ``(stdout, stderr, exit code)``. After ``timeout`` seconds (0: no limit), kill it and
-    raise ``TimeoutError``.
+    """Wait for an exec and return ``(stdout, stderr, exit code)``.
+
+    After ``timeout`` seconds (0: no limit), kill it and raise ``TimeoutError``.
     """
     streams: dict[int, bytearray] = {1: bytearray(), 2: bytearray()}
     try:

@@ -41,10 +41,12 @@ def read_profile(path: str) -> dict[str, Any]:
     try:
         with Path(path).open("rb") as file:
             profile = orjson.loads(file.read(_PROFILE_SIZE))
-    except OSError as e:
-        raise RuntimeServiceError(f"cannot load seccomp profile {path!r}: {(e.strerror or str(e)).lower()}") from e
-    except orjson.JSONDecodeError as e:
-        raise RuntimeServiceError(f"cannot load seccomp profile {path!r}: it is not JSON") from e
+    except OSError as error:
+        raise RuntimeServiceError(
+            f"cannot load seccomp profile {path!r}: {(error.strerror or str(error)).lower()}"
+        ) from error
+    except orjson.JSONDecodeError as error:
+        raise RuntimeServiceError(f"cannot load seccomp profile {path!r}: it is not JSON") from error
     if not isinstance(profile, dict):
         raise RuntimeServiceError(f"cannot load seccomp profile {path!r}: it is not an object")
     return profile

@@ -23,6 +23,6 @@ async def connect(
         except BaseException:
             sock.close()
             raise
-    except OSError as e:
-        text = f"failed to connect to localhost:{port} inside the pod: {e.strerror or e}"
-        raise RuntimeServiceError(text) from e
+    except OSError as error:
+        text = f"failed to connect to localhost:{port} inside the pod: {error.strerror or error}"
+        raise RuntimeServiceError(text) from error

@@ -45,8 +45,9 @@ class Driver:
         return name in self.capabilities
 
     def access(self, mode: str) -> str:
-        """Translate an access mode to CSI's name for it. Older drivers do not distinguish single-pod from single-node
-        access.
+        """Translate an access mode to CSI's name for it.
+
+        Older drivers do not distinguish single-pod from single-node access.
         """
         if self.has_capability("SINGLE_NODE_MULTI_WRITER") and mode in _SINGLE_NODE_MODES:
             return _SINGLE_NODE_MODES[mode]

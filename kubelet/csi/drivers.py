@@ -26,8 +26,9 @@ class Registered(NamedTuple):
 
 
 class RegistrationHandler:
-    """Registers and deregisters CSI drivers. ``node()`` returns this Node; ``on_registered()`` runs after each
-    registration.
+    """Registers and deregisters CSI drivers.
+
+    ``node()`` returns this Node; ``on_registered()`` runs after each registration.
     """
 
     def __init__(
@@ -63,6 +64,7 @@ class RegistrationHandler:
         self._on_registered()
 
     async def _connect(self, name: str, endpoint: str) -> None:
+        """Query a driver and record it in the Node and CSINode. It replaces an earlier driver of that name."""
         from minik8s.kubelet.csi.client import Driver
 
         # A driver in a pod sees the kubelet's root at upstream's path; one on the host sees the real path.

@@ -28,8 +28,9 @@ class VolumeExpander:
         self._polled: dict[tuple[str, str], tuple[str, float]] = {}
 
     def follow(self, pod: Object, volume: Object, claim: str) -> None:
-        """Start polling the PersistentVolumeClaim named ``claim``, behind the pod's ``volume``, for expansion. The
-        first check is due at once, since the volume may have grown while it was unmounted.
+        """Start polling the PersistentVolumeClaim named ``claim``, behind the pod's ``volume``, for expansion.
+
+        The first check is due at once, since the volume may have grown while it was unmounted.
         """
         self._polled[meta.uid(pod), volume["name"]] = claim, current_world().monotonic()
 
@@ -43,8 +44,9 @@ class VolumeExpander:
         return max(0.1, min(due) - current_world().monotonic()) if due else None
 
     async def expand_if_due(self, pod: Object, volume: Object) -> None:
-        """Expand the volume if a check is due and its claim has grown. A failure is reported and does not affect the
-        pod.
+        """Expand the volume if a check is due and its claim has grown.
+
+        A failure is reported and does not affect the pod.
         """
         key = meta.uid(pod), volume["name"]
         name, due = self._polled.get(key, ("", 0.0))
@@ -59,6 +61,7 @@ class VolumeExpander:
             log.info("claim %s: %s", name, error or type(error).__name__)
 
     async def _grow(self, pod: Object, claim: Object) -> None:
+        """Expand the file system once the volume has the claim's size, and update the claim's status."""
         persistent_volume = await self._volumes.get(claim["spec"]["volumeName"])
         size = persistent_volume["spec"]["capacity"]["storage"]
         if volumes.size_of(persistent_volume["spec"]) < volumes.size_of(claim["spec"]):

@@ -1,5 +1,6 @@
-"""Manages the mount points of CSI volumes, at upstream's paths. Each has a ``vol_data.json`` from which a restarted
-kubelet can unmount it.
+"""Manages the mount points of CSI volumes, at upstream's paths.
+
+Each has a ``vol_data.json`` from which a restarted kubelet can unmount it.
 
 Path components come from the API, so they are validated here again. A volume handle appears in a path only as a
 hash.

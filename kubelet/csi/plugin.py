@@ -1,5 +1,6 @@
-"""The CSI facade for the rest of the kubelet. Most nodes have no driver, so the implementation is imported on first
-use.
+"""The CSI facade for the rest of the kubelet.
+
+Most nodes have no driver, so the implementation is imported on first use.
 """
 
 import logging

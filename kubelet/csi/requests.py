@@ -93,8 +93,9 @@ def _secret(reference: Object | None) -> tuple[str, str] | None:
 
 
 def capability(spec: VolumeSpec, mode: str, group: int | None = None) -> dict[str, Any]:
-    """Return the fields of a VolumeCapability. ``mode`` is CSI's access mode; ``group`` is the fsGroup for the driver
-    to apply.
+    """Return the fields of a VolumeCapability.
+
+    ``mode`` is CSI's access mode; ``group`` is the fsGroup for the driver to apply.
     """
     if spec.block:
         return {"block": {}, "access_mode": {"mode": mode}}

@@ -136,8 +136,9 @@ class CsiVolumes:
         published.published_at = current_world().monotonic()
 
     async def expand(self, pod: Object, persistent_volume: Object) -> bool:
-        """Grow the file system to fill its volume. Return False if the driver has no node expansion. Raises
-        VolumeError.
+        """Grow the file system to fill its volume.
+
+        Return False if the driver has no node expansion. Raises VolumeError.
         """
         spec = requests.persistent(persistent_volume, None, meta.name(self._node()), readonly=False)
         driver, root = self.drivers.get(spec.record.driver)
@@ -250,8 +251,9 @@ class CsiVolumes:
             self._use_changed()
 
     async def unstage(self) -> bool:
-        """Unstage the volumes that no pod uses, and return whether all succeeded. No pod waits for this, so the caller
-        must retry.
+        """Unstage the volumes that no pod uses, and return whether all succeeded.
+
+        No pod waits for this, so the caller must retry.
         """
         succeeded = True
         for mount_point, record in list(self._mount_points.all_staged()):

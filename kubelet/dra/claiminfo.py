@@ -82,6 +82,7 @@ class PreparedClaims:
         return claim.uid in self._ready or (claim.uid in self._prepared_before_restart and driver_missing)
 
     async def _prepare(self, pod: Object, key: str, *, from_template: bool) -> None:
+        """Record the pod as a user of the claim ``key``, and have its drivers prepare it unless they already have."""
         claim = await self._fetch_claim(pod, key, from_template=from_template)
         names = dict.fromkeys(result["driver"] for result in resourceclaims.results(resourceclaims.allocation(claim)))
         drivers = [self._driver(name) for name in names]
@@ -140,8 +141,9 @@ class PreparedClaims:
     # --- unpreparing
 
     async def release(self, uid: str) -> None:
-        """Release a terminated pod's claims, and unprepare those that no other pod uses. Raises DeviceFailure if a
-        driver fails.
+        """Release a terminated pod's claims, and unprepare those that no other pod uses.
+
+        Raises DeviceFailure if a driver fails.
         """
         for claim in self.of_pod(uid):
             key = f"{claim.namespace}/{claim.name}"

@@ -23,8 +23,9 @@ _RETRY = 5.0
 
 
 class DeviceDrivers:
-    """Registers and deregisters DRA drivers. ``node()`` returns this Node; ``on_registered()`` runs after each
-    registration.
+    """Registers and deregisters DRA drivers.
+
+    ``node()`` returns this Node; ``on_registered()`` runs after each registration.
     """
 
     def __init__(

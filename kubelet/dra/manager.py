@@ -1,5 +1,6 @@
-"""The DRA facade for the rest of the kubelet. Most nodes have no devices, so the implementation is imported on first
-use.
+"""The DRA facade for the rest of the kubelet.
+
+Most nodes have no devices, so the implementation is imported on first use.
 """
 
 import asyncio
@@ -18,8 +19,9 @@ if TYPE_CHECKING:
 
 
 class DRAManager:
-    """Prepares and releases pods' devices. ``node()`` returns this Node; ``on_registered()`` runs when a driver
-    registers.
+    """Prepares and releases pods' devices.
+
+    ``node()`` returns this Node; ``on_registered()`` runs when a driver registers.
     """
 
     def __init__(

@@ -1,5 +1,6 @@
-"""Chooses pods to preempt so that a static or system-critical pod can be admitted. Upstream:
-``pkg/kubelet/preemption``.
+"""Chooses pods to preempt so that a static or system-critical pod can be admitted.
+
+Upstream: ``pkg/kubelet/preemption``.
 """
 
 from collections.abc import Callable, Mapping

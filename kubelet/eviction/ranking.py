@@ -33,11 +33,11 @@ def ranked(pods: Iterable[Object], resource: str, uses: Mapping[str, Use]) -> li
     return sorted(pods, key=order)
 
 
-def message(pod: Object, threshold: Threshold, room: Observations, use: Use) -> str:
+def message(pod: Object, threshold: Threshold, observations: Observations, use: Use) -> str:
     """Return upstream's eviction message, which names each container that uses more than it requests."""
     resource = threshold.resource
-    minimum = format_quantity(threshold.least(room), resource)
-    available = format_quantity(room.available[threshold.signal], resource)
+    minimum = format_quantity(threshold.least(observations), resource)
+    available = format_quantity(observations.available[threshold.signal], resource)
     text = f"The node was low on resource: {resource}. Threshold quantity: {minimum}, available: {available}. "
     for container in spec.every_container(pod):
         name = container["name"]

@@ -88,6 +88,7 @@ class HollowKubelet:
         )
 
     def _new_dispatcher(self) -> PodDispatcher:
+        """Assemble the parts that sync pods, as a real kubelet does, but with fake volumes, devices and hooks."""
         shared = self._shared
         cache = self.cache
         workers = self.workers

@@ -31,6 +31,8 @@ _METRICS = "text/plain; version=0.0.4; charset=utf-8"
 
 
 class _Handlers:
+    """The request handlers. Those that concern one node find it by the request's node header."""
+
     def __init__(self, shared: Shared, kubelets: Mapping[str, HollowKubelet], synced: Callable[[], int]) -> None:
         self._shared = shared
         self._kubelets = kubelets

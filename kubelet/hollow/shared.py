@@ -125,8 +125,9 @@ class Shared:
         return node
 
     def _template(self, family: str, obj: Object) -> Object:
-        """Return the first cached object of a group of similar ones, with which later ones share their equal parts. It
-        may be ``obj``.
+        """Return the first cached object of a group of similar ones, with which later ones share their equal parts.
+
+        It may be ``obj``.
         """
         if family not in self._templates and len(self._templates) >= _MAX_TEMPLATES:
             del self._templates[next(iter(self._templates))]

@@ -49,6 +49,8 @@ class ImageBackend(Protocol):
 
 
 class _NativeBackend:
+    """The native runtime's image store in ``directory``."""
+
     def __init__(self, directory: str) -> None:
         from minik8s.kubelet.cri.native.images import NativeImages, RuntimeMode
         from minik8s.kubelet.images.store import ImageStore
@@ -94,6 +96,8 @@ class _NativeBackend:
 
 
 class _DockerBackend:
+    """The images of a Docker or Podman engine."""
+
     def __init__(self, endpoint: str) -> None:
         from minik8s.kubelet.cri.docker.engine import Engine
         from minik8s.kubelet.cri.docker.images import DockerImages
@@ -125,6 +129,8 @@ class _DockerBackend:
 
 
 class _ContainerdBackend:
+    """The images of a containerd."""
+
     def __init__(self, endpoint: str) -> None:
         from minik8s.kubelet.cri.remote.connection import Connection
         from minik8s.kubelet.cri.remote.images import RemoteImages
@@ -169,6 +175,7 @@ async def _load(images: ImageBackend, options: argparse.Namespace) -> None:
 
 
 async def _build(images: ImageBackend, options: argparse.Namespace) -> None:
+    """Write a folder as an image archive in a temporary file, and load that."""
     from minik8s.kubelet.images import folder
 
     if not os.path.isdir(options.folder):

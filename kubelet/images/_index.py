@@ -61,8 +61,9 @@ class ImageIndex:
         self._cached: dict[str, Entry] = {}
 
     def entries(self) -> dict[str, Entry]:
-        """Return the contents of ``images.json`` by image id, without unusable entries. The file is reread only when it
-        has changed.
+        """Return the contents of ``images.json`` by image id, without unusable entries.
+
+        The file is reread only when it has changed.
         """
         try:
             info = self._file.stat()
@@ -84,8 +85,8 @@ class ImageIndex:
         try:
             hexadecimal(image_id)
             missing = [self._layers / name for name in layer_names(entry) if not (self._layers / name).is_dir()]
-        except InvalidImage as e:
-            logger.error("image %s is left out of the index: %s", image_id, e)
+        except InvalidImage as error:
+            logger.error("image %s is left out of the index: %s", image_id, error)
             return False
         if missing and entry["repo_tags"]:
             logger.error("%s of image %s is missing: %s", missing[0], entry["repo_tags"][0], REMEDY.format("it"))

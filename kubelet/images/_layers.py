@@ -194,12 +194,13 @@ class LayerStore:
         async with self._layer_lock(target.name):
             try:
                 return digest if target.exists() or await asyncio.to_thread(create) else ""
-            except OSError as e:
-                raise RuntimeServiceError(f"failed to restore the layers' parent directories: {e}") from e
+            except OSError as error:
+                raise RuntimeServiceError(f"failed to restore the layers' parent directories: {error}") from error
 
     def _implicit(self, name: str) -> frozenset[str]:
-        """Return the parent directories that had no entry in the archive of the layer ``name``. The set is empty for a
-        layer unpacked before the store recorded them, so such a layer is not corrected.
+        """Return the parent directories that had no entry in the archive of the layer ``name``.
+
+        The set is empty for a layer unpacked before the store recorded them, so such a layer is not corrected.
         """
         try:
             return frozenset(map(os.fsdecode, (self._root / "implicit" / name).read_bytes().split(b"\0")[:-1]))

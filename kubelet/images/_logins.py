@@ -50,6 +50,7 @@ def _from_file(auths: dict[str, Any], registry: str, server: str) -> dict[str, s
 
 
 def _from_helper(program: str, server: str) -> dict[str, str] | None:
+    """Ask a credential helper for a server's login. Return None if it has none. Raises _HelperError."""
     try:
         result = subprocess.run(
             [program, "get"], input=server.encode(), capture_output=True, timeout=_HELPER_SECONDS, check=False

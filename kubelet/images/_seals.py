@@ -76,8 +76,9 @@ def _checksum(layer: Path, path: str) -> str:
 
 
 def _walk(layer: Path) -> Iterator[tuple[str, os.stat_result]]:
-    """Yield each entry's path within the layer and its status, in a fixed order. Symlinks are not followed, and a
-    directory that cannot be listed counts as empty.
+    """Yield each entry's path within the layer and its status, in a fixed order.
+
+    Symlinks are not followed, and a directory that cannot be listed counts as empty.
     """
     pending = [""]
     while pending:

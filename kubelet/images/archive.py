@@ -38,8 +38,10 @@ class Files(Protocol):
     """The entries of an archive by name."""
 
     def open(self, name: str) -> tuple[int, int, int] | None:
-        """Open the regular file ``name``. Return ``(descriptor, offset, size)``, which locate its bytes, or None if
-        there is no such file. The caller closes the descriptor.
+        """Open the regular file ``name``.
+
+        Return ``(descriptor, offset, size)``, which locate its bytes, or None if there is no such file. The caller
+        closes the descriptor.
         """
 
 
@@ -73,8 +75,8 @@ class Tar:
         try:
             with tarfile.open(path, "r:", tarinfo=Member) as archive:
                 self._read(archive)
-        except (tarfile.TarError, ValueError, EOFError) as e:
-            raise InvalidImage(f"truncated or invalid tar archive: {e}") from None
+        except (tarfile.TarError, ValueError, EOFError) as error:
+            raise InvalidImage(f"truncated or invalid tar archive: {error}") from None
 
     def _read(self, archive: tarfile.TarFile) -> None:
         for _ in range(_MAX_ENTRIES):
@@ -156,6 +158,7 @@ class Archive:
         return reference, data, kind
 
     async def blob(self, blob: Blob, file: Path) -> None:
+        """Copy a blob to ``file``, verifying its size and, where the format has one, its digest."""
         location = self._blobs.get(blob.digest) or _BlobLocation(f"blobs/sha256/{hexadecimal(blob.digest)}")
         opened_file = self._files.open(location.name)
         if opened_file is None:
@@ -186,6 +189,7 @@ class Archive:
             os.close(source)
 
     def _oci_images(self) -> Iterator[ArchivedImage]:
+        """Yield the images of ``index.json``. If it lists several platforms, yield only this machine's."""
         data = self._document("index.json")
         if data is None:
             return
@@ -282,8 +286,8 @@ def opened(path: str, scratch: Path, reserve: int) -> Iterator[Archive]:
     try:
         try:
             archive = _open(path, copies, Budget.of_disk(str(scratch), reserve))
-        except (ValueError, EOFError, zlib.error) as e:
-            raise InvalidImage(f"the archive cannot be read: {e}") from None
+        except (ValueError, EOFError, zlib.error) as error:
+            raise InvalidImage(f"the archive cannot be read: {error}") from None
         yield archive
     finally:
         for copy in copies:
@@ -313,14 +317,15 @@ def _spool(source: Any, file: Path, budget: Budget) -> None:
             target.write(data)
 
 
-def checked_names(image: ArchivedImage, wanted: str) -> list[str]:
-    """Return the names for a loaded image: ``wanted``, or else its own. Raises InvalidImage if they are missing or
-    invalid.
+def checked_names(image: ArchivedImage, tag: str) -> list[str]:
+    """Return the names for a loaded image: ``tag``, or else its own.
+
+    Raises InvalidImage if they are missing or invalid.
     """
-    names = [wanted] if wanted else list(image.names)
+    names = [tag] if tag else list(image.names)
     if not names:
         raise InvalidImage("the archive does not say what its image is called: add --tag NAME")
     try:
         return [str(parse(name)) for name in names]
-    except InvalidReference as e:
-        raise InvalidImage(str(e)) from None
+    except InvalidReference as error:
+        raise InvalidImage(str(error)) from None

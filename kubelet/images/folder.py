@@ -47,16 +47,15 @@ class _Hashing:
         return self._target.write(data)
 
 
-def write(folder: Path, name: str, settings: Settings, target: IO[bytes], place: str = "/") -> None:
-    """Write ``folder`` as a one-layer image archive to the empty, seekable ``target``. ``place`` is its path in the
-    image.
+def write(folder: Path, name: str, settings: Settings, target: IO[bytes], destination: str = "/") -> None:
+    """Write ``folder`` as a one-layer image archive to the empty, seekable ``target``.
 
-    The layer is written in one pass; its tar header is filled in afterwards.
+    ``destination`` is its path in the image. The layer is written in one pass; its tar header is filled in afterwards.
     """
     target.seek(_BLOCK)
     layer = _Hashing(target)
     with tarfile.open(fileobj=layer, mode="w|", format=tarfile.PAX_FORMAT) as archive:  # type: ignore[call-overload]
-        prefix = posixpath.normpath("/" + place).lstrip("/")
+        prefix = posixpath.normpath("/" + destination).lstrip("/")
         top, slash, below = prefix.partition("/")
         if settings.on_host and top in PROGRAMS:  # a directory /bin would hide the symlink /bin -> usr/bin
             prefix = os.path.realpath("/" + top).lstrip("/") + slash + below

@@ -1,5 +1,6 @@
-"""Garbage-collects unused images, least recently used first. Images added with ``mk8s image load`` are pinned and never
-removed. Upstream: ``pkg/kubelet/images``.
+"""Garbage-collects unused images, least recently used first.
+
+Images added with ``mk8s image load`` are pinned and never removed. Upstream: ``pkg/kubelet/images``.
 """
 
 import logging
@@ -32,31 +33,33 @@ def oldest(
 
 
 class ImageGCManager:
-    """The image garbage collector. ``high`` and ``low`` are disk usage thresholds in percent; ``youngest`` is the
-    minimum age in seconds.
+    """The image garbage collector.
+
+    ``high`` and ``low`` are disk usage thresholds in percent; ``min_age`` is in seconds.
     """
 
     def __init__(
         self,
         runtime: RuntimeService,
         images: ImageService,
-        room: Callable[[], Observations],
+        observe: Callable[[], Observations],
         high: int,
         low: int,
-        youngest: float,
+        min_age: float,
     ) -> None:
         self._runtime = runtime
         self._images = images
-        self._observe = room
+        self._observe = observe
         self._high = high
         self._low = low
-        self._min_age = youngest
+        self._min_age = min_age
         self._first_seen: dict[str, float] = {}
         self._last_used: dict[str, float] = {}
 
     async def collect(self) -> int:
-        """Record image use and, if disk usage is above the high threshold, free images down to the low one. Return the
-        bytes freed.
+        """Record image use and, if disk usage is above the high threshold, free images down to the low one.
+
+        Return the bytes freed.
         """
         images, used = await self._detect_images()
         observations = self._observe()

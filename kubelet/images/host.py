@@ -128,8 +128,9 @@ class HostLayer:
 
     @cached_property
     def name(self) -> str:
-        """The layer's directory name, creating the layer if needed. It is a content hash, so a layer in use never
-        changes.
+        """The layer's directory name, creating the layer if needed.
+
+        It is a content hash, so a layer in use never changes.
         """
         entries = contents()
         name = self._prefix + _digest(entries)[:24]

@@ -32,8 +32,9 @@ _PATHS = f"{PREFIX}paths"  # label: the image's own files inside the program dir
 
 
 def marker(name: str) -> str:
-    """Return the extra tag that marks the image ``name`` as built on ``mk8s.local/host``. It depends only on the name,
-    so rebuilding the image moves both tags to the new one.
+    """Return the extra tag that marks the image ``name`` as built on ``mk8s.local/host``.
+
+    It depends only on the name, so rebuilding the image moves both tags to the new one.
     """
     return MARKER + hashlib.sha256(str(parse(name)).encode()).hexdigest()[:16]
 
@@ -63,16 +64,16 @@ def write(target: IO[bytes]) -> None:
     _write_archive(target, [NAME], config, [_host_layer()])
 
 
-def build(source: Path, name: str, settings: folder.Settings, target: IO[bytes], place: str = "/") -> None:
+def build(source: Path, name: str, settings: folder.Settings, target: IO[bytes], destination: str = "/") -> None:
     """Like :func:`kubelet.images.folder.write`, with the host image's layer underneath."""
-    place = _resolve(posixpath.join("/", place.lstrip("/")))
+    destination = _resolve(posixpath.join("/", destination.lstrip("/")))
     with tempfile.TemporaryFile() as one_layer_archive:
-        folder.write(source, name, settings, one_layer_archive, place)
+        folder.write(source, name, settings, one_layer_archive, destination)
         one_layer_archive.seek(0)
         with tarfile.open(fileobj=one_layer_archive) as archive:
             [manifest] = orjson.loads(_member(archive, "manifest.json").read())
             config = orjson.loads(_member(archive, manifest["Config"]).read())
-            paths = orjson.dumps(sorted(_shadowing(source, place, host.programs()))).decode()
+            paths = orjson.dumps(sorted(_shadowing(source, destination, host.programs()))).decode()
             config["config"]["Labels"] = (config["config"].get("Labels") or {}) | {_PATHS: paths}
             layers = [_host_layer(), _member(archive, manifest["Layers"][0])]
             _write_archive(target, [parse(name).tagged, marker(name)], config, layers)
@@ -84,14 +85,14 @@ def _member(archive: tarfile.TarFile, name: str) -> IO[bytes]:
     return file
 
 
-def _shadowing(source: Path, place: str, programs: list[str]) -> Iterator[str]:
-    """Yield the image paths at which the directory ``source``, copied to ``place``, adds or replaces something inside
-    one of the host's program directories ``programs``.
+def _shadowing(source: Path, destination: str, programs: list[str]) -> Iterator[str]:
+    """Yield the image paths at which the directory ``source``, copied to ``destination``, adds or replaces something
+    inside one of the host's program directories ``programs``.
 
     Directories that exist on the host too are descended into; anything else is yielded whole.
     """
     for entry in os.scandir(source):
-        path = posixpath.join(place, entry.name)
+        path = posixpath.join(destination, entry.name)
         if not _within(path, programs):
             continue
         if entry.is_dir(follow_symlinks=False) and os.path.isdir(path) and not os.path.islink(path):
@@ -101,6 +102,7 @@ def _shadowing(source: Path, place: str, programs: list[str]) -> Iterator[str]:
 
 
 def _host_layer() -> IO[bytes]:
+    """Return the host image's generated files as an uncompressed tar."""
     layer = io.BytesIO()
     with tarfile.open(fileobj=layer, mode="w", format=tarfile.PAX_FORMAT) as archive:
         for name, entry in host.contents().items():
@@ -118,6 +120,7 @@ def _host_layer() -> IO[bytes]:
 
 
 def _write_archive(target: IO[bytes], tags: list[str], config: dict[str, Any], layers: list[IO[bytes]]) -> None:
+    """Write an image with these ``layers``, lowest first, in Docker's archive format."""
     files = {}
     for layer in layers:
         digest = hashlib.sha256()

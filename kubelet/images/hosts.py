@@ -42,6 +42,7 @@ class Endpoint:
     headers: dict[str, str] = field(default_factory=dict)
 
     def tls(self) -> ssl.SSLContext:
+        """Return a TLS context with the system's CAs and this endpoint's. Raises RuntimeServiceError."""
         try:
             context = truststore.client_context()
         except OSError as error:
@@ -79,6 +80,7 @@ def _folders(registry: str) -> Iterator[str]:
 
 
 def _read_host_directory(folder: Path, reference: Reference) -> tuple[list[Endpoint], Endpoint | None]:
+    """Return the mirrors and the registry's endpoint from ``hosts.toml``, or else from the folder's certificates."""
     try:
         text = (folder / "hosts.toml").read_text()
     except FileNotFoundError:

@@ -31,6 +31,8 @@ def hexadecimal(digest: object) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Blob:
+    """A manifest's descriptor of a layer or configuration."""
+
     digest: str
     size: int  # bytes, as the registry will send them
     urls: tuple[str, ...] = ()  # alternative locations: a registry need not hold a non-distributable layer
@@ -42,14 +44,14 @@ class Manifest:
     layers: list[Blob]  # the lowest first
 
 
-def document(data: bytes, what: str) -> dict[str, Any]:
-    """Parse a JSON object, or raise :class:`InvalidImage` with ``what`` as its name."""
+def document(data: bytes, description: str) -> dict[str, Any]:
+    """Parse a JSON object, or raise an :class:`InvalidImage` whose message starts with ``description``."""
     try:
         fields = orjson.loads(data)
-    except orjson.JSONDecodeError as e:
-        raise InvalidImage(f"{what} is not JSON: {e}") from None
+    except orjson.JSONDecodeError as error:
+        raise InvalidImage(f"{description} is not JSON: {error}") from None
     if not isinstance(fields, dict):
-        raise InvalidImage(f"{what} is not an object")
+        raise InvalidImage(f"{description} is not an object")
     return fields
 
 
@@ -75,8 +77,10 @@ def _blob(descriptor: object) -> Blob:
 
 
 def configuration(data: bytes, layers: int) -> tuple[dict[str, Any], list[str]]:
-    """Parse and validate the configuration of an image with ``layers`` layers. Return its ``config`` section
-    (Entrypoint, Env, User and so on) and the layers' diff ids. Raises :class:`InvalidImage`.
+    """Parse and validate the configuration of an image with ``layers`` layers.
+
+    Return its ``config`` section (Entrypoint, Env, User and so on) and the layers' diff ids. Raises
+    :class:`InvalidImage`.
     """
     fields = document(data, "the image's configuration")
     settings = fields.get("config") or {}

@@ -32,12 +32,12 @@ def corrections(layers: Sequence[UnpackedLayer]) -> dict[str, Path]:
     """
     sources: dict[str, Path] = {}
     for path in {path for layer in layers[:-1] for path in layer.implicit}:
-        shown, intended = _copies(layers, path)
-        if shown and intended and _attributes(shown) != _attributes(intended):
+        visible, intended = _copies(layers, path)
+        if visible and intended and _attributes(visible) != _attributes(intended):
             while path != "/" and path not in sources:  # the new layer's parents must not hide anything either
-                shown, intended = _copies(layers, path)
-                assert shown is not None
-                sources[path] = intended or shown
+                visible, intended = _copies(layers, path)
+                assert visible is not None
+                sources[path] = intended or visible
                 path = posixpath.dirname(path)
     return sources
 
@@ -64,15 +64,15 @@ def _copies(layers: Sequence[UnpackedLayer], path: str) -> tuple[Path | None, Pa
     The first is the topmost copy, whose attributes overlayfs shows. The second is the topmost copy that had its own
     entry in a layer's archive, and so has the intended attributes.
     """
-    shown = None
+    visible = None
     for layer in layers:
         copy, hides_lower = _look_up(layer.directory, path)
-        shown = shown or copy
+        visible = visible or copy
         if copy and path not in layer.implicit:
-            return shown, copy
+            return visible, copy
         if hides_lower:
             break
-    return shown, None
+    return visible, None
 
 
 def _look_up(current: Path, path: str) -> tuple[Path | None, bool]:

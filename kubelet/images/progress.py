@@ -28,13 +28,13 @@ class PullProgress:
     def __str__(self) -> str:
         """For example ``12.0 of 48.0 MB (25%)``; empty until a size is known."""
         layers = list(self._layers.values())  # another thread may add one
-        done = sum(done for done, _ in layers)
+        downloaded = sum(downloaded for downloaded, _ in layers)
         total = sum(size for _, size in layers)
         if not total:
             return ""
-        if done == total:
+        if downloaded == total:
             return f"unpacking {total / 1e6:.1f} MB"
-        return f"{done / 1e6:.1f} of {total / 1e6:.1f} MB ({100 * done // total}%)"
+        return f"{downloaded / 1e6:.1f} of {total / 1e6:.1f} MB ({100 * downloaded // total}%)"
 
 
 _current: ContextVar[PullProgress | None] = ContextVar("pull_progress", default=None)

@@ -17,6 +17,8 @@ class InvalidReference(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class Reference:
+    """A normalised image name. It has a tag, a digest or both."""
+
     registry: str  # as users write it: docker.io
     repository: str
     tag: str = ""

@@ -65,6 +65,7 @@ class DigestMismatch(RuntimeServiceError):
 
 def choose(index: dict[str, Any], machine: str = platform.machine()) -> str:
     """Return the digest of the entry in the image ``index`` that matches Linux on the CPU architecture ``machine``.
+
     Raises :class:`ImageNotFound` if there is none.
     """
     return _platforms.digest_of(_platforms.choose_entry(index, machine))
@@ -177,8 +178,9 @@ class Registry:
         return await self._download(last, blob, partial)
 
     async def _download(self, url: str, blob: Blob, partial: Path) -> None:
-        """Download ``blob`` to the file ``partial``, resuming with Range requests when the connection breaks. Raises
-        RuntimeServiceError after ``_ATTEMPTS`` consecutive attempts without progress.
+        """Download ``blob`` to the file ``partial``, resuming with Range requests when the connection breaks.
+
+        Raises RuntimeServiceError after ``_ATTEMPTS`` consecutive attempts without progress.
         """
         import httpx
 
@@ -307,8 +309,8 @@ class Registry:
 
         try:
             return base.join(text)
-        except (httpx.InvalidURL, ValueError) as e:
-            raise RuntimeServiceError(f"{self._reference.host}: invalid URL: {e}") from None
+        except (httpx.InvalidURL, ValueError) as error:
+            raise RuntimeServiceError(f"{self._reference.host}: invalid URL: {error}") from None
 
     async def _authenticate(self, unauthorized: "httpx.Response") -> str:
         """Return the Authorization header that answers the challenge of a 401 response, or "" if there is none.
@@ -402,8 +404,8 @@ def _origin(url: "httpx.URL") -> _Origin:
     return url.scheme, url.host, url.port
 
 
-def _same_origin(one: "httpx.URL", other: "httpx.URL") -> bool:
-    return _origin(one) == _origin(other)
+def _same_origin(url: "httpx.URL", other: "httpx.URL") -> bool:
+    return _origin(url) == _origin(other)
 
 
 async def _failure(response: "httpx.Response") -> str:

@@ -67,13 +67,15 @@ class ImageFiles:
 def _parse(name: str) -> Reference:
     try:
         return parse(name)
-    except InvalidReference as e:
-        raise RuntimeServiceError(str(e)) from e
+    except InvalidReference as error:
+        raise RuntimeServiceError(str(error)) from error
 
 
 class ImageStore:
-    """The store in the directory ``root``. With ``repairs``, a pull or load reads the layers that are already there,
-    and replaces damaged ones. That is too slow for a kubelet, which may pull at each start of a container.
+    """The store in the directory ``root``.
+
+    With ``repairs``, a pull or load reads the layers that are already there, and replaces damaged ones. That is too
+    slow for a kubelet, which may pull at each start of a container.
     """
 
     def __init__(self, root: str, *, repairs: bool = False) -> None:
@@ -162,8 +164,9 @@ class ImageStore:
         return held
 
     async def free_replaced(self) -> None:
-        """Remove the images that have lost their names and that no container uses. While a pull or load is running
-        this does nothing, so call it after those.
+        """Remove the images that have lost their names and that no container uses.
+
+        While a pull or load is running this does nothing, so call it after those.
         """
         replaced = {image_id for image_id, entry in self._index.entries().items() if is_replaced(entry)}
         if replaced and replaced - self._read_in_use():
@@ -180,8 +183,9 @@ class ImageStore:
     # Updates
 
     async def pull(self, name: str, auth: dict[str, str] | None = None) -> str:
-        """Pull an image, trying mirrors first, and return its id. Raises :class:`ImageNotFound` if the registry lacks
-        it.
+        """Pull an image, trying mirrors first, and return its id.
+
+        Raises :class:`ImageNotFound` if the registry lacks it.
         """
         from minik8s.kubelet.images import hosts
 

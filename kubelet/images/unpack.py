@@ -182,6 +182,7 @@ class Layer:
                 _set_time(path, mtime)
 
     def _make_parents(self, parent: str) -> None:
+        """Create the missing parent directories of an entry, and record them in ``implicit``."""
         if os.path.isdir(parent):
             return
         parent = os.path.realpath(parent)  # it may be a symlink to a directory that only a lower layer has
@@ -256,13 +257,14 @@ class Layer:
         return True
 
     def _set_attributes(self, member: tarfile.TarInfo, path: str) -> None:
+        """Apply an entry's owner, xattrs, mode and time. A directory's time is set at the end, after its contents."""
         try:
             if not self._only_root_mapped:
                 os.lchown(path, member.uid, member.gid)
-        except (OSError, OverflowError) as e:
-            unmapped = self._in_user_namespace and getattr(e, "errno", 0) == errno.EINVAL
-            reason = "a rootless cluster has ids up to 65535 only: run it as root" if unmapped else e
-            raise ValueError(f"{path} belongs to {member.uid}:{member.gid}: {reason}") from e
+        except (OSError, OverflowError) as error:
+            unmapped = self._in_user_namespace and getattr(error, "errno", 0) == errno.EINVAL
+            reason = "a rootless cluster has ids up to 65535 only: run it as root" if unmapped else error
+            raise ValueError(f"{path} belongs to {member.uid}:{member.gid}: {reason}") from error
         for key, value in member.pax_headers.items():
             if key.startswith(_XATTR):
                 self._set_xattr(member, path, key.removeprefix(_XATTR), value.encode("utf-8", "surrogateescape"))
@@ -274,8 +276,10 @@ class Layer:
             _set_time(path, member.mtime)
 
     def _set_xattr(self, member: tarfile.TarInfo, path: str, name: str, value: bytes) -> None:
-        """Set an extended attribute on an extracted file. Attributes that are meant for overlayfs, or that the file
-        system, the file type or our user namespace does not allow, are skipped.
+        """Set an extended attribute on an extracted file.
+
+        Attributes that are meant for overlayfs, or that the file system, the file type or our user namespace does not
+        allow, are skipped.
 
         In a user namespace, the kernel makes file capabilities valid only for that namespace's root user.
         """
@@ -283,13 +287,13 @@ class Layer:
             return
         try:
             os.setxattr(path, name, value, follow_symlinks=False)
-        except OSError as e:
-            unsupported = e.errno == errno.ENOTSUP
+        except OSError as error:
+            unsupported = error.errno == errno.ENOTSUP
             # Only files and directories take user.*; a user namespace takes no security label and no foreign id.
-            wrong_type = e.errno == errno.EPERM and not (member.isreg() or member.isdir())
-            unprivileged = self._in_user_namespace and e.errno in (errno.EPERM, errno.EACCES, errno.EINVAL)
+            wrong_type = error.errno == errno.EPERM and not (member.isreg() or member.isdir())
+            unprivileged = self._in_user_namespace and error.errno in (errno.EPERM, errno.EACCES, errno.EINVAL)
             if not (unsupported or wrong_type or unprivileged):
-                raise ValueError(f"{path}: cannot set the xattr {name}: {e.strerror}") from e
+                raise ValueError(f"{path}: cannot set the xattr {name}: {error.strerror}") from error
 
 
 def _set_time(path: str, mtime: float) -> None:
@@ -309,6 +313,7 @@ def remove(path: str) -> None:
 
 
 def main(blob: str, directory: str, diff_id: str, reserve: str) -> None:
+    """Extract ``blob`` into ``directory``, verify its digest, and print the omitted parent directories."""
     user = os.stat("/proc/self/ns/user").st_ino != _PROC_USER_INIT_INO
     with open("/proc/self/uid_map", encoding="ascii") as ids:
         alone = user and ids.read().split()[2:] == ["1"]
@@ -337,6 +342,6 @@ if __name__ == "__main__":
     sys.path += sys.argv[5:]
     try:
         main(*sys.argv[1:5])
-    except (OSError, ValueError, tarfile.TarError, EOFError, zlib.error) as e:
-        print(e, file=sys.stderr)
+    except (OSError, ValueError, tarfile.TarError, EOFError, zlib.error) as error:
+        print(error, file=sys.stderr)
         sys.exit(1)

@@ -50,5 +50,5 @@ class KeyedBackoff:
         for key in [k for k in self._entries if k.startswith(prefix)]:
             del self._entries[key]
 
-    def _expired(self, entry: _Entry, at: float) -> bool:
-        return at - entry.updated > 2 * self._backoff.cap
+    def _expired(self, entry: _Entry, failed_at: float) -> bool:
+        return failed_at - entry.updated > 2 * self._backoff.cap

@@ -92,8 +92,9 @@ class ConfigBuilder:
         return limited
 
     def pull_secrets(self, pod: Object) -> list[Object]:
-        """Return the pod's image pull secrets that exist. Missing ones cause only a warning, since the pull may work
-        without them.
+        """Return the pod's image pull secrets that exist.
+
+        Missing ones cause only a warning, since the pull may work without them.
         """
         namespace = pod["metadata"]["namespace"]
         names = [s["name"] for s in pod["spec"].get("imagePullSecrets") or [] if s.get("name")]

@@ -47,6 +47,7 @@ class NodeSettings:
 
 
 def sandbox_config(pod: Object, node: NodeSettings, attempt: int) -> PodSandboxConfig:
+    """Build the CRI configuration of a pod's sandbox. ``attempt`` counts the pod's earlier sandboxes."""
     meta = pod["metadata"]
     pod_spec = pod["spec"]
     security = pod_spec.get("securityContext") or {}

@@ -18,6 +18,8 @@ class HookFailed(Exception):
 
 
 class HandlerRunner:
+    """Runs the exec, httpGet and sleep handlers of lifecycle hooks."""
+
     def __init__(self, runtime: RuntimeService, cache: PLEG) -> None:
         self._runtime = runtime
         self._cache = cache

@@ -1,5 +1,6 @@
-"""Pulls container images according to their pull policy, with credentials and back-off. Upstream:
-``pkg/kubelet/images``.
+"""Pulls container images according to their pull policy, with credentials and back-off.
+
+Upstream: ``pkg/kubelet/images``.
 """
 
 import asyncio
@@ -154,6 +155,7 @@ class ImageManager:
     async def _pull(
         self, name: str, key: str, logins: list[keyring.Credential], record_event: RecordContainerEvent
     ) -> Image:
+        """Pull an image, with events. A failure lengthens the back-off of ``key`` and raises ContainerFailure."""
         record_event("Normal", "Pulling", f'Pulling image "{name}"')
         requested_at = current_world().monotonic()
         try:

@@ -32,6 +32,7 @@ class Interruptible:
                 task.cancel()
 
     async def __call__(self, step: Awaitable[Any]) -> Any:
+        """Await ``step`` and return its result. Raises Interrupted if :meth:`interrupt` is or was called."""
         if self._interrupted:
             if asyncio.iscoroutine(step):
                 step.close()

@@ -1,5 +1,6 @@
-"""Checks a pod's RuntimeClass. There is one runtime, so a pod that asks for another, such as a stronger sandbox, does
-not run.
+"""Checks a pod's RuntimeClass.
+
+There is one runtime, so a pod that asks for another, such as a stronger sandbox, does not run.
 """
 
 from minik8s.apimachinery.meta import Object
@@ -11,6 +12,8 @@ HANDLERS = ("", "runc")
 
 
 class RuntimeClasses:
+    """Looks up RuntimeClasses in the API server when a sandbox is created."""
+
     def __init__(self, client: Client) -> None:
         self._api = client.resource("node.k8s.io/v1", "runtimeclasses")
 

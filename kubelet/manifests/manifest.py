@@ -30,10 +30,10 @@ class ManifestError(Exception):
     """The manifest does not describe a valid static pod."""
 
 
-def pods_of(text: bytes, source: str, place: str, node: str, now: str) -> list[Object]:
+def pods_of(text: bytes, source: str, location: str, node: str, now: str) -> list[Object]:
     """Decode a manifest into defaulted and validated static pods for the node named ``node``. Raises ManifestError.
 
-    ``source`` is ``file`` or ``http``, and ``place`` is the manifest's path or URL. ``now`` becomes the
+    ``source`` is ``file`` or ``http``, and ``location`` is the manifest's path or URL. ``now`` becomes the
     ``config.seen`` annotation. A PodList is accepted only from ``http``.
     """
     try:
@@ -41,10 +41,10 @@ def pods_of(text: bytes, source: str, place: str, node: str, now: str) -> list[O
         if not isinstance(value, dict):
             raise ManifestError("couldn't parse as pod: not an object")
         if source == "http" and value.get("kind") == "PodList":
-            return [_static_pod(item, source, place, node, now) for item in _items(value)]
+            return [_static_pod(item, source, location, node, now) for item in _items(value)]
         if value.get("kind") != "Pod":
             raise ManifestError(f"invalid pod: its kind is {value.get('kind')!r}")
-        return [_static_pod(value, source, place, node, now)]
+        return [_static_pod(value, source, location, node, now)]
     except (DecodeError, StatusError) as error:
         raise ManifestError(f"couldn't parse as pod: {error}") from None
 
@@ -56,7 +56,8 @@ def _items(value: Object) -> list[Object]:
     return items
 
 
-def _static_pod(value: Object, source: str, place: str, node: str, now: str) -> Object:
+def _static_pod(value: Object, source: str, location: str, node: str, now: str) -> Object:
+    """Turn one decoded manifest into this node's static pod, with a UID, defaults and a Pending status."""
     resource = by_kind("v1", "Pod")
     assert resource is not None, "Pod is a built-in kind"
     decoded = decode_typed(value, resource).obj
@@ -65,7 +66,7 @@ def _static_pod(value: Object, source: str, place: str, node: str, now: str) -> 
     if not meta.get("name"):
         raise ManifestError("invalid pod: name is needed for the pod")
     # Any change to the manifest gives a new UID, and so a new pod.
-    origin = f"host:{node}file:{place}" if source == "file" else f"url:{place}"
+    origin = f"host:{node}file:{location}" if source == "file" else f"url:{location}"
     uid = hashlib.sha256(orjson.dumps(decoded, option=orjson.OPT_SORT_KEYS) + origin.encode()).hexdigest()[:32]
     annotations = {**(meta.get("annotations") or {}), HASH: uid, SOURCE: source, SEEN: now}
     pod: Object = {
@@ -92,6 +93,7 @@ def _static_pod(value: Object, source: str, place: str, node: str, now: str) -> 
 
 
 def _validate(pod: Object) -> Iterator[str]:
+    """Yield a message for each problem of a static pod."""
     meta = pod["metadata"]
     spec = pod["spec"]
     yield from _invalid("metadata.name", meta["name"], names.dns1123_subdomain(meta["name"]))
@@ -124,6 +126,7 @@ def _validate_names(field: str, items: list[Object]) -> Iterator[str]:
 
 def _referenced_resource(pod: Object) -> str:
     """Return the name of an API resource that the pod refers to, such as ``secrets``, or "" if it refers to none.
+
     Static pods must be able to run without the API server.
     """
     spec = pod["spec"]

@@ -42,8 +42,10 @@ class MirrorPodController:
         pods.on_any(self._enqueue_mirror_pod)
 
     async def run(self) -> None:
-        """Sync mirror pods until cancelled. First waits until the static pod manifests have been read and the pod
-        informer has synced, so that no mirror pod is deleted merely because its manifest is not read yet.
+        """Sync mirror pods until cancelled.
+
+        First waits until the static pod manifests have been read and the pod informer has synced, so that no mirror pod
+        is deleted merely because its manifest is not read yet.
         """
         await self._static.wait_synced()
         await self._pods.wait_synced()
@@ -54,6 +56,7 @@ class MirrorPodController:
             self._loop.queue.add(key_of(pod))
 
     async def _sync(self, key: str) -> None:
+        """Create a missing mirror pod, delete an outdated or orphaned one, or direct the pod's status to it."""
         pod = self._static.get(key)
         mirror = self._pods.get(key)
         if mirror is not None and not is_mirror(mirror):

@@ -66,8 +66,9 @@ class StaticPods:
     # --- adding and removing pods
 
     def gone(self, pod: Object) -> None:
-        """Record that a terminating static pod has been fully cleaned up, so that its replacement can start. Does
-        nothing for any other pod.
+        """Record that a terminating static pod has been fully cleaned up, so that its replacement can start.
+
+        Does nothing for any other pod.
         """
         key = key_of(pod)
         uid = pod["metadata"]["uid"]
@@ -79,8 +80,9 @@ class StaticPods:
         self._reconcile()
 
     def set_manifests(self, source: str, texts: Mapping[str, bytes]) -> None:
-        """Replace all manifests of ``source`` (``file`` or ``http``) and start or stop pods accordingly. ``texts`` maps
-        each path or URL to its content. Invalid manifests are logged and skipped.
+        """Replace all manifests of ``source`` (``file`` or ``http``) and start or stop pods accordingly.
+
+        ``texts`` maps each path or URL to its content. Invalid manifests are logged and skipped.
         """
         pods_by_key: dict[str, Object] = {}
         for origin, text in texts.items():
@@ -101,16 +103,16 @@ class StaticPods:
 
     def _reconcile(self) -> None:
         """Terminate the pods whose manifest has changed or gone, and start those whose name is free."""
-        wanted = {**self._pods_by_source.get("http", {}), **self._pods_by_source.get("file", {})}
+        desired = {**self._pods_by_source.get("http", {}), **self._pods_by_source.get("file", {})}
         for key, pod in list(self._active.items()):
             uid = pod["metadata"]["uid"]
-            if uid not in self._terminating and (key not in wanted or wanted[key]["metadata"]["uid"] != uid):
+            if uid not in self._terminating and (key not in desired or desired[key]["metadata"]["uid"] != uid):
                 self._terminating.add(uid)
                 for _, delete in self._handlers:
                     if delete:
                         delete(pod)
-        for key in wanted.keys() - self._active.keys():
-            pod = wanted[key]
+        for key in desired.keys() - self._active.keys():
+            pod = desired[key]
             self._active[key] = pod
             for add, _ in self._handlers:
                 if add:
@@ -124,6 +126,7 @@ class StaticPods:
         return [loop() for loop in self._loops.values()]
 
     async def _follow_path(self) -> None:
+        """Reread the manifest path whenever it changes, and periodically, until cancelled."""
         path = Path(self._options.pod_manifest_path)
         previous = None
         while True:

@@ -58,7 +58,7 @@ async def _delete_flows(ports: set[int], version: int) -> None:
     from minik8s.componentbase.linux.conntrack import Conntrack
 
     with Rtnetlink() as netlink:
-        own = {address.ip for _, address in netlink.addresses(version)}
+        node_ips = {address.ip for _, address in netlink.addresses(version)}
     with Conntrack(version) as conntrack:
 
         def delete() -> None:
@@ -66,7 +66,7 @@ async def _delete_flows(ports: set[int], version: int) -> None:
                 if flow.port not in ports:
                     continue
                 destination = ip_address(flow.destination)
-                if destination in own or destination.is_loopback:
+                if destination in node_ips or destination.is_loopback:
                     conntrack.forget(flow)
 
         await asyncio.to_thread(delete)  # the table may be large

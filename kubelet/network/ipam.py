@@ -17,8 +17,9 @@ class AddressesExhausted(Exception):
 
 
 class Ipam:
-    """A round-robin IP allocator, so that a released address is not reused at once. The network, gateway and broadcast
-    addresses are reserved.
+    """A round-robin IP allocator, so that a released address is not reused at once.
+
+    The network, gateway and broadcast addresses are reserved.
     """
 
     def __init__(self, directory: Path, pod_cidr: str) -> None:

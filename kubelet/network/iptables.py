@@ -1,5 +1,6 @@
-"""Writes iptables rules. Each of the kubelet's own chains is replaced whole and atomically with ``iptables-restore
---noflush``.
+"""Writes iptables rules.
+
+Each of the kubelet's own chains is replaced whole and atomically with ``iptables-restore --noflush``.
 """
 
 import asyncio

@@ -54,8 +54,9 @@ class IPv6Addresses:
         return str(self._network[int(IPv4Address(ip)) - int(self._first.network_address)])
 
     async def set_up(self, netlink: Rtnetlink, bridge: Link) -> None:
-        """Enable IPv6 forwarding and anti-spoofing rules. ``bridge`` has no ports: it holds the gateway IPs and absorbs
-        traffic to absent pods.
+        """Enable IPv6 forwarding and anti-spoofing rules.
+
+        ``bridge`` has no ports: it holds the gateway IPs and absorbs traffic to absent pods.
         """
         sysctl.put(_NODE)
         sysctl.put({f"net/ipv6/conf/{bridge.name}/disable_ipv6": "0"})

@@ -24,18 +24,19 @@ class Masquerade:
         self._hooked = False
 
     async def sync(self, pod_cidr: str, exempt: list[str]) -> None:
-        wanted = rules(pod_cidr, exempt)
-        if wanted == self._written:
+        """Masquerade traffic from ``pod_cidr`` to all but the ``exempt`` networks. Without iptables, use nftables."""
+        desired = rules(pod_cidr, exempt)
+        if desired == self._written:
             return
         if self._version == 4 and not iptables.installed():
             from minik8s.kubelet.network import nftables
 
             nftables.masquerade(pod_cidr, exempt)
-            self._written = wanted
+            self._written = desired
             return
-        await iptables.replace_chain("nat", CHAIN, wanted, self._version)
+        await iptables.replace_chain("nat", CHAIN, desired, self._version)
         if not self._hooked:
             comment = ("-m", "comment", "--comment", "minik8s pods to the outside")
             await iptables.ensure_rule("nat", "POSTROUTING", *comment, "-j", CHAIN, version=self._version)
             self._hooked = True
-        self._written = wanted
+        self._written = desired

@@ -4,8 +4,9 @@ from pathlib import Path
 
 
 def put(settings: dict[str, str]) -> None:
-    """Write sysctls such as ``{"net/ipv4/ip_forward": "1"}``. Values already set are skipped, since ``/proc/sys`` may
-    be read-only.
+    """Write sysctls such as ``{"net/ipv4/ip_forward": "1"}``.
+
+    Values already set are skipped, since ``/proc/sys`` may be read-only.
     """
     for name, value in settings.items():
         path = Path("/proc/sys", name)
@@ -15,5 +16,5 @@ def put(settings: dict[str, str]) -> None:
             continue
         try:
             path.write_text(value)
-        except OSError as e:
-            raise OSError(e.errno, f"set {name.replace('/', '.')}={value}: {e.strerror}") from e
+        except OSError as error:
+            raise OSError(error.errno, f"set {name.replace('/', '.')}={value}: {error.strerror}") from error

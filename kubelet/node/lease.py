@@ -57,6 +57,7 @@ class NodeLease:
         return self._period - past_phase if past_phase < 0.9 * self._period else self._period
 
     async def _renew(self, node_uid: str) -> None:
+        """Create or update the Lease, and make the current Node its owner."""
         if self._lease is None:
             try:
                 self._lease = await self._leases.get(self._name, NAMESPACE)

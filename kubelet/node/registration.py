@@ -102,6 +102,7 @@ class NodeRegistration:
                 await asyncio.sleep(next(delays))
 
     async def _register(self) -> Object:
+        """Create the Node. If it exists, patch in our labels, annotations and status instead."""
         name = self._options.node_name
         initial = await self._initial_node()
         self._sent_at = asyncio.get_running_loop().time()
@@ -113,9 +114,9 @@ class NodeRegistration:
         node = await self._nodes.get(name)
         patch = {}
         for field in ("labels", "annotations"):
-            wanted = initial["metadata"][field]
+            desired = initial["metadata"][field]
             existing = node["metadata"].get(field) or {}
-            if missing := {key: value for key, value in wanted.items() if existing.get(key) != value}:
+            if missing := {key: value for key, value in desired.items() if existing.get(key) != value}:
                 patch[field] = missing
         if patch:
             node = await self._nodes.patch(name, {"metadata": patch})
@@ -145,6 +146,7 @@ class NodeRegistration:
     # --- the status ---------------------------------------------------------------------------------------------
 
     async def _status(self, node: Object) -> Object:
+        """Compute the Node's full status, keeping the fields and extended resources that others have written."""
         options = self._options
         old = node.get("status") or {}
         problems = await self.update_runtime_status()

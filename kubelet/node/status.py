@@ -1,5 +1,6 @@
-"""Pure functions that build a Node's capacity, addresses, system information and conditions. Upstream:
-``pkg/kubelet/nodestatus``.
+"""Pure functions that build a Node's capacity, addresses, system information and conditions.
+
+Upstream: ``pkg/kubelet/nodestatus``.
 """
 
 from collections.abc import Collection
@@ -33,14 +34,15 @@ _PRESSURES = {
 }
 
 
-def labels(machine: MachineInfo, name: str, own: dict[str, str]) -> dict[str, str]:
+def labels(machine: MachineInfo, name: str, configured: dict[str, str]) -> dict[str, str]:
+    """Return the well-known labels of a Node, overridden by the ``configured`` ones."""
     return {
         "beta.kubernetes.io/arch": machine.architecture,
         "beta.kubernetes.io/os": "linux",
         "kubernetes.io/arch": machine.architecture,
         "kubernetes.io/hostname": name,
         "kubernetes.io/os": "linux",
-        **own,
+        **configured,
     }
 
 
@@ -93,8 +95,9 @@ def features(runtime: tuple[str, str]) -> Object:
 
 
 def runtime_handlers(supported: RuntimeFeatures) -> list[Object]:
-    """Return the Node's ``status.runtimeHandlers``: the handler names that a RuntimeClass may use. They all select the
-    same runtime, so each lists the same ``supported`` features.
+    """Return the Node's ``status.runtimeHandlers``: the handler names that a RuntimeClass may use.
+
+    They all select the same runtime, so each lists the same ``supported`` features.
     """
     features = {
         "recursiveReadOnlyMounts": supported.recursive_read_only_mounts,

@@ -96,6 +96,7 @@ class PLEG:
             self._on_change(pod_uid(status))
 
     async def _refresh_container(self, container_id: str) -> None:
+        """Fetch a container's status into the cache. On its exit, also read its termination message."""
         previous = self._containers.get(container_id)
         try:
             status = await self._runtime.container_status(container_id)

@@ -30,6 +30,7 @@ class PluginConnection:
         self.channel = grpc.aio.insecure_channel(target, options=options)
 
     async def call(self, method: str, request: Any, response_type: Any, *, seconds: float) -> Any:
+        """Make a unary call with a deadline of ``seconds``, and return the response. Raises DriverError."""
         try:
             send = self.channel.unary_unary(
                 method,

@@ -8,8 +8,9 @@ class PluginError(Exception):
 
 
 class PluginInfo(NamedTuple):
-    """A plugin's GetInfo response. ``type`` is CSIPlugin or DRAPlugin; ``endpoint`` is its socket's path as the plugin
-    sees it.
+    """A plugin's GetInfo response.
+
+    ``type`` is CSIPlugin or DRAPlugin; ``endpoint`` is its socket's path as the plugin sees it.
     """
 
     type: str

@@ -19,8 +19,9 @@ _RETRY = Backoff(1.0, cap=30.0)
 
 
 class PluginManager:
-    """Registers the plugins whose sockets are in ``folder``. ``kinds`` maps a plugin type to a lazy factory of its
-    handler.
+    """Registers the plugins whose sockets are in ``folder``.
+
+    ``kinds`` maps a plugin type to a lazy factory of its handler.
     """
 
     def __init__(self, folder: Path, kinds: Mapping[str, Callable[[], PluginHandler]]) -> None:
@@ -59,6 +60,7 @@ class PluginManager:
         return all(await asyncio.gather(*(self._register(path, identities[path]) for path in new)))
 
     async def _register(self, socket: Path, identity: object) -> bool:
+        """Hand the plugin at ``socket`` to its type's handler and notify it. Return whether it is registered."""
         from minik8s.kubelet.plugins.client import RegistrationClient  # import grpc only on nodes that have a plugin
 
         plugin = RegistrationClient(socket)

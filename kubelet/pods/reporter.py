@@ -129,11 +129,15 @@ def _with_foreign(last: Object, server: Object) -> Object:
     """Return the status ``last``, which this kubelet computed, updated with the conditions and fields that other
     components own (such as readiness gates and ``qosClass``) from ``server``, the status in the API server.
     """
-    own = [
+    kubelet_conditions = [
         c
         for c in last.get("conditions") or []
         if c["type"] in conditions.OWN or c.get("reason") == conditions.BY_KUBELET
     ]
-    types = {c["type"] for c in own}
+    types = {c["type"] for c in kubelet_conditions}
     foreign: Object = {k: server[k] for k in _FOREIGN if k in server}
-    return {**last, **foreign, "conditions": [*own, *(c for c in conditions.foreign(server) if c["type"] not in types)]}
+    return {
+        **last,
+        **foreign,
+        "conditions": [*kubelet_conditions, *(c for c in conditions.foreign(server) if c["type"] not in types)],
+    }

@@ -20,6 +20,8 @@ class HandlerError(Exception):
 
 @dataclass(slots=True)
 class ProbeResult:
+    """The result of one action. ``warning`` marks a success that deserves an event, such as a redirect not followed."""
+
     good: bool
     output: str = ""
     warning: bool = False

@@ -34,8 +34,9 @@ def _tls() -> ssl.SSLContext:
 
 
 async def get(url: str, headers: dict[str, str], timeout: float | None) -> Response:
-    """GET a URL, following same-host redirects as upstream does. A redirect to another host is returned as the
-    response.
+    """GET a URL, following same-host redirects as upstream does.
+
+    A redirect to another host is returned as the response.
     """
     try:
         async with asyncio.timeout(timeout):
@@ -56,6 +57,7 @@ async def get(url: str, headers: dict[str, str], timeout: float | None) -> Respo
 
 
 async def _get_once(url: str, headers: dict[str, str]) -> Response:
+    """Send one GET on a new connection, without following redirects. Raises HttpError."""
     parts = urlsplit(url)
     secure = parts.scheme == "https"
     location = Location(parts.hostname or "", parts.port or (443 if secure else 80), _tls() if secure else None)

@@ -142,8 +142,9 @@ class _ProbeWorker:
 
 
 class ProbeManager:
-    """Runs containers' probes. Call ``sync`` on each pod sync to start and stop them, and ``forget`` to stop all of a
-    pod's.
+    """Runs containers' probes.
+
+    Call ``sync`` on each pod sync to start and stop them, and ``forget`` to stop all of a pod's.
     """
 
     def __init__(self, runtime: RuntimeService, results: ResultsManager, record_event: RecordProbeEvent) -> None:
@@ -155,9 +156,10 @@ class ProbeManager:
         self._ips: dict[str, str] = {}
 
     def sync(self, pod: Object, observed: ObservedPod, pod_ip: str) -> None:
+        """Start the probes of the pod's running containers, and stop those of containers that no longer run."""
         uid = pod["metadata"]["uid"]
         self._ips[uid] = pod_ip
-        wanted: set[_ProbeKey] = set()
+        desired: set[_ProbeKey] = set()
         for container in (*(c for c in spec.init_containers(pod) if spec.is_sidecar(c)), *spec.containers(pod)):
             status = observed.container(container["name"])
             if status is None or status.state is not ContainerState.RUNNING:
@@ -166,11 +168,11 @@ class ProbeManager:
                 if not container.get(kind.field):
                     continue
                 key = uid, status.id, kind
-                wanted.add(key)
+                desired.add(key)
                 if key not in self._probes:
                     self._start_worker(key, pod, container, status)
                 self._probes[key].pod = pod
-        for key in [key for key, probe in self._probes.items() if probe.uid == uid and key not in wanted]:
+        for key in [key for key, probe in self._probes.items() if probe.uid == uid and key not in desired]:
             self._stop_worker(key)
 
     def _start_worker(self, key: _ProbeKey, pod: Object, container: Object, status: ContainerStatus) -> None:
@@ -214,8 +216,9 @@ class ProbeManager:
             probe.stop()
 
     async def run_probe(self, probe: _ProbeWorker, *, quiet: bool) -> ProbeResult | None:
-        """Run a probe once and return its result, or None if it could not be executed. A failure is recorded as an
-        Unhealthy event, unless ``quiet`` is set.
+        """Run a probe once and return its result, or None if it could not be executed.
+
+        A failure is recorded as an Unhealthy event, unless ``quiet`` is set.
         """
         timeout = probe.spec.get("timeoutSeconds") or 1
         name = probe.kind.value
@@ -251,6 +254,7 @@ class ProbeManager:
 
 def _expand_command(command: list[str], container: Object) -> list[str]:
     """Expand ``$(VAR)`` from the literal values in the container's ``env``, where a ``valueFrom`` counts as empty.
+
     Upstream: ``ExpandContainerCommandOnlyStatic``.
     """
     values = {entry["name"]: entry.get("value") or "" for entry in container.get("env") or ()}

@@ -44,7 +44,7 @@ def _amount(resources: Object, kind: str, name: str) -> int:
 
 def with_resources(pod: Object, resources: Resources) -> Object:
     """Return the pod with these container resources, or the same object if nothing differs."""
-    if not any(changed(wanted, resources.get(name, wanted)) for name, wanted in resources_of(pod).items()):
+    if not any(changed(current, resources.get(name, current)) for name, current in resources_of(pod).items()):
         return pod
 
     def replaced(container: Object) -> Object:
@@ -62,11 +62,11 @@ def check_feasibility(pod: Object, allocatable: Mapping[str, str], others: Itera
     The reason is ``Infeasible`` if its requests exceed ``allocatable``, and ``Deferred`` if they fail to fit only
     because of the pods ``others``.
     """
-    wanted = pod_requests(pod)
+    requested = pod_requests(pod)
     for name in ("memory", "cpu"):
         capacity = whole(name, allocatable.get(name, "0"))
-        if wanted.get(name, 0) > capacity:
-            text = f"Node didn't have enough capacity: {name}, requested: {wanted[name]}, capacity: {capacity}"
+        if requested.get(name, 0) > capacity:
+            text = f"Node didn't have enough capacity: {name}, requested: {requested[name]}, capacity: {capacity}"
             return "Infeasible", text
     rejection = admission.insufficient(pod, allocatable, list(others))
     if rejection is None:
@@ -81,11 +81,11 @@ def needs_restart(container: Object, names: set[str]) -> bool:
     return any(policies.get(name) == "RestartContainer" for name in names)
 
 
-def update_status(status: Object, pod: Object, given: Resources, pending: tuple[str, str] | None, error: str) -> None:
+def update_status(status: Object, pod: Object, actual: Resources, pending: tuple[str, str] | None, error: str) -> None:
     """Write the resources of the containers that have been created, and the resize conditions into ``status``.
 
     ``pod`` has the allocated resources in its spec.
-    ``given`` maps the names of running containers to the resources actually applied to them.
+    ``actual`` maps the names of running containers to the resources actually applied to them.
     ``pending`` is ``(reason, message)`` for PodResizePending, or None.
     ``error`` is the runtime's error in applying the resize, or "".
     """
@@ -98,7 +98,7 @@ def update_status(status: Object, pod: Object, given: Resources, pending: tuple[
         name = entry["name"]
         if name not in allocated or not entry.get("containerID"):
             continue
-        entry["resources"] = given.get(name, allocated[name])
+        entry["resources"] = actual.get(name, allocated[name])
         in_progress = in_progress or bool(changed(entry["resources"], allocated[name]))
         if requests := allocated[name].get("requests"):
             entry["allocatedResources"] = requests

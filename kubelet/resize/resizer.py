@@ -17,8 +17,9 @@ log = logging.getLogger(__name__)
 
 
 class Resizer:
-    """Resizes running pods. ``pods()`` returns the node's pods with their allocated resources; ``wake(uid)`` triggers a
-    sync.
+    """Resizes running pods.
+
+    ``pods()`` returns the node's pods with their allocated resources; ``wake(uid)`` triggers a sync.
     """
 
     def __init__(
@@ -42,6 +43,7 @@ class Resizer:
 
     def with_allocation(self, pod: Object) -> Object:
         """Return the pod with the container resources that this node has allocated to it in place of those in its spec.
+
         If the two differ, remember the spec as a pending resize for :meth:`allocate`.
         """
         uid = pod["metadata"]["uid"]
@@ -56,29 +58,29 @@ class Resizer:
     def allocate(self, pod: Object) -> Object:
         """Allocate a pending resize if it fits, and return the pod as it should now run."""
         uid = pod["metadata"]["uid"]
-        wanted = self._desired.get(uid)
-        if wanted is not None:
+        desired = self._desired.get(uid)
+        if desired is not None:
             others = [
                 other for other in self._pods() if other["metadata"]["uid"] != uid and not spec.is_terminal(other)
             ]
-            rejection = self._check_static_cpus(pod, wanted) or plan.check_feasibility(
-                wanted, self._node.allocatable, others
+            rejection = self._check_static_cpus(pod, desired) or plan.check_feasibility(
+                desired, self._node.allocatable, others
             )
             if rejection is None:
-                pod = {**pod, "spec": wanted["spec"]}
-                self._allocations.set_allocated(uid, plan.resources_of(wanted))
+                pod = {**pod, "spec": desired["spec"]}
+                self._allocations.set_allocated(uid, plan.resources_of(desired))
                 self._desired.pop(uid)
                 self._pending.pop(uid, None)
             else:
                 self._pending[uid] = rejection
         return pod
 
-    def _check_static_cpus(self, pod: Object, wanted: Object) -> tuple[str, str] | None:
-        """Return ``("Infeasible", message)`` if resizing ``pod`` to ``wanted`` changes the CPU of a Guaranteed pod
+    def _check_static_cpus(self, pod: Object, desired: Object) -> tuple[str, str] | None:
+        """Return ``("Infeasible", message)`` if resizing ``pod`` to ``desired`` changes the CPU of a Guaranteed pod
         under the static CPU manager policy, which assigns CPUs only at admission. Otherwise return None.
         """
         before = plan.resources_of(pod)
-        after = plan.resources_of(wanted)
+        after = plan.resources_of(desired)
         if self._node.cpus is None or qos_class(pod) != "Guaranteed":
             return None
         if not any("cpu" in plan.changed(before[name], after[name]) for name in before):
@@ -86,8 +88,9 @@ class Resizer:
         return "Infeasible", 'Resize is infeasible for Guaranteed Pods alongside CPU Manager policy "static"'
 
     async def resize(self, pod: Object) -> None:
-        """Apply allocated resources to running containers. Runtime errors appear in the status and are retried at the
-        next sync.
+        """Apply allocated resources to running containers.
+
+        Runtime errors appear in the status and are retried at the next sync.
         """
         uid = pod["metadata"]["uid"]
         self._errors.pop(uid, None)
@@ -97,6 +100,7 @@ class Resizer:
                 await self._resize_container(pod, container, running)
 
     async def _resize_container(self, pod: Object, container: Object, running: ContainerStatus) -> None:
+        """Apply a container's allocated resources in place, or restart it if its ``resizePolicy`` requires that."""
         uid = pod["metadata"]["uid"]
         resources = container.get("resources") or {}
         changed = plan.changed(self._allocations.actual(uid, running), resources)
@@ -104,10 +108,10 @@ class Resizer:
             return
         try:
             if not plan.needs_restart(container, changed):
-                wanted = linux_resources(pod, container, self._node.memory_capacity)
+                limits = linux_resources(pod, container, self._node.memory_capacity)
                 if "memory" in changed:
-                    await self._check_memory_usage(running, wanted.memory_limit_in_bytes)
-                await self._runtime.update_container_resources(running.id, wanted)
+                    await self._check_memory_usage(running, limits.memory_limit_in_bytes)
+                await self._runtime.update_container_resources(running.id, limits)
                 self._allocations.set_actual(uid, running.id, resources)
             elif spec.is_sidecar(container):
                 await self._runtime.stop_container(running.id, spec.termination_grace(pod))  # the next sync restarts it

@@ -27,7 +27,7 @@ _LISTEN = "0A"
 def _endpoint(text: str) -> tuple[str, int]:
     """Decode ``ADDRESS:PORT``, in which the address is hexadecimal 32-bit words in the machine's byte order."""
     words, _, port = text.partition(":")
-    packed = b"".join(struct.pack("=I", int(words[at : at + 8], 16)) for at in range(0, len(words), 8))
+    packed = b"".join(struct.pack("=I", int(words[start : start + 8], 16)) for start in range(0, len(words), 8))
     address = ipaddress.ip_address(packed)
     return str(getattr(address, "ipv4_mapped", None) or address), int(port, 16)
 

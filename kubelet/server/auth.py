@@ -70,8 +70,8 @@ class AuthFilter:
         if not self._webhook:
             return
         verb = _VERBS.get(scope["method"], "")
-        wanted = subresources(scope["path"])
-        for subresource in wanted:
+        candidates = subresources(scope["path"])
+        for subresource in candidates:
             try:
                 if await self._authorize(user, verb, subresource):
                     return
@@ -79,8 +79,8 @@ class AuthFilter:
                 attributes = f"user={user.name}, verb={verb}, resource=nodes, subresource={subresource}"
                 log.error("authorization error (%s): %s", attributes, error or type(error).__name__)
                 raise Denied(500, f"Authorization error ({attributes})") from None
-        shown = " ".join(wanted)
-        raise Denied(403, f"Forbidden (user={user.name}, verb={verb}, resource=nodes, subresource(s)=[{shown}])\n")
+        listed = " ".join(candidates)
+        raise Denied(403, f"Forbidden (user={user.name}, verb={verb}, resource=nodes, subresource(s)=[{listed}])\n")
 
     # --- authentication
 
@@ -95,6 +95,7 @@ class AuthFilter:
         return User(_ANONYMOUS, (_UNAUTHENTICATED,)) if self._anonymous and not token else None
 
     async def _review_token(self, token: str) -> User | None:
+        """Authenticate a bearer token with a cached TokenReview. Return None if it is invalid or the review fails."""
         is_cached, user = self._users.get(token, self._now())
         if is_cached:
             return user
@@ -116,6 +117,7 @@ class AuthFilter:
     # --- authorization
 
     async def _authorize(self, user: User, verb: str, subresource: str) -> bool:
+        """Return whether a cached SubjectAccessReview allows ``verb`` on this node's ``subresource``."""
         cache_key = (user, verb, subresource)
         is_cached, allowed = self._decisions.get(cache_key, self._now())
         if is_cached:

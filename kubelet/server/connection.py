@@ -26,8 +26,10 @@ class Protocol(connection.Protocol):
 
 
 def build(app: Any, *, cert_file: str, key_file: str, client_ca_file: str) -> connection.Server:
-    """Build the TLS server for the ASGI application ``app``. With ``client_ca_file`` it requests a client certificate
-    but does not require one; ``app`` authenticates clients that send none.
+    """Build the TLS server for the ASGI application ``app``.
+
+    With ``client_ca_file`` it requests a client certificate but does not require one; ``app`` authenticates clients
+    that send none.
     """
     logging.getLogger("uvicorn.error").setLevel(logging.WARNING)
     config = uvicorn.Config(

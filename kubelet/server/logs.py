@@ -21,6 +21,8 @@ class BadOptions(ValueError):
 
 @dataclass(slots=True)
 class LogOptions:
+    """The options of a log request. ``tail`` counts lines and ``limit`` bytes; None means no limit."""
+
     follow: bool = False
     previous: bool = False
     timestamps: bool = False
@@ -31,6 +33,8 @@ class LogOptions:
 
     @classmethod
     def parse(cls, query: Mapping[str, str], now: float) -> "LogOptions":
+        """Parse a request's query. ``now`` is the base of ``sinceSeconds``. Raises BadOptions."""
+
         def flag(name: str) -> bool:
             return query.get(name, "").lower() in ("true", "1", "t")
 

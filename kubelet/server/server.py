@@ -67,6 +67,7 @@ class KubeletServer:
     # --- the application ----------------------------------------------------------------------------------------
 
     def _app(self) -> Any:
+        """Return the ASGI application: the routes, behind authentication and authorization."""
         container = "/{namespace}/{pod}/{container}"
         upgrade = ["GET", "POST"]
         routes = [
@@ -165,6 +166,7 @@ class KubeletServer:
     # --- logs ---------------------------------------------------------------------------------------------------
 
     async def _logs(self, request: Request) -> Response:
+        """Stream the log of a container's current or previous instance, for ``kubectl logs``."""
         kubelet = self._kubelet
         try:
             options = LogOptions.parse(request.query_params, current_world().time())
@@ -207,8 +209,9 @@ def _container_status(pod: Object, name: str) -> Object:
 
 
 def _log_of_lost_run(logs: dict[int, Path], entry: Object, *, previous: bool) -> Path:
-    """Return the log file of a container instance that the runtime no longer has, as after ``mk8s down``. Raises
-    RequestError if there is none.
+    """Return the log file of a container instance that the runtime no longer has, as after ``mk8s down``.
+
+    Raises RequestError if there is none.
 
     ``logs`` maps restart counts to log files, and ``entry`` is the container's status. ``previous`` selects the
     instance before the current one, except for a waiting container, whose latest instance is already the previous

@@ -112,6 +112,7 @@ def _mounted_claims(kubelet: "Host") -> dict[tuple[str, str], Path]:
 
 
 def summary(kubelet: "Host") -> Handler:
+    """Return the handler of ``/stats/summary``."""
     sampler = RateSampler(lambda: sample.read(kubelet))
 
     async def handler(request: Request) -> Response:

@@ -32,6 +32,8 @@ class _Hijacked(Response):
 
 
 def exec(kubelet: Host) -> Handler:
+    """Return the handler of ``/exec``, which runs a command in a container."""
+
     async def handler(request: Request) -> Response:
         pod, container = find(kubelet, request)
         container_id = running_container(kubelet, pod, container["name"])
@@ -49,6 +51,8 @@ def exec(kubelet: Host) -> Handler:
 
 
 def attach(kubelet: Host) -> Handler:
+    """Return the handler of ``/attach``, which connects to a container's main process."""
+
     async def handler(request: Request) -> Response:
         pod, container = find(kubelet, request)
         container_id = running_container(kubelet, pod, container["name"])
@@ -63,6 +67,8 @@ def attach(kubelet: Host) -> Handler:
 
 
 def port_forward(kubelet: Host) -> Handler:
+    """Return the handler of ``/portForward``, which connects to ports in a pod's sandbox."""
+
     async def handler(request: Request) -> Response:
         workers = kubelet.workers
         parts = request.path_params
@@ -200,6 +206,7 @@ async def _run_session(
 
 
 async def _serve_ports(request: Request, connect: portforward.Connect) -> Response:
+    """Upgrade the connection to SPDY, to SPDY over WebSocket or to WebSocket channels, and forward until it closes."""
     upgrade = _upgrade(request)
     if upgrade == "spdy/3.1":
         offered = _offered(request, "x-stream-protocol-version")

@@ -26,8 +26,9 @@ _RETRY = Backoff(1.0, cap=60.0)
 
 
 class ShutdownManager:
-    """Handles graceful node shutdown. ``changed()`` runs when node readiness changes; ``record_event`` records a node
-    event.
+    """Handles graceful node shutdown.
+
+    ``changed()`` runs when node readiness changes; ``record_event`` records a node event.
     """
 
     def __init__(
@@ -112,11 +113,11 @@ class ShutdownManager:
         return not any(self._cache.pod(pod["metadata"]["uid"]).running for pod in pods)
 
 
-async def _wait_until(done: Callable[[], bool], seconds: float) -> None:
-    """Poll until ``done()`` is true; log a warning and return after ``seconds``."""
+async def _wait_until(condition: Callable[[], bool], seconds: float) -> None:
+    """Poll until ``condition()`` is true; log a warning and return after ``seconds``."""
     try:
         async with asyncio.timeout(seconds):
-            while not done():
+            while not condition():
                 await asyncio.sleep(0.05)
     except TimeoutError:
         log.warning("pod shutdown did not complete within %g s", seconds)

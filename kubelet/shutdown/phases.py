@@ -12,8 +12,10 @@ Periods = Mapping[int, int]
 
 
 def periods(all_pods: float, critical_pods: float) -> Periods:
-    """Return the shutdown grace periods by minimum pod priority. Of the total ``all_pods`` seconds, critical pods get
-    the last ``critical_pods`` and other pods the rest. Empty if ``all_pods`` is 0.
+    """Return the shutdown grace periods by minimum pod priority.
+
+    Of the total ``all_pods`` seconds, critical pods get the last ``critical_pods`` and other pods the rest. Empty if
+    ``all_pods`` is 0.
     """
     return {0: int(all_pods - critical_pods), CRITICAL: int(critical_pods)} if all_pods else {}
 

@@ -70,6 +70,8 @@ class ShutdownServer:
                     await self._serve(reader, writer)
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Handle one connection. After a valid request this always raises ConnectionAbortedError, unless cancelled."""
+
         def report() -> None:
             if not writer.is_closing():
                 writer.write(orjson.dumps({"running": sorted(self._running.values()), "killed": self._killed}) + b"\n")
@@ -117,6 +119,7 @@ class ShutdownServer:
         return worker is not None and (worker.pod["spec"].get("priority") or 0) >= CRITICAL
 
     async def _stop_pod(self, uid: str, seconds: float) -> None:
+        """Stop a pod's containers within ``seconds``, and note if one had to be killed."""
         worker = self._workers.get(uid)  # None while a restarted kubelet cannot reach the API server
         pod = worker.pod if worker else None
         observed = self._cache.pod(uid)

@@ -63,6 +63,8 @@ class Control:
 
 @dataclass(slots=True)
 class Data:
+    """A data frame. ``fin`` marks the last one of its stream in this direction."""
+
     stream: int
     data: bytes
     fin: bool
@@ -113,6 +115,7 @@ class Decoder:
         return Control(type_, 0, {})
 
     def _headers(self, block: bytes) -> Headers:
+        """Decompress and parse a header block: a count, then length-prefixed names and values."""
         text = self._inflate.decompress(block, _MAX_HEADERS)
         if self._inflate.unconsumed_tail:
             raise SpdyError(f"the headers of a frame are longer than {_MAX_HEADERS} bytes")

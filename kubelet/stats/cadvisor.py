@@ -137,6 +137,7 @@ class Collector:
         return node, {c.id: self._measure(c, reading.containers[c.id], pids[c.id], device) for c in running}
 
     def _measure(self, container: ContainerStatus, stats: ContainerStats, pid: int, device: str) -> Measured:
+        """Read a container's cgroup, network and I/O counters through its process ``pid``."""
         measurement = Measured(network=kernel.of_network(kernel.process_file(pid, "net/dev")))
         measurement.layer = Path(stats.writable_layer) if stats.writable_layer else kernel.writable_layer(pid)
         if cgroup := kernel.locate(kernel.process_file(pid, "cgroup"), container.id, self._hierarchies):

@@ -70,6 +70,7 @@ class FsStatsCache:
         return {path: self._stats[path] for path in paths if path in self._stats}
 
     async def _measure(self, paths: set[Path]) -> None:
+        """Refresh the cache. A directory that is not a mount point of its own is measured with ``du``."""
         began = current_world().monotonic()
         # In a thread, because the server of an NFS volume may hang.
         stats = await asyncio.to_thread(

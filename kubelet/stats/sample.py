@@ -37,6 +37,8 @@ class NodeUsage:
 
 @dataclass(frozen=True, slots=True)
 class Sample:
+    """The usage of the node and its containers at one moment."""
+
     node: NodeUsage
     containers: dict[str, ContainerStats]  # by id
 

@@ -20,13 +20,13 @@ class Running(NamedTuple):
 
 
 def summary(
-    name: str, boot: int, before: Sample, now: Sample, pods: Iterable[Running], room: Observations | None
+    name: str, boot: int, before: Sample, now: Sample, pods: Iterable[Running], observations: Observations | None
 ) -> Object:
     """Build the ``/stats/summary`` response of the node ``name``.
 
     CPU rates are computed between the samples ``before`` and ``now``. ``boot`` is the boot time in nanoseconds since
-    the epoch. ``room`` holds the node's capacity and available amounts by eviction signal; if it is None, only CPU
-    and memory are reported.
+    the epoch. ``observations`` holds the node's capacity and available amounts by eviction signal; if it is None,
+    only CPU and memory are reported.
     """
     time = _time(now.node.timestamp)
     node = now.node
@@ -43,20 +43,21 @@ def summary(
             "rssBytes": node.anonymous,
         },
     }
-    if room is not None:
-        capacity = room.capacity
-        available = room.available
+    if observations is not None:
+        capacity = observations.capacity
+        available = observations.available
         stats["fs"] = {
             "time": time,
-            **_disk(room),
+            **_disk(observations),
             "usedBytes": capacity["nodefs.available"] - available["nodefs.available"],
         }
         processes = capacity["pid.available"] - available["pid.available"]
         stats["rlimit"] = {"time": time, "maxpid": capacity["pid.available"], "curproc": processes}
-    return {"node": stats, "pods": [_pod(running, before, now, room) for running in pods]}
+    return {"node": stats, "pods": [_pod(running, before, now, observations) for running in pods]}
 
 
-def _pod(running: Running, before: Sample, now: Sample, room: Observations | None) -> Object:
+def _pod(running: Running, before: Sample, now: Sample, observations: Observations | None) -> Object:
+    """Build one pod's stats, whose CPU and memory are the sums of its containers'."""
     meta = running.pod["metadata"]
     pod_stats: Object = {
         "podRef": {field: meta[field] for field in ("name", "namespace", "uid")},
@@ -66,9 +67,13 @@ def _pod(running: Running, before: Sample, now: Sample, room: Observations | Non
         (container, now.containers[container.id]) for container in running.containers if container.id in now.containers
     ]
     containers = [_container(container, stats, before.containers.get(container.id)) for container, stats in measured]
-    if room is not None:
+    if observations is not None:
         for entry, (container, stats) in zip(containers, measured, strict=True):
-            entry["logs"] = {"time": _time(stats.timestamp), **_disk(room), "usedBytes": running.logs[container.id]}
+            entry["logs"] = {
+                "time": _time(stats.timestamp),
+                **_disk(observations),
+                "usedBytes": running.logs[container.id],
+            }
     if containers:
         time = max(entry["cpu"]["time"] for entry in containers)
         pod_stats["cpu"] = {"time": time, **_sums(containers, "cpu")}
@@ -102,11 +107,14 @@ def _cpu(time: str, usage: int, total: int) -> Object:
     return {"time": time, "usageNanoCores": usage, "usageCoreNanoSeconds": total}
 
 
-def _disk(room: Observations) -> dict[str, int]:
+def _disk(observations: Observations) -> dict[str, int]:
     """Return the statistics of the node's file system, which holds all logs and volumes."""
-    total = room.capacity["nodefs.inodesFree"]
-    free = room.available["nodefs.inodesFree"]
-    amounts = {"availableBytes": room.available["nodefs.available"], "capacityBytes": room.capacity["nodefs.available"]}
+    total = observations.capacity["nodefs.inodesFree"]
+    free = observations.available["nodefs.inodesFree"]
+    amounts = {
+        "availableBytes": observations.available["nodefs.available"],
+        "capacityBytes": observations.capacity["nodefs.available"],
+    }
     return {**amounts, "inodes": total, "inodesFree": free}
 
 

@@ -53,6 +53,7 @@ def _all_restarting(status: Object, *, restarting: bool) -> Object:
 
 
 def _initialized(pod: Object, status: Object) -> Object:
+    """Build ``Initialized``. It is false while an init container is incomplete and no regular one has started."""
     if status["phase"] == "Succeeded":
         return {"type": "Initialized", "status": "True", "reason": "PodCompleted"}
     by_name = {s["name"]: s for s in status.get("initContainerStatuses") or []}
@@ -75,6 +76,7 @@ def _has_started(state: Object) -> bool:
 
 
 def _ready(pod: Object, status: Object) -> list[Object]:
+    """Build ``Ready`` and ``ContainersReady``. The first also needs all readiness gates to be true."""
     containers_ready = _containers_ready(pod, status)
     if containers_ready["status"] != "True":
         return [{**containers_ready, "type": "Ready"}, containers_ready]
@@ -94,6 +96,7 @@ def _ready(pod: Object, status: Object) -> list[Object]:
 
 
 def _containers_ready(pod: Object, status: Object) -> Object:
+    """Build ``ContainersReady``, which is true if all regular containers and sidecars are ready."""
     condition = {"type": "ContainersReady", "status": "False"}
     if status["phase"] == "Succeeded":
         return {**condition, "reason": "PodCompleted"}

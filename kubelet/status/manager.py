@@ -1,5 +1,6 @@
-"""Sends pod statuses to the API server as minimal patches, and deletes fully terminated pods. Only a pod's latest
-status is sent.
+"""Sends pod statuses to the API server as minimal patches, and deletes fully terminated pods.
+
+Only a pod's latest status is sent.
 
 A Pending status whose containers are merely being created is delayed briefly: most containers are running by then,
 so one patch is enough.
@@ -53,7 +54,7 @@ class StatusManager:
         self._pods = client.resource("v1", "pods")
         self._queue: WorkQueue[str] = WorkQueue("pod status", max_delay=10.0)
         self._loop = Controller("pod status", self._sync, workers=workers, queue=self._queue)
-        self._wanted: dict[str, tuple[Object, Object]] = {}  # uid -> (pod, status)
+        self._latest: dict[str, tuple[Object, Object]] = {}  # uid -> (pod, status)
         self._known: dict[str, Object] = {}  # uid -> the status that the server has
         self._versions: dict[str, str] = {}  # uid -> the resourceVersion that the watch brought last
         self._to_delete: dict[str, Object] = {}  # uid -> the pod to be deleted
@@ -64,7 +65,7 @@ class StatusManager:
 
     def get(self, uid: str) -> Object | None:
         """Return the latest status set for a pod, whether or not it has been sent."""
-        _pod, status = self._wanted.get(uid, (None, None))
+        _pod, status = self._latest.get(uid, (None, None))
         return status
 
     def seen(self, pod: Object) -> None:
@@ -83,7 +84,7 @@ class StatusManager:
     def set(self, pod: Object, status: Object) -> None:
         """Store a pod's latest status, and queue a patch if it differs from the server's."""
         uid = pod["metadata"]["uid"]
-        self._wanted[uid] = pod, status
+        self._latest[uid] = pod, status
         known = self._known.get(uid) or {}
         if not status_patch(known, status):
             return
@@ -112,14 +113,15 @@ class StatusManager:
         return status is None or (status["phase"] in ("Failed", "Succeeded") and self.is_synced(uid))
 
     def delete_pod(self, pod: Object) -> None:
-        """Queue the final deletion of a terminated pod from the API server, after its last status is sent. The pod must
-        already have a ``deletionTimestamp``.
+        """Queue the final deletion of a terminated pod from the API server, after its last status is sent.
+
+        The pod must already have a ``deletionTimestamp``.
         """
         self._to_delete[pod["metadata"]["uid"]] = pod
         self._queue.add(pod["metadata"]["uid"])
 
     def forget(self, uid: str) -> None:
-        self._wanted.pop(uid, None)
+        self._latest.pop(uid, None)
         self._known.pop(uid, None)
         self._versions.pop(uid, None)
         self._to_delete.pop(uid, None)
@@ -141,11 +143,12 @@ class StatusManager:
             raise
 
     async def _patch_status(self, uid: str) -> None:
-        wanted = self._wanted.get(uid)
+        """Send the difference between a pod's latest status and the server's, to its mirror pod if it is static."""
+        latest = self._latest.get(uid)
         api_uid = self._mirrors.get(uid, uid)
-        if wanted is None or not api_uid:
+        if latest is None or not api_uid:
             return
-        pod, status = wanted
+        pod, status = latest
         patch = status_patch(self._known.get(uid) or {}, status)
         if not patch:
             return
@@ -158,10 +161,13 @@ class StatusManager:
             subresource="status",
         )
         # The watch may have been faster than this response, and may even have brought somebody's later write.
-        seen = self._versions.get(uid, "")
-        written = response["metadata"].get("resourceVersion", "")
-        is_tracked = uid in self._known or uid in self._wanted
-        is_newer = not seen or (len(seen), seen) < (len(written), written)
+        watched_version = self._versions.get(uid, "")
+        written_version = response["metadata"].get("resourceVersion", "")
+        is_tracked = uid in self._known or uid in self._latest
+        is_newer = not watched_version or (len(watched_version), watched_version) < (
+            len(written_version),
+            written_version,
+        )
         if is_tracked and is_newer:
             self._known[uid] = response.get("status") or {}
 

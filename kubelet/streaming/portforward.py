@@ -43,6 +43,7 @@ async def serve_spdy(connection: SpdyConnection, connect: Connect) -> None:
 
 
 async def _forward_pair(connection: SpdyConnection, data: Stream, error: Stream, connect: Connect) -> None:
+    """Forward one connection of a SPDY client. A failure to connect is reported on the ``error`` stream."""
     port = data.headers.get("port", "")
     try:
         reader, writer = await connect(int(port))
@@ -91,8 +92,9 @@ async def _copy_both_ways(
 
 
 async def serve_websocket(socket: WebSocket, ports: list[int], connect: Connect) -> None:
-    """Serve port-forward over WebSocket. Port i uses channel 2i for data and 2i+1 for errors; each starts with the port
-    number.
+    """Serve port-forward over WebSocket.
+
+    Port i uses channel 2i for data and 2i+1 for errors; each starts with the port number.
     """
     sources: list[asyncio.Queue[bytes | None]] = [asyncio.Queue(64) for _ in ports]
     tasks = [asyncio.create_task(_forward_channel(socket, i, p, sources[i], connect)) for i, p in enumerate(ports)]
@@ -111,6 +113,7 @@ async def serve_websocket(socket: WebSocket, ports: list[int], connect: Connect)
 async def _forward_channel(
     socket: WebSocket, index: int, port: int, source: "asyncio.Queue[bytes | None]", connect: Connect
 ) -> None:
+    """Forward the port at ``index`` of a WebSocket client, whose data arrives through ``source``."""
     data_prefix = bytes([2 * index])
     error_prefix = bytes([2 * index + 1])
     port_bytes = struct.pack("<H", port)

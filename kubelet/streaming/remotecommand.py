@@ -31,6 +31,8 @@ WEBSOCKET_PROTOCOLS = ("v5.channel.k8s.io", "v4.channel.k8s.io", "v4.base64.chan
 
 @dataclass(slots=True)
 class StreamOptions:
+    """The streams that a client has requested, and whether it wants a terminal."""
+
     stdin: bool
     stdout: bool
     stderr: bool
@@ -38,6 +40,8 @@ class StreamOptions:
 
 
 class Streams(Protocol):
+    """A client's streams, whatever the transport."""
+
     def incoming(self) -> AsyncIterator[tuple[int, bytes | None]]:
         """Yield ``(STDIN, bytes)``, ``(STDIN, None)`` at EOF and ``(RESIZE, json)``, until the client disconnects."""
         ...
@@ -47,9 +51,11 @@ class Streams(Protocol):
 
 
 class WebSocketStreams:
-    def __init__(self, socket: WebSocket, protocol: str, wanted: StreamOptions) -> None:
+    """The exec streams over WebSocket. Each message starts with its stream's number, as a digit in base64 mode."""
+
+    def __init__(self, socket: WebSocket, protocol: str, options: StreamOptions) -> None:
         self._socket = socket
-        self._options = wanted
+        self._options = options
         self._base64 = "base64" in protocol
         self._v5 = protocol.startswith("v5")
 
@@ -89,23 +95,24 @@ class WebSocketStreams:
 
 
 class SpdyStreams:
-    """The exec streams over SPDY. Call ``open`` first: it waits until the client has opened the streams that it
-    requested.
+    """The exec streams over SPDY.
+
+    Call ``open`` first: it waits until the client has opened the streams that it requested.
     """
 
-    def __init__(self, connection: SpdyConnection, wanted: StreamOptions) -> None:
+    def __init__(self, connection: SpdyConnection, options: StreamOptions) -> None:
         self._connection = connection
-        self._options = wanted
+        self._options = options
         self._streams: dict[str, Stream] = {}
 
     async def open(self) -> None:
-        wanted = self._options
+        options = self._options
         names = {"error"}
-        if wanted.stdin:
+        if options.stdin:
             names.add("stdin")
-        if wanted.stdout:
+        if options.stdout:
             names.add("stdout")
-        if wanted.stderr and not wanted.tty:
+        if options.stderr and not options.tty:
             names.add("stderr")
         async with asyncio.timeout(_OPEN_SECONDS):
             async for stream in self._connection.opened():
@@ -152,7 +159,7 @@ class SpdyStreams:
 
 
 async def serve(
-    session: ExecSession, streams: Streams, wanted: StreamOptions, *, status: bool, exit_code: bool = True
+    session: ExecSession, streams: Streams, options: StreamOptions, *, status: bool, exit_code: bool = True
 ) -> None:
     """Copy data between an exec or attach ``session`` and the client's ``streams``, until the session ends or the
     client disconnects. Then report the result on the error stream.
@@ -160,7 +167,7 @@ async def serve(
     With ``status`` the result is a JSON Status (protocol v4 and later); otherwise only a failure is reported, as
     text. If ``exit_code`` is false, as for attach, success is reported without waiting for an exit code.
     """
-    output_task = asyncio.create_task(_pump_out(session, streams, wanted, status, exit_code))
+    output_task = asyncio.create_task(_pump_out(session, streams, options, status, exit_code))
     input_task = asyncio.create_task(_pump_in(session, streams))
     try:
         await asyncio.wait((output_task, input_task), return_when=asyncio.FIRST_COMPLETED)
@@ -194,10 +201,10 @@ async def _pump_in(session: ExecSession, streams: Streams) -> None:
 
 
 async def _pump_out(
-    session: ExecSession, streams: Streams, wanted: StreamOptions, status: bool, exit_code: bool
+    session: ExecSession, streams: Streams, options: StreamOptions, status: bool, exit_code: bool
 ) -> None:
     async for number, data in session.output():
-        if (number == STDOUT and wanted.stdout) or (number == STDERR and wanted.stderr):
+        if (number == STDOUT and options.stdout) or (number == STDERR and options.stderr):
             await streams.write(number, data)
     code = await session.wait() if exit_code else 0
     if status:

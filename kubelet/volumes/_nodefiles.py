@@ -44,8 +44,8 @@ class NodeFiles(HostPaths):
         mount = self._mount(path)
         if mount is self._logs and path != PUBLIC_LOGS and os.path.lexists(path):
             return Path(path)
-        if mount is None and not os.path.lexists(path) and os.path.lexists(own := self._own_path(path)):
-            return own
+        if mount is None and not os.path.lexists(path) and os.path.lexists(node_path := self._own_path(path)):
+            return node_path
         return super().find(name)
 
     def place(self, name: str, kind: str) -> Path:
@@ -54,10 +54,10 @@ class NodeFiles(HostPaths):
             return machine_path
         if os.path.lexists(machine_path) or os.access(existing_parent(machine_path), os.W_OK | os.X_OK):
             return machine_path
-        own = self._own_path(name)
-        log.info("hostPath %s cannot be created on this machine, so this node keeps it in %s", name, own)
-        own.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
-        return own
+        node_path = self._own_path(name)
+        log.info("hostPath %s cannot be created on this machine, so this node keeps it in %s", name, node_path)
+        node_path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
+        return node_path
 
     def below(self, name: str) -> list[NodeMount]:
         if not self._sees_machine:

@@ -152,6 +152,7 @@ class PodCertificateManager:
             projection.pending = None
 
     async def _request(self, pod: Object, source: Object) -> _Pending:
+        """Generate a key and create a PodCertificateRequest for it, owned by the pod."""
         metadata = pod["metadata"]
         node = self._node()["metadata"]
         account = await self._accounts.get(pod["spec"].get("serviceAccountName") or "default", metadata["namespace"])

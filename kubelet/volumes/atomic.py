@@ -114,8 +114,9 @@ def _has_payload(current: Path, payload: Payload) -> bool:
 
 
 def make_mount_point(directory: Path, relative: Path, *, is_directory: bool) -> None:
-    """Create a mount point in the volume ``directory`` that outlasts updates. Keys at or around it stay readable for
-    containers that mount nothing there.
+    """Create a mount point in the volume ``directory`` that outlasts updates.
+
+    Keys at or around it stay readable for containers that mount nothing there.
     """
     for part in [*reversed(relative.parents[:-1]), relative]:
         path = directory / part
@@ -144,14 +145,14 @@ def _link(directory: Path, within: Path = Path()) -> None:
     """
     visible = directory / within
     data = directory / _DATA / within
-    wanted = set(os.listdir(data)) if data.is_dir() else set()
+    expected = set(os.listdir(data)) if data.is_dir() else set()
     present = {name for name in os.listdir(visible) if within.parts or not name.startswith("..")}
-    for name in wanted - present:
+    for name in expected - present:
         (visible / name).symlink_to("../" * len(within.parts) + f"{_DATA}/{within / name}")
     for name in present:
         entry = visible / name
         if entry.is_symlink():
-            if name not in wanted:
+            if name not in expected:
                 entry.unlink()
         elif entry.is_dir():  # a mount point, the parent of one, or a subPath that the payload lacks
             _link(directory, within / name)

@@ -31,8 +31,9 @@ _STEP = re.compile(
 
 
 def variable(volume: str, path: str, key: str) -> str | None:
-    """Return a variable from an env file, or None if the file or key is missing. Raises ContainerFailure for an invalid
-    file.
+    """Return a variable from an env file, or None if the file or key is missing.
+
+    Raises ContainerFailure for an invalid file.
     """
     try:
         fd = paths.inside(volume, path)

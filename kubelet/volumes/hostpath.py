@@ -20,8 +20,9 @@ class NodeMount(NamedTuple):
 
 
 class HostPaths:
-    """Translates the paths that pods name in hostPath volumes to real paths on the machine. A path is unchanged unless
-    it lies under the ``inside`` path of one of ``mounts``, which redirect it.
+    """Translates the paths that pods name in hostPath volumes to real paths on the machine.
+
+    A path is unchanged unless it lies under the ``inside`` path of one of ``mounts``, which redirect it.
     """
 
     def __init__(self, mounts: Sequence[NodeMount] = ()) -> None:
@@ -37,8 +38,9 @@ class HostPaths:
         return Path(mount.outside, path[len(mount.inside.rstrip("/")) :].lstrip("/")) if mount else Path(name)
 
     def place(self, name: str, kind: str) -> Path:
-        """Return the path to :func:`prepare` for a volume of the hostPath type ``kind``. Afterwards :meth:`find`
-        returns it too.
+        """Return the path to :func:`prepare` for a volume of the hostPath type ``kind``.
+
+        Afterwards :meth:`find` returns it too.
         """
         return self.find(name)
 

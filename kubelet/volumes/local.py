@@ -14,8 +14,9 @@ class NotAVolume(ValueError):
 
 
 class LocalVolumes:
-    """Manages one directory per PersistentVolume. Callers give only a name, never a path, so they cannot leave the
-    root.
+    """Manages one directory per PersistentVolume.
+
+    Callers give only a name, never a path, so they cannot leave the root.
     """
 
     def __init__(self, root: Path) -> None:

@@ -45,24 +45,24 @@ _PAYLOAD_PLUGINS = {
 class VolumeFailure(Exception):
     """A volume could not be set up. The message is upstream's for FailedMount."""
 
-    def __init__(self, volume: str, why: str) -> None:
-        super().__init__(f'MountVolume.SetUp failed for volume "{volume}" : {why}')
+    def __init__(self, volume: str, reason: str) -> None:
+        super().__init__(f'MountVolume.SetUp failed for volume "{volume}" : {reason}')
         self.volume = volume
 
 
 class TearDownFailure(VolumeFailure):
     """A volume could not be torn down because a driver still has it mounted."""
 
-    def __init__(self, why: str) -> None:
-        Exception.__init__(self, f"UnmountVolume.TearDown failed: {why}")
+    def __init__(self, reason: str) -> None:
+        Exception.__init__(self, f"UnmountVolume.TearDown failed: {reason}")
 
 
 class ClaimFailure(VolumeFailure):
     """A volume's claim cannot be used by the pod yet."""
 
-    def __init__(self, volume: str, why: str) -> None:
+    def __init__(self, volume: str, reason: str) -> None:
         missing = f"unmounted volumes=[{volume}], unattached volumes=[], failed to process volumes=[{volume}]"
-        Exception.__init__(self, f"Unable to attach or mount volumes: {missing}: {why}")
+        Exception.__init__(self, f"Unable to attach or mount volumes: {missing}: {reason}")
         self.volume = volume
 
 
@@ -109,8 +109,9 @@ class VolumeManager:
     # --- setting up ---------------------------------------------------------------------------------------------
 
     async def set_up(self, pod: Object) -> None:
-        """Set up all of a pod's volumes. Idempotent, and cheap when nothing has changed. Raises VolumeFailure at the
-        first failure.
+        """Set up all of a pod's volumes.
+
+        Idempotent, and cheap when nothing has changed. Raises VolumeFailure at the first failure.
         """
         for volume in pod["spec"].get("volumes") or []:
             try:
@@ -123,6 +124,7 @@ class VolumeManager:
                 raise VolumeFailure(volume["name"], ": ".join(filter(None, (error.strerror, error.filename)))) from None
 
     async def _set_up(self, pod: Object, volume: Object) -> None:
+        """Set up one volume according to its type."""
         if "hostPath" in volume:
             source = volume["hostPath"]
             kind = source.get("type") or ""
@@ -150,6 +152,7 @@ class VolumeManager:
         return self._layout.volume(uid, plugin, name)
 
     def _empty_dir(self, pod: Object, volume: Object) -> None:
+        """Create an emptyDir, mount its medium if it has one, and give it the pod's fsGroup."""
         path = self.path(pod, volume)
         source = volume["emptyDir"] or {}
         if not path.exists():
@@ -190,6 +193,7 @@ class VolumeManager:
         self._written[key] = files
 
     async def _payload(self, pod: Object, volume: Object) -> dict[str, atomic.File]:
+        """Compute the files of a ConfigMap, Secret, downward API or projected volume by relative path."""
         namespace = pod["metadata"]["namespace"]
 
         def lookup(kind: str, name: str) -> Object | None:
@@ -218,8 +222,8 @@ class VolumeManager:
 
     async def _certificate_contents(self, pod: Object, volume: Object) -> dict[int, dict[str, bytes]]:
         sources = volume["projected"].get("sources") or []
-        wanted = any("clusterTrustBundle" in source or "podCertificate" in source for source in sources)
-        if not wanted or self._new_certificates is None:
+        has_certificates = any("clusterTrustBundle" in source or "podCertificate" in source for source in sources)
+        if not has_certificates or self._new_certificates is None:
             return {}
         self._certificates = self._certificates or self._new_certificates()
         return await self._certificates.contents(pod, volume)
@@ -237,8 +241,9 @@ class VolumeManager:
     def mounts(
         self, pod: Object, container: Object, environment: dict[str, str], *, recursive_supported: bool = False
     ) -> list[Mount]:
-        """Return a container's mounts, and create the mount points of those that are nested. Raises ContainerFailure
-        for a subPath that escapes its volume.
+        """Return a container's mounts, and create the mount points of those that are nested.
+
+        Raises ContainerFailure for a subPath that escapes its volume.
         """
         volumes = {v["name"]: v for v in pod["spec"].get("volumes") or []}
         planned = []
@@ -360,8 +365,10 @@ class VolumeManager:
 
 
 def _sub_path(mount: Object, environment: dict[str, str]) -> str:
-    """Return a mount's subPath. Raises ContainerFailure if its expression names an unset or empty variable, which
-    would give the container a directory that is not its own.
+    """Return a mount's subPath.
+
+    Raises ContainerFailure if its expression names an unset or empty variable, which would give the container a
+    directory that is not its own.
     """
     expression = mount.get("subPathExpr") or ""
     if missing := sorted(name for name in _referenced(expression) if not environment.get(name)):

@@ -20,8 +20,9 @@ _MAX_DEPTH = 100
 
 
 def may_assign(id: int, kind: Literal["uid", "gid"]) -> bool:
-    """Return whether the kubelet can give a file this owner or group. A plain user has only their own ids, and a user
-    namespace only those that it maps.
+    """Return whether the kubelet can give a file this owner or group.
+
+    A plain user has only their own ids, and a user namespace only those that it maps.
     """
     if os.geteuid() != 0:
         return id == os.geteuid() if kind == "uid" else id in (os.getegid(), *os.getgroups())
@@ -51,8 +52,9 @@ async def set_volume_ownership(pod: Object, path: Path) -> None:
 
 
 def set_group(path: Path, group: int, *, on_mismatch_only: bool = False) -> None:
-    """Set a tree's group recursively. Other pods may be writing, so it opens one path component at a time and follows
-    no symlinks.
+    """Set a tree's group recursively.
+
+    Other pods may be writing, so it opens one path component at a time and follows no symlinks.
     """
     folder = os.open(path, _OPEN_DIRECTORY)
     try:

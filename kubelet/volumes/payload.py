@@ -37,6 +37,7 @@ class SizeBudget:
 
 
 def config_map(obj: Object | None, source: Object, name: str, default_mode: int) -> dict[str, File]:
+    """Return the files of the ConfigMap ``obj``. If it is None, raise VolumeError unless ``source`` is optional."""
     if obj is None:
         if source.get("optional"):
             return {}
@@ -51,6 +52,7 @@ def config_map(obj: Object | None, source: Object, name: str, default_mode: int)
 
 
 def secret(obj: Object | None, source: Object, name: str, default_mode: int) -> dict[str, File]:
+    """Return the files of the Secret ``obj``. If it is None, raise VolumeError unless ``source`` is optional."""
     if obj is None:
         if source.get("optional"):
             return {}
@@ -83,6 +85,7 @@ def _mode(item: Object, default: int) -> int:
 
 
 def downward_api(pod: Object, source: Object, default_mode: int, allocatable: dict[str, str]) -> dict[str, File]:
+    """Return the files of a downward API source: the pod's fields and its containers' resources."""
     status = pod.get("status") or {}
     ips, hosts = ([entry["ip"] for entry in status.get(name) or []] for name in ("podIPs", "hostIPs"))
 
@@ -113,8 +116,10 @@ def projected(
     allocatable: dict[str, str],
     certificates: Mapping[int, dict[str, bytes]] | None = None,
 ) -> dict[str, File]:
-    """Return a projected volume's files. ``certificates`` maps the index of each ``clusterTrustBundle`` and
-    ``podCertificate`` source to its contents by path.
+    """Return a projected volume's files.
+
+    ``certificates`` maps the index of each ``clusterTrustBundle`` and ``podCertificate`` source to its contents by
+    path.
     """
     default_mode = volume.get("defaultMode", DEFAULT_MODE)
     files: dict[str, File] = {}

@@ -29,13 +29,16 @@ class ClaimError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Source:
+    """Where a volume is on the node, and whether containers must mount it read-only."""
+
     path: Path
     readonly: bool
 
 
 class ClaimVolumes:
-    """Sets up claim-backed volumes. Each claim of a pod is resolved once, and the result is kept for the pod's
-    lifetime.
+    """Sets up claim-backed volumes.
+
+    Each claim of a pod is resolved once, and the result is kept for the pod's lifetime.
     """
 
     def __init__(
@@ -59,8 +62,9 @@ class ClaimVolumes:
         return self._sources[pod["metadata"]["uid"], volume["name"]]
 
     def uses(self, path: Path) -> bool:
-        """Return whether any pod on this node has a volume set up at ``path``. That includes a force-deleted pod whose
-        containers are still running.
+        """Return whether any pod on this node has a volume set up at ``path``.
+
+        That includes a force-deleted pod whose containers are still running.
         """
         return any(source.path == path for source in self._sources.values())
 
@@ -85,6 +89,7 @@ class ClaimVolumes:
             self._sources[key] = await self._set_up_claim(pod, volume, name)
 
     async def _set_up_claim(self, pod: Object, volume: Object, claim: str) -> Source:
+        """Resolve a claim to its PersistentVolume, and set that up as a CSI, NFS, local or hostPath volume."""
         claim_key = f"{pod['metadata']['namespace']}/{claim}"
         try:
             persistent_volume = await self._volume_of(pod, volume, claim)

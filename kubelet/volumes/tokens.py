@@ -1,5 +1,6 @@
-"""Pod-bound service account tokens from TokenRequest, renewed at 80% of their lifetime or after a day. Upstream:
-``pkg/kubelet/token``.
+"""Pod-bound service account tokens from TokenRequest, renewed at 80% of their lifetime or after a day.
+
+Upstream: ``pkg/kubelet/token``.
 """
 
 import logging
@@ -49,6 +50,7 @@ class TokenManager:
             log.warning("token of pod %s not renewed", pod["metadata"]["name"], exc_info=True)
 
     async def _request(self, pod: Object, key: tuple[str, str, int]) -> _Token:
+        """Create a TokenRequest for the pod's service account, bound to the pod."""
         _, audience, seconds = key
         meta = pod["metadata"]
         request: Object = {

@@ -14,19 +14,20 @@ _SECONDS = 60.0
 _TRY_AGAIN_LATER = 11  # a CNI error code
 
 
-def ask(place: str, question: dict[str, object]) -> dict[str, object]:
-    """Send one JSON request to the unix socket at ``place``, and return the response."""
+def ask(socket_path: str, request: dict[str, object]) -> dict[str, object]:
+    """Send one JSON request to a unix socket, and return the response."""
     with socket.socket(socket.AF_UNIX) as connection:
         connection.settimeout(_SECONDS)
-        os.chdir(os.path.dirname(place))  # socket paths are limited to 107 bytes
-        connection.connect(os.path.basename(place))
-        connection.sendall(json.dumps(question).encode() + b"\n")
+        os.chdir(os.path.dirname(socket_path))  # socket paths are limited to 107 bytes
+        connection.connect(os.path.basename(socket_path))
+        connection.sendall(json.dumps(request).encode() + b"\n")
         with connection.makefile("rb") as stream:
             response: dict[str, object] = json.loads(stream.read())
             return response
 
 
 def main() -> int:
+    """Handle one CNI invocation, and return the exit code."""
     command = os.environ["CNI_COMMAND"]
     if command == "VERSION":
         print(json.dumps({"cniVersion": "0.4.0", "supportedVersions": ["0.3.1", "0.4.0"]}))
@@ -38,13 +39,13 @@ def main() -> int:
     request = {name: os.environ.get(name, "") for name in ("CNI_COMMAND", "CNI_CONTAINERID", "CNI_NETNS")}
     try:
         response = ask(socket_path, request | {"portMappings": runtime_config.get("portMappings")})
-    except (OSError, ValueError) as e:
+    except (OSError, ValueError) as error:
         if command == "DEL":  # the kubelet cleans up leftovers when it starts
             return 0
         response = {
             "cniVersion": "0.4.0",
             "code": _TRY_AGAIN_LATER,
-            "msg": f"the kubelet does not answer at {socket_path!r}: {e}",
+            "msg": f"the kubelet does not answer at {socket_path!r}: {error}",
         }
     if response:
         print(json.dumps(response))

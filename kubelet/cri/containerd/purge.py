@@ -51,8 +51,9 @@ def _children(pid: int) -> list[int]:
 
 
 def purge(root_dir: str, home: Path) -> list[str]:
-    """Kill a node's containers and shims, and return one message per failure. Nodes that share a containerd may purge
-    concurrently.
+    """Kill a node's containers and shims, and return one message per failure.
+
+    Nodes that share a containerd may purge concurrently.
     """
     paths = ContainerdPaths(home)
     problems = []
@@ -88,9 +89,9 @@ def _remove(cgroups: Cgroups) -> str:
         try:
             cgroups.remove()
             return ""
-        except OSError as e:
+        except OSError as error:
             if time.monotonic() > deadline:
-                return f"cgroup {e.filename}: {e.strerror}"
+                return f"cgroup {error.filename}: {error.strerror}"
             time.sleep(0.05)
 
 

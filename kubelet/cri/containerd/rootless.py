@@ -11,8 +11,9 @@ _CNI_CACHE = Path("/var/lib/cni")
 
 
 def prepare() -> None:
-    """Make containerd's hard-coded paths writable. Call inside the cluster's user and mount namespaces; host files are
-    not changed.
+    """Make containerd's hard-coded paths writable.
+
+    Call inside the cluster's user and mount namespaces; host files are not changed.
     """
     if _SHIM_SOCKETS.is_symlink():  # the cluster's private /run links to the machine's folder, which is root's
         _SHIM_SOCKETS.unlink()

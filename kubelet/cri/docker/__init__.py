@@ -33,6 +33,7 @@ def open_docker(
     cni: "Plugins | None" = None,
     hide: tuple[str, ...] = (),
 ) -> "tuple[DockerRuntime, DockerImages]":
+    """Create the runtime and image services of a Docker engine. See :func:`kubelet.cri.connect` for the arguments."""
     from minik8s.kubelet.cri.docker.engine import Engine
     from minik8s.kubelet.cri.docker.images import DockerImages
     from minik8s.kubelet.cri.docker.runtime import DockerRuntime

@@ -22,8 +22,9 @@ _DEFAULT_OPEN_FILES = 1 << 20
 
 
 async def create(engine: Engine, name: str, config: dict[str, Any], seccomp_path: str) -> str:
-    """Create a container from a Docker configuration and return its id. ``seccomp_path`` is the file of its
-    ``Localhost`` profile, if it has one.
+    """Create a container from a Docker configuration and return its id.
+
+    ``seccomp_path`` is the file of its ``Localhost`` profile, if it has one.
     """
     image = await engine.call("inspect_image", config["Image"])  # resolves a short name as Docker does
     body = spec(config, seccomp_path) | {"name": name, "image": image["Id"], "raw_image_name": config["Image"]}
@@ -50,8 +51,8 @@ async def _post(engine: Engine, path: str, body: dict[str, Any]) -> bytes:
     stream = await request(engine.endpoint, "POST", _API + path, body=body)
     try:
         return b"".join([data async for data in stream.body()])
-    except (OSError, EOFError) as e:
-        raise RuntimeServiceError(f"the connection to Podman at {engine.endpoint} broke: {e}") from e
+    except (OSError, EOFError) as error:
+        raise RuntimeServiceError(f"the connection to Podman at {engine.endpoint} broke: {error}") from error
     finally:
         stream.close()
 
@@ -113,6 +114,7 @@ def _namespace(mode: str) -> dict[str, str]:
 
 
 def _namespaces(config: dict[str, Any]) -> dict[str, Any]:
+    """Translate the namespace modes, published ports and hostname."""
     host = config["HostConfig"]
     network = host["NetworkMode"]
     ports = []

@@ -28,7 +28,7 @@ async def reattach(network: PodNetwork, sandbox: str, namespace: str) -> None:
             inside = Rtnetlink()
         with inside:
             inside.delete_link("eth0")  # it lasts for as long as anything holds the node's previous namespace
-    except OSError as e:
-        raise RuntimeServiceError(f"cannot remove its old link: {e.strerror}") from e
+    except OSError as error:
+        raise RuntimeServiceError(f"cannot remove its old link: {error.strerror}") from error
     address = await network.attach(sandbox, namespace, [])  # the network has restored its hostPorts already
     logger.info("reattached sandbox %s at %s", sandbox[:12], address)

@@ -64,8 +64,8 @@ class Engine:
                     stream.close()
             self.version = info["Version"]
             self.api_version = info["ApiVersion"]
-        except (OSError, ValueError, LookupError, EOFError) as e:
-            raise RuntimeServiceError(f"{self.endpoint} does not answer as a Docker engine: {e!r}") from e
+        except (OSError, ValueError, LookupError, EOFError) as error:
+            raise RuntimeServiceError(f"{self.endpoint} does not answer as a Docker engine: {error!r}") from error
         self.kernel_version = info.get("KernelVersion", "")
         self.is_podman = any(part.get("Name") == "Podman Engine" for part in info.get("Components") or ())
         self._api = await self._in_thread(self._connect)
@@ -75,15 +75,16 @@ class Engine:
 
         try:
             api = docker.APIClient(self.endpoint, self.api_version, _TIMEOUT_SECONDS, max_pool_size=_THREADS)
-        except docker.errors.DockerException as e:
-            raise RuntimeServiceError(f"cannot use the Docker engine at {self.endpoint}: {e}") from e
+        except docker.errors.DockerException as error:
+            raise RuntimeServiceError(f"cannot use the Docker engine at {self.endpoint}: {error}") from error
         api.trust_env = False  # never through the environment's proxy
         return api
 
     @property
     def recursive_read_only(self) -> bool:
-        """Whether the engine and kernel support recursive read-only bind mounts. If so, the engine makes every
-        read-only bind mount recursive by default.
+        """Whether the engine and kernel support recursive read-only bind mounts.
+
+        If so, the engine makes every read-only bind mount recursive by default.
         """
         recent = _major_minor(self.api_version) >= (1, 44) and _major_minor(self.kernel_version) >= (5, 12)
         return recent and not self.is_podman
@@ -103,14 +104,14 @@ class Engine:
 
         try:
             return getattr(self._api, method)(*arguments, **options)
-        except docker.errors.ImageNotFound as e:
-            raise ImageNotFound(str(e.explanation)) from e
-        except docker.errors.NotFound as e:
-            raise NotFound(str(e.explanation)) from e
-        except docker.errors.APIError as e:
-            raise RuntimeServiceError(str(e.explanation or e)) from e
-        except (docker.errors.DockerException, requests.RequestException) as e:
-            raise RuntimeServiceError(f"the Docker engine at {self.endpoint} does not answer: {e}") from e
+        except docker.errors.ImageNotFound as error:
+            raise ImageNotFound(str(error.explanation)) from error
+        except docker.errors.NotFound as error:
+            raise NotFound(str(error.explanation)) from error
+        except docker.errors.APIError as error:
+            raise RuntimeServiceError(str(error.explanation or error)) from error
+        except (docker.errors.DockerException, requests.RequestException) as error:
+            raise RuntimeServiceError(f"the Docker engine at {self.endpoint} does not answer: {error}") from error
 
     async def writable_layer_size(self, container_id: str) -> int:
         """Return a container's ``SizeRw``, as cri-dockerd does. The engine walks the layer to answer."""
@@ -122,8 +123,8 @@ class Engine:
                     details = orjson.loads(b"".join([data async for data in stream.body()]))
                 finally:
                     stream.close()
-        except (OSError, EOFError, ValueError) as e:  # includes TimeoutError
-            raise RuntimeServiceError(f"the Docker engine at {self.endpoint} does not answer: {e!r}") from e
+        except (OSError, EOFError, ValueError) as error:  # includes TimeoutError
+            raise RuntimeServiceError(f"the Docker engine at {self.endpoint} does not answer: {error!r}") from error
         size = int(details.get("SizeRw") or 0)
         if size < 0:
             raise RuntimeServiceError("the Docker engine's storage driver failed; see the engine's log")
@@ -141,12 +142,14 @@ class Engine:
                     await self._follow_pull(stream, deadline)
                 finally:
                     stream.close()
-        except NotFound as e:
-            raise ImageNotFound(str(e)) from e
+        except NotFound as error:
+            raise ImageNotFound(str(error)) from error
         except TimeoutError:
             raise RuntimeServiceError(f"the pull made no progress for {_STALLED_SECONDS:g} s") from None
-        except (OSError, EOFError, ValueError) as e:
-            raise RuntimeServiceError(f"the connection to the Docker engine at {self.endpoint} broke: {e}") from e
+        except (OSError, EOFError, ValueError) as error:
+            raise RuntimeServiceError(
+                f"the connection to the Docker engine at {self.endpoint} broke: {error}"
+            ) from error
 
     def _registry_auth(self, repository: str, auth: dict[str, str] | None) -> dict[str, str]:
         """Return the registry auth header for ``auth``, or else for the user's ``docker login``."""
@@ -155,8 +158,8 @@ class Engine:
         try:
             registry = docker.auth.resolve_repository_name(repository)[0]
             header = docker.auth.encode_header(auth) if auth else docker.auth.get_config_header(self._api, registry)
-        except docker.errors.DockerException as e:
-            raise RuntimeServiceError(f"cannot read the Docker login for {repository}: {e}") from e
+        except docker.errors.DockerException as error:
+            raise RuntimeServiceError(f"cannot read the Docker login for {repository}: {error}") from error
         return {"X-Registry-Auth": header.decode()} if header else {}
 
     @staticmethod

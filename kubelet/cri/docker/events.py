@@ -1,5 +1,6 @@
-"""Watches the Docker engine's container events (``GET /events``). After a broken connection it resumes behind the last
-event received.
+"""Watches the Docker engine's container events (``GET /events``).
+
+After a broken connection it resumes behind the last event received.
 """
 
 import asyncio
@@ -38,8 +39,8 @@ async def watch(
                     _dispatch(line, query, handle)
             finally:
                 stream.close()
-        except (RuntimeServiceError, OSError, asyncio.IncompleteReadError) as e:
-            logger.warning("the Docker engine's event stream broke: %s; reconnecting", e)
+        except (RuntimeServiceError, OSError, asyncio.IncompleteReadError) as error:
+            logger.warning("the Docker engine's event stream broke: %s; reconnecting", error)
         except Exception:
             logger.exception("the Docker engine's event stream failed; reconnecting")
         await asyncio.sleep(RECONNECT_SECONDS)

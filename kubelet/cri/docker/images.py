@@ -86,8 +86,8 @@ class DockerImages:
     async def pull_image(self, image: str, auth: dict[str, str] | None = None) -> str:
         try:
             reference = parse(image)
-        except InvalidReference as e:
-            raise RuntimeServiceError(str(e)) from e
+        except InvalidReference as error:
+            raise RuntimeServiceError(str(error)) from error
         if image.startswith(hostimage.PREFIX):
             local = await self.image_status(image)
             if local is None:

@@ -54,8 +54,9 @@ def resume_point(path: Path) -> tuple[str, int]:
 
 
 def entry(stream: int, payload: bytes) -> tuple[str, bytes]:
-    """Convert a ``TIME MESSAGE`` frame to ``(timestamp, CRI log line)``. A message without a newline is a partial
-    entry.
+    """Convert a ``TIME MESSAGE`` frame to ``(timestamp, CRI log line)``.
+
+    A message without a newline is a partial entry.
     """
     time, _, message = payload.partition(b" ")
     is_complete = message.endswith(b"\n")
@@ -113,6 +114,7 @@ class LogPump:
         await asyncio.wait({self._task})
 
     async def _run(self) -> None:
+        """Copy the log to its end, retrying with back-off after any failure until the container is removed."""
         for delay in _BACKOFF.delays():
             try:
                 if not self._has_exited:
@@ -122,9 +124,9 @@ class LogPump:
                 return
             except NotFound:
                 return
-            except (RuntimeServiceError, OSError, asyncio.IncompleteReadError) as e:
+            except (RuntimeServiceError, OSError, asyncio.IncompleteReadError) as error:
                 # Also when the disk is full: the engine keeps its own log meanwhile.
-                logger.warning("log of container %s: %s; trying again", self._container[:12], e)
+                logger.warning("log of container %s: %s; trying again", self._container[:12], error)
             except Exception:
                 logger.exception("log of container %s: copying failed; trying again", self._container[:12])
             await asyncio.sleep(delay)

@@ -73,9 +73,10 @@ def given(labels: dict[str, str]) -> tuple[dict[str, str], dict[str, str]]:
 
 
 def sandbox_host_config(config: api.PodSandboxConfig, *, own_network: bool) -> dict[str, Any]:
-    """Build a pause container's HostConfig. With ``own_network``, Docker gives it no network because the kubelet
-    attaches it to the pod network afterwards; otherwise it joins Docker's bridge. A hostNetwork pod uses the host's
-    network in both cases.
+    """Build a pause container's HostConfig.
+
+    With ``own_network``, Docker gives it no network because the kubelet attaches it to the pod network afterwards;
+    otherwise it joins Docker's bridge. A hostNetwork pod uses the host's network in both cases.
     """
     network = "none" if own_network else "bridge"
     host_config: dict[str, Any] = {
@@ -104,11 +105,16 @@ def sandbox_host_config(config: api.PodSandboxConfig, *, own_network: bool) -> d
 
 def _sysctls(config: api.PodSandboxConfig) -> dict[str, str]:
     """Validate and return the pod's sysctls. This is checked here too, because runc's own check varies by version."""
-    own = [kind for kind, mode in (("net", config.network), ("ipc", config.ipc)) if mode is not NamespaceMode.NODE]
+    private_namespaces = [
+        kind for kind, mode in (("net", config.network), ("ipc", config.ipc)) if mode is not NamespaceMode.NODE
+    ]
     try:
-        return {path.replace("/", "."): value for path, value in sysctls.namespaced_paths(config.sysctls, own).items()}
-    except ValueError as e:
-        raise api.RuntimeServiceError(str(e)) from e
+        return {
+            path.replace("/", "."): value
+            for path, value in sysctls.namespaced_paths(config.sysctls, private_namespaces).items()
+        }
+    except ValueError as error:
+        raise api.RuntimeServiceError(str(error)) from error
 
 
 def resources(limits: api.LinuxResources) -> dict[str, int | str]:
@@ -134,8 +140,9 @@ def container_host_config(
     *,
     recursive_by_default: bool = False,
 ) -> dict[str, Any]:
-    """Build a container's HostConfig. ``recursive_by_default`` means that the engine's read-only mounts include
-    submounts by default.
+    """Build a container's HostConfig.
+
+    ``recursive_by_default`` means that the engine's read-only mounts include submounts by default.
     """
     security = config.security
     host_config: dict[str, Any] = {
@@ -219,8 +226,9 @@ def address(details: dict[str, Any]) -> str:
 
 
 def security_options(security: api.SecurityContext) -> list[str]:
-    """Build Docker's ``SecurityOpt`` list. ``RuntimeDefault`` seccomp is the engine's profile; a local profile is
-    passed inline.
+    """Build Docker's ``SecurityOpt`` list.
+
+    ``RuntimeDefault`` seccomp is the engine's profile; a local profile is passed inline.
     """
     options = ["no-new-privileges"] if security.no_new_privs else []
     if security.seccomp_profile in ("", "unconfined"):

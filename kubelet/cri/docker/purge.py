@@ -21,8 +21,8 @@ def purge(endpoint: str, root_dir: str, grace_period: int = 0) -> list[str]:
     problems = []
     try:
         api = docker.APIClient(base_url=endpoint.removeprefix("docker+"), version="auto")
-    except docker.errors.DockerException as e:
-        return [f"the Docker engine at {endpoint} does not answer: {e}"]
+    except docker.errors.DockerException as error:
+        return [f"the Docker engine at {endpoint} does not answer: {error}"]
     try:
         entries = api.containers(all=True, filters={"label": f"{ROOT_DIR}={root}"})
         if grace_period:
@@ -34,8 +34,8 @@ def purge(endpoint: str, root_dir: str, grace_period: int = 0) -> list[str]:
                 api.remove_container(entry["Id"], v=True, force=True)
             except docker.errors.NotFound:
                 continue
-            except docker.errors.APIError as e:
-                problems.append(f"container {entry['Names'][0]}: {e.explanation}")
+            except docker.errors.APIError as error:
+                problems.append(f"container {entry['Names'][0]}: {error.explanation}")
     finally:
         api.close()
     problems += attachment.purge(Path(root, "docker", "network"))

@@ -90,6 +90,7 @@ class DockerRuntime:
     # The runtime itself
 
     async def start(self) -> None:
+        """Connect to the engine, resume copying logs, watch events, and take over an earlier kubelet's sandboxes."""
         await self._engine.start()
         self._state_dir.mkdir(parents=True, exist_ok=True, mode=0o700)
         if has_root():
@@ -136,8 +137,8 @@ class DockerRuntime:
         try:
             await self._engine.call("ping")
             runtime = (True, "")
-        except RuntimeServiceError as e:
-            runtime = (False, str(e))
+        except RuntimeServiceError as error:
+            runtime = (False, str(error))
         network = self._network.ready if self._network is not None else (True, "")
         return {"RuntimeReady": runtime, "NetworkReady": network}
 
@@ -164,8 +165,8 @@ class DockerRuntime:
                 raise RuntimeServiceError("it was never set up completely")
             if isinstance(self._network, PodNetwork) and details["HostConfig"]["NetworkMode"] != "host":
                 await reattach(self._network, sandbox_id, f"/proc/{details['State']['Pid']}/ns/net")
-        except RuntimeServiceError as e:
-            logger.warning("stopping sandbox %s: %s", sandbox_id[:12], e)
+        except RuntimeServiceError as error:
+            logger.warning("stopping sandbox %s: %s", sandbox_id[:12], error)
             await self._kill(sandbox_id)
         self._events.publish(sandbox_id, sandbox_id, _EVENTS["start"])  # its status has addresses now
 
@@ -215,15 +216,16 @@ class DockerRuntime:
                 if self._engine.is_podman:
                     return await _podman.create(self._engine, candidate, config, seccomp_path)
                 return (await self._engine.call("create_container_from_config", config, candidate))["Id"]
-            except RuntimeServiceError as e:
+            except RuntimeServiceError as error:
                 # As cri-dockerd: an object that we lost sight of must not keep the pod from starting.
-                if "is already in use" not in str(e) or candidate != name:
+                if "is already in use" not in str(error) or candidate != name:
                     raise
         raise AssertionError("unreachable")
 
     # Sandboxes
 
     async def run_pod_sandbox(self, config: api.PodSandboxConfig) -> str:
+        """Start a pause container and attach it to the pod network. It is removed again if any step fails."""
         if not config.host_users:
             raise RuntimeServiceError(api.NO_USER_NAMESPACES)
         own_network = self._network is not None and config.network is not NamespaceMode.NODE
@@ -312,8 +314,8 @@ class DockerRuntime:
             await self._engine.call("remove_container", container_id, v=True, force=True)
         except NotFound:
             pass
-        except RuntimeServiceError as e:
-            if "is already in progress" not in str(e):
+        except RuntimeServiceError as error:
+            if "is already in progress" not in str(error):
                 raise
 
     async def pod_sandbox_status(self, pod_sandbox_id: str) -> api.PodSandboxStatus:
@@ -342,6 +344,7 @@ class DockerRuntime:
     async def create_container(
         self, pod_sandbox_id: str, config: api.ContainerConfig, sandbox_config: api.PodSandboxConfig
     ) -> str:
+        """Create a container with its CDI devices, pinned subPaths and, if its image needs them, the host's programs."""
         if config.cdi_devices:  # most nodes have none
             from minik8s.kubelet.cri import cdi
 
@@ -364,6 +367,7 @@ class DockerRuntime:
     async def _create_container(
         self, pod_sandbox_id: str, config: api.ContainerConfig, sandbox_config: api.PodSandboxConfig
     ) -> str:
+        """Translate a CRI container configuration to Docker's, and create the container."""
         log = os.path.join(sandbox_config.log_directory, config.log_path) if config.log_path else ""
         files = self._pod_files(pod_sandbox_id, sandbox_config)
         oom_score_adj = await self._allowed_oom_score(config.resources.oom_score_adj)
@@ -397,25 +401,23 @@ class DockerRuntime:
         name = objects.container_name(config, sandbox_config)
         return await self._create(name, body, path if kind == "localhost" else "")
 
-    async def _allowed_oom_score(self, wanted: int) -> int:
-        """Return ``wanted``, or 0 if the engine cannot set a negative oom_score_adj.
+    async def _allowed_oom_score(self, score: int) -> int:
+        """Return ``score``, or 0 if the engine cannot set a negative oom_score_adj.
 
         That needs CAP_SYS_RESOURCE, which an engine in a container may lack; it is probed once.
         """
-        if wanted >= 0:
-            return wanted
+        if score >= 0:
+            return score
         if self._lowest_oom_score is None:
             try:
-                await self._try_oom_score(wanted)
+                await self._try_oom_score(score)
                 self._lowest_oom_score = -1000
             except RuntimeServiceError:
                 # runc's message varies by version. If 0 works, the score was the cause.
                 await self._try_oom_score(0)
                 self._lowest_oom_score = 0
-                logger.warning(
-                    "the engine cannot set oom_score_adj %d (no CAP_SYS_RESOURCE): 0 is used instead", wanted
-                )
-        return max(wanted, self._lowest_oom_score)
+                logger.warning("the engine cannot set oom_score_adj %d (no CAP_SYS_RESOURCE): 0 is used instead", score)
+        return max(score, self._lowest_oom_score)
 
     async def _try_oom_score(self, score: int) -> None:
         """Start and remove a trial container with this oom_score_adj. Raises RuntimeServiceError if it cannot start."""
@@ -449,9 +451,9 @@ class DockerRuntime:
     async def _start(self, container_id: str) -> None:
         try:
             await self._engine.call("start", container_id)
-        except RuntimeServiceError as e:
+        except RuntimeServiceError as error:
             if self._engine.is_podman:
-                self._start_errors[container_id] = str(e)
+                self._start_errors[container_id] = str(error)
             raise
 
     async def _start_log_pump(self, container_id: str, details: dict[str, Any] | None = None) -> None:
@@ -481,8 +483,8 @@ class DockerRuntime:
             await self._engine.call("kill", container_id, name)
         except NotFound:
             return False
-        except RuntimeServiceError as e:
-            if "is not running" not in str(e) and "can only kill running containers" not in str(e):
+        except RuntimeServiceError as error:
+            if "is not running" not in str(error) and "can only kill running containers" not in str(error):
                 raise
             return False
         return True
@@ -582,6 +584,7 @@ class DockerRuntime:
         return [stats for stats in samples if stats is not None]
 
     async def _stats(self, container: api.Container) -> api.ContainerStats | None:
+        """Read a container's usage from the engine. Return None if it has exited."""
         try:
             data = await self._engine.call("stats", container.id, stream=False, one_shot=True)
         except NotFound:

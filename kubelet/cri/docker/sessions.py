@@ -108,14 +108,14 @@ async def execute(engine: Engine, container_id: str, command: list[str], *, stdi
         # The engine has no API to kill an exec, so signal it directly; that works if we share its PID namespace.
         try:
             process = syscalls.pidfd_open(state["Pid"])
-        except OSError as e:
-            logger.warning("cannot kill exec in %s: %s", container_id[:12], e.strerror)
+        except OSError as error:
+            logger.warning("cannot kill exec in %s: %s", container_id[:12], error.strerror)
             return
         try:
             if (await engine.call("exec_inspect", exec_id))["Running"]:  # otherwise the pid may have been reused
                 syscalls.pidfd_send_signal(process, signal.SIGKILL)
-        except (ProcessLookupError, PermissionError) as e:
-            logger.warning("cannot kill exec in %s: %s", container_id[:12], e.strerror)
+        except (ProcessLookupError, PermissionError) as error:
+            logger.warning("cannot kill exec in %s: %s", container_id[:12], error.strerror)
         finally:
             os.close(process)
 

@@ -75,8 +75,9 @@ async def request(
     upgrade: bool = False,
     extra_headers: Mapping[str, str] | None = None,
 ) -> EngineStream:
-    """Send a request to the engine and return its open response. An error status raises :class:`NotFound` or
-    :class:`RuntimeServiceError`.
+    """Send a request to the engine and return its open response.
+
+    An error status raises :class:`NotFound` or :class:`RuntimeServiceError`.
     """
     try:
         if endpoint.startswith("unix://"):
@@ -84,8 +85,10 @@ async def request(
         else:
             host, _, port = endpoint.removeprefix("tcp://").rpartition(":")
             reader, writer = await asyncio.open_connection(host, int(port), limit=_MAX_HEAD)
-    except OSError as e:
-        raise RuntimeServiceError(f"the Docker engine at {endpoint} does not answer: {e.strerror or e}") from e
+    except OSError as error:
+        raise RuntimeServiceError(
+            f"the Docker engine at {endpoint} does not answer: {error.strerror or error}"
+        ) from error
     try:
         data = b"" if body is None else orjson.dumps(body)
         target = path + (f"?{urlencode(query)}" if query else "")
@@ -97,9 +100,9 @@ async def request(
         if stream.status >= 400:
             await _raise_engine_error(stream)
         return stream
-    except (httpstream.HttpError, asyncio.IncompleteReadError) as e:
+    except (httpstream.HttpError, asyncio.IncompleteReadError) as error:
         writer.close()
-        raise RuntimeServiceError(f"the Docker engine at {endpoint} closed the connection") from e
+        raise RuntimeServiceError(f"the Docker engine at {endpoint} closed the connection") from error
     except BaseException:
         writer.close()
         raise

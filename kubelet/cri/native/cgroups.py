@@ -28,15 +28,17 @@ _LOSSES = {"cpu": "CPU requests and limits", "memory": "memory limits", "pids": 
 
 
 def detect() -> Hierarchies:
-    """Return the mounted cgroup hierarchies that root can write to. If there are none, the result's ``why_not`` gives
-    the reason.
+    """Return the mounted cgroup hierarchies that root can write to.
+
+    If there are none, the result's ``why_not`` gives the reason.
     """
     return writable(mounted())
 
 
 def detect_delegated() -> Hierarchies:
-    """Return the cgroup subtree that is delegated to a rootless cluster's user. If there is none, the result's
-    ``why_not`` gives the reason.
+    """Return the cgroup subtree that is delegated to a rootless cluster's user.
+
+    If there is none, the result's ``why_not`` gives the reason.
     """
     return delegated(mounted(), Path("/proc/self/cgroup").read_text(encoding="utf-8", errors="surrogateescape"))
 
@@ -107,8 +109,9 @@ class Cgroups:
         return self.hierarchies.version > 0
 
     def directories(self, path: str) -> list[str]:
-        """Return the directory of the cgroup ``path`` (relative to the node's root cgroup) in each hierarchy. The
-        memory controller's comes first.
+        """Return the directory of the cgroup ``path`` (relative to the node's root cgroup) in each hierarchy.
+
+        The memory controller's comes first.
         """
         mounts = list(dict.fromkeys(self.hierarchies.mounts.values()))
         memory = self.hierarchies.mounts.get("memory")
@@ -124,30 +127,33 @@ class Cgroups:
             controllers_by_mount.setdefault(mount, []).append(controller)
         return [(",".join(names), "cgroup", ",".join(names)) for names in controllers_by_mount.values()]
 
-    def limit_devices(self, path: str, more: Sequence[devices.Rule] = ()) -> bool:
-        """Restrict an empty cgroup to the default devices plus ``more``. Return False if the kernel offers no device
-        control.
+    def limit_devices(self, path: str, extra_rules: Sequence[devices.Rule] = ()) -> bool:
+        """Restrict an empty cgroup to the default devices plus ``extra_rules``.
+
+        Return False if the kernel offers no device control.
         """
         if self.hierarchies.version == 2:
             try:
                 cgroup = f"{self.hierarchies.mounts['']}/{self.root}/{path}"
-                if more:
-                    program = devices.load(more)
+                if extra_rules:
+                    program = devices.load(extra_rules)
                     devices.attach(program, cgroup)
                     os.close(program)
                     return True
                 if self._device_program < 0:
                     self._device_program = devices.load()
                 devices.attach(self._device_program, cgroup)
-            except OSError as e:
-                logger.warning("containers have no CAP_MKNOD, because their devices cannot be limited: %s", e.strerror)
+            except OSError as error:
+                logger.warning(
+                    "containers have no CAP_MKNOD, because their devices cannot be limited: %s", error.strerror
+                )
                 return False
             return True
         if "devices" not in self.hierarchies.mounts:
             return False
         directory = f"{self.hierarchies.mounts['devices']}/{self.root}/{path}"
         _write(f"{directory}/devices.deny", "a")
-        for line in devices.lines(more):
+        for line in devices.lines(extra_rules):
             _write(f"{directory}/devices.allow", line)
         return True
 
@@ -165,8 +171,8 @@ class Cgroups:
             if self.hierarchies.version == 2:
                 self._delegate(path)
             directories += self.update(path, resources)
-        except OSError as e:
-            raise RuntimeServiceError(f"cgroup {path}: {e.strerror} ({e.filename})") from e
+        except OSError as error:
+            raise RuntimeServiceError(f"cgroup {path}: {error.strerror} ({error.filename})") from error
         return directories
 
     def create_for_pod(self, path: str, config: PodSandboxConfig) -> None:
@@ -191,8 +197,10 @@ class Cgroups:
                 _write(f"{self.directories(path)[0]}/memory.oom.group", "1")
 
     def update(self, path: str, resources: LinuxResources) -> list[str]:
-        """Apply ``resources`` to the cgroup ``path``. Return the additional cgroup directories (cpuset, hugetlb) that
-        the container's process must join for those limits to apply.
+        """Apply ``resources`` to the cgroup ``path``.
+
+        Return the additional cgroup directories (cpuset, hugetlb) that the container's process must join for those
+        limits to apply.
         """
         missing = self.hierarchies.missing()
         if self.hierarchies.version == 2 and resources.cpuset_cpus:
@@ -271,8 +279,8 @@ def _write(path: str, value: str) -> None:
     fd = os.open(path, os.O_WRONLY | os.O_CLOEXEC)
     try:
         os.write(fd, value.encode())
-    except OSError as e:
-        raise type(e)(e.errno, f"{e.strerror} (writing {value!r})", path) from None
+    except OSError as error:
+        raise type(error)(error.errno, f"{error.strerror} (writing {value!r})", path) from None
     finally:
         os.close(fd)
 
@@ -292,23 +300,22 @@ def _write_limit(directory: str, name: str, value: str) -> None:
         _write(f"{directory}/{name}", value)
 
 
-def _enable_at_top(place: Path, wanted: str) -> None:
-    """Write ``wanted`` (such as ``+cpu +memory``) to ``cgroup.subtree_control`` of ``place``, the top of our cgroup v2
-    hierarchy.
+def _enable_at_top(top: Path, controllers: str) -> None:
+    """Enable ``controllers`` (such as ``+cpu +memory``) for the children of ``top``, the top of our v2 hierarchy.
 
     Only the machine's root cgroup may both contain processes and enable controllers for its children. So if
-    ``place`` is a delegated systemd unit or the root of a cgroup namespace, its processes are first moved to a child
+    ``top`` is a delegated systemd unit or the root of a cgroup namespace, its processes are first moved to a child
     cgroup. A process that forks meanwhile causes EBUSY, and the move is retried.
     """
     for attempts_left in reversed(range(_MOVE_ATTEMPTS)):
-        if (place / "cgroup.type").exists():  # the root cgroup has no such file
-            for pid in {*(place / "cgroup.procs").read_text().split()} - {"0"}:
-                (place / _LEAF).mkdir(exist_ok=True)
+        if (top / "cgroup.type").exists():  # the root cgroup has no such file
+            for pid in {*(top / "cgroup.procs").read_text().split()} - {"0"}:
+                (top / _LEAF).mkdir(exist_ok=True)
                 with suppress(ProcessLookupError):
-                    _write(str(place / _LEAF / "cgroup.procs"), pid)
+                    _write(str(top / _LEAF / "cgroup.procs"), pid)
         try:
-            _write(str(place / "cgroup.subtree_control"), wanted)
+            _write(str(top / "cgroup.subtree_control"), controllers)
             return
-        except OSError as e:
-            if e.errno != errno.EBUSY or not attempts_left:
+        except OSError as error:
+            if error.errno != errno.EBUSY or not attempts_left:
                 raise

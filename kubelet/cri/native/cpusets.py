@@ -12,8 +12,9 @@ _INHERITED_FILES = ("cpuset.mems", "cpuset.cpus")
 
 
 def limit(hierarchy: str, path: str, cpus: str, processes: Collection[int] = ()) -> str:
-    """Create the cpuset cgroup ``path`` with ``cpus``, move ``processes`` into it and return its directory. Raises
-    OSError.
+    """Create the cpuset cgroup ``path`` with ``cpus``, move ``processes`` into it and return its directory.
+
+    Raises OSError.
     """
     directory = Path(hierarchy)
     for part in path.split("/"):

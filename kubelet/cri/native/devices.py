@@ -73,16 +73,18 @@ _R_MINOR = 5
 _R_SCRATCH = 6
 
 
-def lines(more: Sequence[Rule] = ()) -> list[str]:
+def lines(extra_rules: Sequence[Rule] = ()) -> list[str]:
     """Return the lines to write to cgroup v1's ``devices.allow``."""
 
     def number(value: int) -> str:
         return "*" if value == _ANY else str(value)
 
-    return [f"{kind} {number(major)}:{number(minor)} {access}" for kind, major, minor, access in [*ALLOWED, *more]]
+    return [
+        f"{kind} {number(major)}:{number(minor)} {access}" for kind, major, minor, access in [*ALLOWED, *extra_rules]
+    ]
 
 
-def program(more: Sequence[Rule] = ()) -> bytes:
+def program(extra_rules: Sequence[Rule] = ()) -> bytes:
     """Assemble the eBPF device filter, which returns 1 to allow and 0 to deny.
 
     Its input is ``struct bpf_cgroup_dev_ctx``: access << 16 | kind, major and minor, 32 bits each.
@@ -95,7 +97,7 @@ def program(more: Sequence[Rule] = ()) -> bytes:
         _instruction(_SHIFT_RIGHT, _R_ACCESS, constant=16),
         _instruction(_AND, _R_KIND, constant=0xFFFF),
     ]
-    for rule in [*ALLOWED, *more]:
+    for rule in [*ALLOWED, *extra_rules]:
         code += _allow_if_matches(rule)
     return b"".join([*code, *_return(0)])
 
@@ -125,9 +127,9 @@ def _instruction(opcode: int, target: int = 0, source: int = 0, offset: int = 0,
     return struct.pack("=BBhi", opcode, target | source << 4, offset, constant)
 
 
-def load(more: Sequence[Rule] = ()) -> int:
+def load(extra_rules: Sequence[Rule] = ()) -> int:
     """Load the eBPF device filter and return its file descriptor. Raises ``OSError`` without the privilege."""
-    text = program(more)
+    text = program(extra_rules)
     code = ctypes.create_string_buffer(text)
     license = ctypes.create_string_buffer(b"Apache-2.0")
     count = len(text) // _INSTRUCTION_SIZE

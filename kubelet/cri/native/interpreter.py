@@ -18,8 +18,10 @@ _SEALS = 0b1111  # F_SEAL_SEAL, F_SEAL_SHRINK, F_SEAL_GROW, F_SEAL_WRITE
 
 
 def libraries() -> str:
-    """Return the Python installation's ``lib`` directory. An interpreter started from the path that :func:`sealed`
-    returns cannot find that directory relative to its own executable.
+    """Return the Python installation's ``lib`` directory.
+
+    An interpreter started from the path that :func:`sealed` returns cannot find that directory relative to its own
+    executable.
     """
     return os.path.join(os.path.dirname(os.path.dirname(os.path.realpath(sys.executable))), "lib")
 

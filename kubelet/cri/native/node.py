@@ -18,6 +18,8 @@ logger = logging.getLogger(__name__)
 
 @dataclass
 class NodeState:
+    """What the sandbox and container managers of one node share."""
+
     state_dir: str
     records: Records
     spawner: Spawner
@@ -41,8 +43,8 @@ class NodeState:
         """Remove a cgroup, retrying in the background while it is busy."""
         try:
             self.cgroups.remove(path)
-        except OSError as e:  # busy: the last process is still exiting
+        except OSError as error:  # busy: the last process is still exiting
             if attempts:
                 asyncio.get_running_loop().call_later(0.05, self.remove_cgroup, path, attempts - 1)
             else:
-                logger.warning("cannot remove cgroup %s: %s", path, e.strerror)
+                logger.warning("cannot remove cgroup %s: %s", path, error.strerror)

@@ -1,5 +1,6 @@
-"""Removes the processes, cgroups and state that a node left on the machine, for ``mk8s down``. The kubelet need not be
-running.
+"""Removes the processes, cgroups and state that a node left on the machine, for ``mk8s down``.
+
+The kubelet need not be running.
 
 It does not rely on the runtime's on-disk records alone: processes are also found by a marker in their arguments or
 environment, and cgroups by a name derived from the node's directory. Network links disappear with the pods'
@@ -111,6 +112,6 @@ def purge(root_dir: str, *, keep_data: bool = False) -> list[str]:
         problems += attachment.purge(Path(state_dir, "network"))
         try:
             trees.remove(Path(state_dir))
-        except OSError as e:
-            problems.append(f"{e.filename or state_dir} cannot be removed: {e.strerror}")
+        except OSError as error:
+            problems.append(f"{error.filename or state_dir} cannot be removed: {error.strerror}")
     return problems

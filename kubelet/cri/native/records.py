@@ -29,6 +29,8 @@ _Record = TypeVar("_Record")
 
 @dataclass(slots=True)
 class Sandbox:
+    """The record of a sandbox, stored as ``sandbox.json``."""
+
     id: str
     config: api.PodSandboxConfig
     created_at: int
@@ -45,6 +47,8 @@ class Sandbox:
 
 @dataclass(slots=True)
 class ContainerRecord:
+    """The record of a container, stored as ``container.json``. Times are in nanoseconds since the epoch."""
+
     id: str
     sandbox_id: str
     config: api.ContainerConfig

@@ -57,6 +57,7 @@ class NativeRuntime:
     # The runtime itself
 
     async def start(self) -> None:
+        """Detect our privileges, start the spawner, and adopt the sandboxes and containers of an earlier kubelet."""
         node = self._node
         node.mode.mode, node.mode.note = await privileges.detect()
         self._detect_cgroups()
@@ -190,6 +191,7 @@ class NativeRuntime:
         return await finish(session, command, timeout)
 
     async def exec(self, container_id: str, command: list[str], *, stdin: bool, tty: bool) -> Session:
+        """Have the container's monitor start a command, connected through three pipes or a terminal."""
         connection = self._containers.running(container_id)
         child_ends: list[int] = []
         parent_ends: list[int] = []
@@ -226,6 +228,7 @@ class NativeRuntime:
         return Session({1: stdout_read, 2: stderr_read}, stdin_write if stdin else -1, wait=wait, kill=kill)
 
     async def attach(self, container_id: str, *, stdin: bool, tty: bool) -> Session:
+        """Have the container's monitor copy its output to new pipes, and hand over its stdin or terminal."""
         connection = self._containers.running(container_id)
         record = self._containers.get(container_id)
         ends = pipes(1 if record.config.tty else 2)

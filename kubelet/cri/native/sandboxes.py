@@ -71,12 +71,12 @@ class Sandboxes:
                 sandbox.ip = ",".join(await self._node.network.join(sandbox_id, namespace, config))
             self._node.records.save_sandbox(sandbox)
             self._write_pod_files(sandbox)
-        except BaseException as e:
+        except BaseException as error:
             await self.stop(sandbox_id)
             self._remove_cgroup(sandbox)
             self._node.records.remove_sandbox(sandbox_id)
-            if isinstance(e, OSError):
-                raise RuntimeServiceError(f"sandbox: {e.strerror}") from e
+            if isinstance(error, OSError):
+                raise RuntimeServiceError(f"sandbox: {error.strerror}") from error
             raise
         self.watch(sandbox)
         self._node.events.publish(sandbox_id, sandbox_id, "CONTAINER_STARTED_EVENT")
@@ -150,9 +150,9 @@ class Sandboxes:
             sandbox.stopped = True
             try:
                 self._node.records.save_sandbox(sandbox)
-            except OSError as e:
+            except OSError as error:
                 # The dead pause process already shows that it stopped, and removing pods must work on a full disk.
-                logger.warning("sandbox %s: %s", sandbox.id[:12], e.strerror)
+                logger.warning("sandbox %s: %s", sandbox.id[:12], error.strerror)
             self._node.events.publish(sandbox.id, sandbox.id, "CONTAINER_STOPPED_EVENT")
 
     async def remove(self, pod_sandbox_id: str) -> None:

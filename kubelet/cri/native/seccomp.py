@@ -73,8 +73,8 @@ def compile_profile(profile: dict[str, Any], machine: str, capabilities: int) ->
         raise ProfileError(f"no seccomp profiles for {machine}")
     try:
         code = _program(profile, machine, capabilities)
-    except (KeyError, TypeError, AttributeError, IndexError, struct.error) as e:
-        raise ProfileError(f"not a seccomp profile: {type(e).__name__}: {e}") from e
+    except (KeyError, TypeError, AttributeError, IndexError, struct.error) as error:
+        raise ProfileError(f"not a seccomp profile: {type(error).__name__}: {error}") from error
     if len(code) > _MAX_INSTRUCTIONS:
         raise ProfileError(f"the profile needs {len(code)} instructions, the kernel takes {_MAX_INSTRUCTIONS}")
     return b"".join(struct.pack("=HBBI", *instruction) for instruction in code)
@@ -126,8 +126,9 @@ def _rules(entry: dict[str, Any]) -> list[Rule]:
 
 
 def _segments(entries: list[dict[str, Any]], default: int, column: int) -> list[tuple[int, Leaf]]:
-    """Partition the system call numbers into ranges that the profile's ``entries`` treat alike. Return ``(first number,
-    action or conditional rules)`` for each range, in ascending order.
+    """Partition the system call numbers into ranges that the profile's ``entries`` treat alike.
+
+    Return ``(first number, action or conditional rules)`` for each range, in ascending order.
 
     ``default`` is the action for unlisted calls; ``column`` is the architecture's index into the lists of
     :func:`system_calls`.
@@ -183,8 +184,9 @@ def _rule(rule: Rule) -> list[Instruction]:
 
 
 def _condition(index: int, operator: str, value: int, second: int) -> list[Instruction]:
-    """Emit BPF that falls through if an argument condition holds. The 64-bit argument is compared in halves, upper
-    first.
+    """Emit BPF that falls through if an argument condition holds.
+
+    The 64-bit argument is compared in halves, upper first.
     """
     load_low: Instruction = (_LOAD, 0, 0, _ARGUMENTS + 8 * index)
     load_high: Instruction = (_LOAD, 0, 0, _ARGUMENTS + 8 * index + 4)

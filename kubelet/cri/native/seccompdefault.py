@@ -51,6 +51,7 @@ def _allow_if(name: str, operator: str, value: int) -> dict[str, Any]:
 
 @cache
 def default_profile() -> dict[str, Any]:
+    """Return the profile in Docker's JSON format."""
     with_capability = {name: names.split() for name, names in _WITH_CAPABILITY.items()}
     conditional = {"personality", "socket", "clone", "clone3"}.union(*with_capability.values())
     no_admin = {"excludes": {"caps": ["CAP_SYS_ADMIN"]}}

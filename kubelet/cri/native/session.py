@@ -51,6 +51,7 @@ class Session:
             os.set_blocking(stdin, False)
 
     def _readable(self, stream: int, fd: int) -> None:
+        """Queue a chunk of output, and pause reading if the queue is full. At EOF, close the stream."""
         try:
             data = os.read(fd, _CHUNK)
         except BlockingIOError:

@@ -15,14 +15,16 @@ _KILLED = 137  # the exit code after SIGKILL
 
 
 class ShimGone(RuntimeServiceError):
-    """The container's monitor (shim) process has exited, and the container with it. The connection's ``ended`` event is
-    set, or about to be.
+    """The container's monitor (shim) process has exited, and the container with it.
+
+    The connection's ``ended`` event is set, or about to be.
     """
 
 
 class ShimConnection:
-    """A connection to a container's monitor. ``ended`` is set when the monitor closes it; any exit status is on disk by
-    then.
+    """A connection to a container's monitor.
+
+    ``ended`` is set when the monitor closes it; any exit status is on disk by then.
     """
 
     def __init__(self, sock: socket.socket, on_event: Callable[[dict[str, Any]], None]) -> None:
@@ -56,10 +58,10 @@ class ShimConnection:
             return
         self._loop.remove_reader(self._socket.fileno())
         self._socket.close()
-        gone = ShimGone("the container has ended")
+        error = ShimGone("the container has ended")
         for response in self._pending.values():
             if not response.done():
-                response.set_exception(gone)
+                response.set_exception(error)
         for exit_code in self._exits.values():
             if not exit_code.done():
                 exit_code.set_result(_KILLED)  # an exec dies with its container
@@ -95,8 +97,9 @@ class ShimConnection:
                 os.close(fd)
 
     async def request(self, op: str, fds: tuple[int, ...] = (), **arguments: Any) -> tuple[dict[str, Any], list[int]]:
-        """Send a request and return the response with its file descriptors. A monitor's error raises
-        :class:`RuntimeServiceError`.
+        """Send a request and return the response with its file descriptors.
+
+        A monitor's error raises :class:`RuntimeServiceError`.
         """
         if self._socket.fileno() < 0:
             raise ShimGone("the container is not running")
@@ -109,8 +112,8 @@ class ShimConnection:
             message, received = await asyncio.wait_for(response, _TIMEOUT_SECONDS)
         except TimeoutError:
             raise RuntimeServiceError(f"the container's shim did not answer {op!r} in time") from None
-        except OSError as e:
-            raise ShimGone("the container has ended") from e
+        except OSError as error:
+            raise ShimGone("the container has ended") from error
         finally:
             self._pending.pop(request_id, None)
         if "error" in message:

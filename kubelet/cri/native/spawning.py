@@ -28,6 +28,7 @@ class Spawner:
         self._socket: socket.socket | None = None
 
     def start(self) -> None:
+        """Start the spawner from a write-protected interpreter, with its end of the control socket as descriptor 3."""
         parent_end, child_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         arguments = [sys.executable, "-I", "-S", "-c", _BOOT, str(_PACKAGE), MARK, self._state_dir]
         null = os.open("/dev/null", os.O_RDWR | os.O_CLOEXEC)
@@ -101,8 +102,9 @@ def resolve(ready: "asyncio.Future[None]") -> None:
 
 
 async def receive(sock: socket.socket) -> tuple[dict[str, Any], list[int]] | None:
-    """Wait for the next message on a non-blocking socket that has no other reader. Return ``(message, file
-    descriptors)``, or None at EOF.
+    """Wait for the next message on a non-blocking socket that has no other reader.
+
+    Return ``(message, file descriptors)``, or None at EOF.
     """
     loop = asyncio.get_running_loop()
     while True:

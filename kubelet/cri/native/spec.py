@@ -101,8 +101,8 @@ def _default_sysctls(sandbox: Sandbox) -> list[tuple[str, str]]:
 def _sysctls(values: dict[str, str], namespaces: list[str]) -> list[tuple[str, str]]:
     try:
         return sorted(sysctls.namespaced_paths(values, namespaces).items())
-    except ValueError as e:
-        raise RuntimeServiceError(str(e)) from e
+    except ValueError as error:
+        raise RuntimeServiceError(str(error)) from error
 
 
 @lru_cache(1)
@@ -126,8 +126,8 @@ def seccomp_filter(security: api.SecurityContext, capabilities: int) -> bytes:
             return _default_filter(capabilities)
         path = profile.removeprefix("localhost/")
         return compile_profile(read_profile(path), os.uname().machine, capabilities)
-    except ProfileError as e:
-        raise RuntimeServiceError(f"seccomp profile {profile!r}: {e}") from e
+    except ProfileError as error:
+        raise RuntimeServiceError(f"seccomp profile {profile!r}: {error}") from error
 
 
 def command(config: api.ContainerConfig, image: ImageFiles) -> list[str]:

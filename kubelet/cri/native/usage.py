@@ -40,6 +40,7 @@ def measure(cgroups: Cgroups, path: str, pid: int) -> Usage | None:
 
 
 def _cgroup_usage(cgroups: Cgroups, path: str, pid: int) -> Usage:
+    """Read the usage from a v1 or v2 cgroup. Without a memory controller, measure the processes instead."""
     mounts = cgroups.hierarchies.mounts
     if cgroups.hierarchies.version == 2:
         base = Path(mounts[""], cgroups.root, path)

@@ -1,5 +1,4 @@
-"""The runtime adapter for a CRI v1 server on a unix socket: containerd, or CRI-O (untested). Upstream:
-``k8s.io/cri-client``.
+"""The runtime adapter for a CRI v1 server on a unix socket: containerd, or CRI-O (untested).
 
 Most of it converts dataclasses to protobuf messages (:mod:`.messages`). In addition:
 
@@ -7,6 +6,8 @@ Most of it converts dataclasses to protobuf messages (:mod:`.messages`). In addi
 - exec and attach go through the runtime's streaming server (:mod:`.streaming`);
 - the kubelet provides the pod network, unless the node is the host and its runtime has its own CNI networks
   (:mod:`.network`).
+
+Upstream: ``k8s.io/cri-client``.
 """
 
 import os
@@ -27,6 +28,7 @@ def open_remote(
     log_limits: "LogLimits | None" = None,
     hide: tuple[str, ...] = (),
 ) -> "tuple[RemoteRuntime, RemoteImages]":
+    """Create the runtime and image services of a CRI server. See :func:`kubelet.cri.connect` for the arguments."""
     from minik8s.kubelet.cri.native.places import cgroup_key, cluster_directories
     from minik8s.kubelet.cri.remote.connection import Connection
     from minik8s.kubelet.cri.remote.images import RemoteImages

@@ -54,8 +54,9 @@ class Connection:
             self._channel = None
 
     async def call(self, request: Any, seconds: float | None = _SECONDS) -> Any:
-        """Send a ``<Method>Request`` and return the response. Raises :class:`NotFound`, :class:`Unimplemented` or
-        :class:`RuntimeServiceError`.
+        """Send a ``<Method>Request`` and return the response.
+
+        Raises :class:`NotFound`, :class:`Unimplemented` or :class:`RuntimeServiceError`.
         """
         name = type(request).__name__.removesuffix("Request")
         service = "ImageService" if name in _IMAGE_SERVICE_METHODS else "RuntimeService"

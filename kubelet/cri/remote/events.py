@@ -46,7 +46,7 @@ async def watch(
     runtime lacks that call, they are derived by comparing successive results of ``relist()``, which lists
     all sandboxes and containers with their states.
     """
-    seen: Seen = {}
+    previous: Seen = {}
     use_stream = stream
     retries = RetryLog(logger)
     while True:
@@ -57,19 +57,19 @@ async def watch(
                     hub.publish(sandbox, event.container_id, pb.ContainerEventType.Name(event.container_event_type))
         except Unimplemented:
             use_stream = False
-        except RuntimeServiceError as e:
-            retries.failed("the container runtime's events broke off", e, logging.WARNING)
+        except RuntimeServiceError as error:
+            retries.failed("the container runtime's events broke off", error, logging.WARNING)
         except Exception:
             logger.exception("the container runtime's event stream failed")
         await asyncio.sleep(RELIST)
         try:
             current = await relist()
-        except RuntimeServiceError as e:
-            retries.failed("relist", e, logging.WARNING)
+        except RuntimeServiceError as error:
+            retries.failed("relist", error, logging.WARNING)
             continue
         except Exception:
             logger.exception("relist failed")
             continue
-        for change in changes(seen, current):
+        for change in changes(previous, current):
             hub.publish(*change)
-        seen = current
+        previous = current

@@ -29,8 +29,9 @@ _LIST_UPDATE_SECONDS = 30.0
 
 
 class RemoteImages:
-    """The :class:`kubelet.cri.api.ImageService` of a CRI runtime. Temporary archives go in the existing directory
-    ``scratch``.
+    """The :class:`kubelet.cri.api.ImageService` of a CRI runtime.
+
+    Temporary archives go in the existing directory ``scratch``.
     """
 
     def __init__(self, connection: Connection, scratch: str | None = None) -> None:
@@ -69,6 +70,7 @@ class RemoteImages:
         return hostimage.own_paths(orjson.loads(response.info["info"])["imageSpec"]["config"].get("Labels"))
 
     async def pull_image(self, image: str, auth: dict[str, str] | None = None) -> str:
+        """Pull an image and return its id. An image that thereby loses its last tag is removed."""
         if image.startswith(OURS):
             local = await self.image_status(image)
             if local is None:
@@ -78,11 +80,11 @@ class RemoteImages:
         try:
             before = await self._image_status(image)
             image_id = (await self._connection.call(request, _PULL_SECONDS)).image_ref
-        except NotFound as e:
-            raise ImageNotFound(str(e)) from None
-        except RuntimeServiceError as e:
-            if "not found" in str(e):  # containerd has no code for it
-                raise ImageNotFound(str(e)) from None
+        except NotFound as error:
+            raise ImageNotFound(str(error)) from None
+        except RuntimeServiceError as error:
+            if "not found" in str(error):  # containerd has no code for it
+                raise ImageNotFound(str(error)) from None
             raise
         if before is not None and before.repo_tags and before.id != image_id:
             await self._free_replaced(before.id)
@@ -177,8 +179,8 @@ class RemoteImages:
         """Add the tag ``new`` to an image and return it fully qualified."""
         try:
             full = parse(new).tagged
-        except InvalidReference as e:
-            raise RuntimeServiceError(str(e)) from None
+        except InvalidReference as error:
+            raise RuntimeServiceError(str(error)) from None
         if not full:
             raise RuntimeServiceError(f"{new} has no tag")
         await self._ctr("images", "tag", "--force", name, full)

@@ -1,5 +1,6 @@
-"""Rotates the logs that a CRI runtime writes: renames the file, then has the runtime reopen it. Upstream:
-``pkg/kubelet/logs``.
+"""Rotates the logs that a CRI runtime writes: renames the file, then has the runtime reopen it.
+
+Upstream: ``pkg/kubelet/logs``.
 """
 
 import asyncio
@@ -31,8 +32,8 @@ class LogRotation:
             await asyncio.sleep(PERIOD)
             try:
                 await self.look()
-            except (RuntimeServiceError, OSError) as e:
-                logger.warning("container logs are not rotated: %s", e)
+            except (RuntimeServiceError, OSError) as error:
+                logger.warning("container logs are not rotated: %s", error)
             except Exception:
                 logger.exception("log rotation failed")
 

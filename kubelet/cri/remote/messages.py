@@ -31,6 +31,7 @@ def namespaces(sandbox: api.PodSandboxConfig, target: str = "") -> Any:
 
 
 def sandbox_config(config: api.PodSandboxConfig, node: str, cgroup_parent: str, network: str) -> Any:
+    """Build a ``PodSandboxConfig`` message, labelled with its ``node`` and annotated with the ``network`` socket."""
     metadata = config.metadata
     dns = config.dns_config
     return pb.PodSandboxConfig(
@@ -87,31 +88,32 @@ def profile(text: str) -> Any:
     return pb.SecurityProfile(profile_type=pb.SecurityProfile.Unconfined)
 
 
-def security_context(wanted: api.SecurityContext, namespace_options: Any, image_user: str) -> Any:
-    """Build a ``LinuxContainerSecurityContext``. ``image_user`` is the fallback user, since CRI rejects a group without
-    a user.
+def security_context(security: api.SecurityContext, namespace_options: Any, image_user: str) -> Any:
+    """Build a ``LinuxContainerSecurityContext``.
+
+    ``image_user`` is the fallback user, since CRI rejects a group without a user.
     """
-    if wanted.seccomp_profile.startswith("localhost/"):
-        read_profile(wanted.seccomp_profile.removeprefix("localhost/"))  # raises a clearer error
+    if security.seccomp_profile.startswith("localhost/"):
+        read_profile(security.seccomp_profile.removeprefix("localhost/"))  # raises a clearer error
     context = pb.LinuxContainerSecurityContext(
         capabilities=pb.Capability(
-            add_capabilities=wanted.add_capabilities, drop_capabilities=wanted.drop_capabilities
+            add_capabilities=security.add_capabilities, drop_capabilities=security.drop_capabilities
         ),
-        privileged=wanted.privileged,
+        privileged=security.privileged,
         namespace_options=namespace_options,
-        run_as_username=wanted.run_as_username,
-        readonly_rootfs=wanted.readonly_rootfs,
-        supplemental_groups=wanted.supplemental_groups,
-        supplemental_groups_policy=pb.Strict if wanted.strict_groups else pb.Merge,
-        no_new_privs=wanted.no_new_privs,
-        masked_paths=[] if wanted.privileged else wanted.masked_paths,
-        readonly_paths=[] if wanted.privileged else wanted.readonly_paths,
-        seccomp=profile(wanted.seccomp_profile),
+        run_as_username=security.run_as_username,
+        readonly_rootfs=security.readonly_rootfs,
+        supplemental_groups=security.supplemental_groups,
+        supplemental_groups_policy=pb.Strict if security.strict_groups else pb.Merge,
+        no_new_privs=security.no_new_privs,
+        masked_paths=[] if security.privileged else security.masked_paths,
+        readonly_paths=[] if security.privileged else security.readonly_paths,
+        seccomp=profile(security.seccomp_profile),
     )
-    if wanted.apparmor_profile:
-        context.apparmor.CopyFrom(profile(wanted.apparmor_profile))
-    user = wanted.run_as_user
-    if user is None and not wanted.run_as_username and wanted.run_as_group is not None:
+    if security.apparmor_profile:
+        context.apparmor.CopyFrom(profile(security.apparmor_profile))
+    user = security.run_as_user
+    if user is None and not security.run_as_username and security.run_as_group is not None:
         name = image_user.partition(":")[0] or "0"
         if name.isascii() and name.isdigit():
             user = int(name)
@@ -119,14 +121,15 @@ def security_context(wanted: api.SecurityContext, namespace_options: Any, image_
             context.run_as_username = name
     if user is not None:
         context.run_as_user.value = user
-    if wanted.run_as_group is not None:
-        context.run_as_group.value = wanted.run_as_group
+    if security.run_as_group is not None:
+        context.run_as_group.value = security.run_as_group
     return context
 
 
 def supports_image_volumes(runtime: str, version: str) -> bool:
-    """Return whether this runtime version supports image volumes. No feature flag says so, and older ones misread such
-    a mount.
+    """Return whether this runtime version supports image volumes.
+
+    No feature flag says so, and older ones misread such a mount.
     """
     return runtime != "containerd" or release(version) >= (2, 1)
 
@@ -138,6 +141,7 @@ def release(version: str) -> tuple[int, ...]:
 
 def uses_systemd_cgroups(config: Mapping[str, Any]) -> bool:
     """Return whether containerd uses the systemd cgroup driver, according to the ``config`` in its verbose status.
+
     Needed before containerd 2.0, which added the ``RuntimeConfig`` call.
     """
     section = config.get("containerd") or {}
@@ -149,6 +153,7 @@ def uses_systemd_cgroups(config: Mapping[str, Any]) -> bool:
 def container_config(
     config: api.ContainerConfig, sandbox_id: str, sandbox: api.PodSandboxConfig, node: str, image: api.Image
 ) -> Any:
+    """Build a ``ContainerConfig`` message, labelled with its node and sandbox."""
     annotations = config.annotations | ({STOP_SIGNAL: config.stop_signal} if config.stop_signal else {})
     return pb.ContainerConfig(
         metadata=pb.ContainerMetadata(name=config.metadata.name, attempt=config.metadata.attempt),

@@ -58,9 +58,9 @@ class RemoteNetwork:
         try:
             request = await reader.readline()  # empty if the caller only checks that we listen
             response = await self._handle(orjson.loads(request)) if request else {}
-        except (RuntimeServiceError, OSError, ValueError, LookupError) as e:
-            logger.warning("pod network: %s", e)
-            response = {"cniVersion": "0.4.0", "code": 11, "msg": str(e)}  # 11: try again later
+        except (RuntimeServiceError, OSError, ValueError, LookupError) as error:
+            logger.warning("pod network: %s", error)
+            response = {"cniVersion": "0.4.0", "code": 11, "msg": str(error)}  # 11: try again later
         writer.write(orjson.dumps(response))
         writer.close()
 

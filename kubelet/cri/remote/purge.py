@@ -20,12 +20,12 @@ async def purge(endpoint: str, root_dir: str) -> list[str]:
             try:
                 await connection.call(pb.StopPodSandboxRequest(pod_sandbox_id=sandbox.id))
                 await connection.call(pb.RemovePodSandboxRequest(pod_sandbox_id=sandbox.id))
-            except RuntimeServiceError as e:
-                problems.append(f"sandbox of pod {sandbox.metadata.name}: {e}")
+            except RuntimeServiceError as error:
+                problems.append(f"sandbox of pod {sandbox.metadata.name}: {error}")
         if not problems:
             Cgroups(detect(), node).remove()
-    except (RuntimeServiceError, OSError) as e:
-        problems.append(str(e))
+    except (RuntimeServiceError, OSError) as error:
+        problems.append(str(error))
     finally:
         await connection.close()
     return problems

@@ -35,8 +35,9 @@ _REQUEST_TIMEOUT = 120.0  # seconds, added to a call's own timeout
 
 
 class RemoteRuntime:
-    """The :class:`kubelet.cri.api.RuntimeService` of a remote CRI runtime. ``node`` labels its containers and names its
-    cgroups.
+    """The :class:`kubelet.cri.api.RuntimeService` of a remote CRI runtime.
+
+    ``node`` labels its containers and names its cgroups.
     """
 
     def __init__(
@@ -77,6 +78,7 @@ class RemoteRuntime:
     # The runtime itself
 
     async def start(self) -> None:
+        """Connect, detect the runtime's network plugin, features and cgroup driver, and start the background tasks."""
         self._connection.open()
         self._state_dir.mkdir(parents=True, exist_ok=True, mode=0o700)
         response = await self._connection.call(pb.VersionRequest(version="v1"))
@@ -129,8 +131,8 @@ class RemoteRuntime:
     async def status(self) -> dict[str, tuple[bool, str]]:
         try:
             response = await self._connection.call(pb.StatusRequest())
-        except RuntimeServiceError as e:
-            return {"RuntimeReady": (False, str(e)), "NetworkReady": (False, str(e))}
+        except RuntimeServiceError as error:
+            return {"RuntimeReady": (False, str(error)), "NetworkReady": (False, str(error))}
         conditions = {c.type: (c.status, "" if c.status else c.message or c.reason) for c in response.status.conditions}
         if (self._uses_our_plugin or self._moves_sandboxes) and not self._network.pod_cidr:
             conditions["NetworkReady"] = (False, "the node has no podCIDR yet")
@@ -159,6 +161,7 @@ class RemoteRuntime:
     # Sandboxes
 
     async def run_pod_sandbox(self, config: api.PodSandboxConfig) -> str:
+        """Create the pod's cgroup and sandbox, and move it to our pod network if other plugins have attached it."""
         if not config.host_users:
             raise RuntimeServiceError(api.NO_USER_NAMESPACES)
         private_namespaces = [
@@ -166,8 +169,8 @@ class RemoteRuntime:
         ]
         try:
             sysctls.namespaced_paths(config.sysctls, private_namespaces)
-        except ValueError as e:
-            raise RuntimeServiceError(str(e)) from e
+        except ValueError as error:
+            raise RuntimeServiceError(str(error)) from error
         if config.log_directory:
             os.makedirs(config.log_directory, mode=0o755, exist_ok=True)
         move_network = self._moves_sandboxes and config.network is not NamespaceMode.NODE
@@ -268,6 +271,7 @@ class RemoteRuntime:
     async def create_container(
         self, pod_sandbox_id: str, config: api.ContainerConfig, sandbox_config: api.PodSandboxConfig
     ) -> str:
+        """Create a container with its CDI devices, pinned subPaths and, if its image needs them, the host's programs."""
         image = await self._images.image_status(config.image)
         if image is None:
             raise ImageNotFound(f"image {config.image} is not on this node")

@@ -24,8 +24,9 @@ _PREFIXES = ("Internal error occurred: ", "error executing command in container:
 
 
 class StreamingSession:
-    """An exec or attach session over SPDY. For attach, ``ended`` supplies the exit code, which the streaming server
-    does not report.
+    """An exec or attach session over SPDY.
+
+    For attach, ``ended`` supplies the exit code, which the streaming server does not report.
     """
 
     def __init__(
@@ -49,6 +50,7 @@ class StreamingSession:
             await self._streams["stdin"].end()
 
     async def output(self) -> AsyncIterator[tuple[int, bytes]]:
+        """Yield stdout and stderr as ``(stream number, bytes)`` in order of arrival, until both have ended."""
         merged: asyncio.Queue[tuple[int, bytes]] = asyncio.Queue(8)
 
         async def pump(name: str) -> None:
@@ -85,8 +87,9 @@ class StreamingSession:
         return exit_code(status)
 
     async def kill(self) -> None:
-        """Close the streams, which makes most commands exit. CRI has no call to kill an exec, so a command that ignores
-        this keeps running, as with upstream's kubelet.
+        """Close the streams, which makes most commands exit.
+
+        CRI has no call to kill an exec, so a command that ignores this keeps running, as with upstream's kubelet.
         """
         self.close()
 
@@ -96,8 +99,9 @@ class StreamingSession:
 
 
 def exit_code(data: bytes) -> int:
-    """Parse the exit code from the error stream's Status. Raises :class:`RuntimeServiceError` if the command could not
-    run.
+    """Parse the exit code from the error stream's Status.
+
+    Raises :class:`RuntimeServiceError` if the command could not run.
     """
     try:
         status = orjson.loads(data)
@@ -145,8 +149,8 @@ async def _upgrade(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, h
     headers["X-Stream-Protocol-Version"] = _PROTOCOL
     try:
         response = await httpstream.exchange((reader, writer), "POST", target, headers.items(), b"")
-    except httpstream.HttpError as e:
-        raise RuntimeServiceError(f"the container runtime's streaming server does not speak HTTP: {e}") from e
+    except httpstream.HttpError as error:
+        raise RuntimeServiceError(f"the container runtime's streaming server does not speak HTTP: {error}") from error
     if response.status != 101:
         status_line = response.head.splitlines()[0].decode("latin-1")
         raise RuntimeServiceError(f"the container runtime's streaming server says: {status_line}")

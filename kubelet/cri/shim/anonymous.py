@@ -17,8 +17,9 @@ _EPERM = 1
 
 
 def create(root: str, path: str, directory: str, owner: int) -> int:
-    """Create the anonymous volume ``directory`` as a copy of ``path`` in the image mounted at ``root``. Return the
-    descriptor of a detached mount of it.
+    """Create the anonymous volume ``directory`` as a copy of ``path`` in the image mounted at ``root``.
+
+    Return the descriptor of a detached mount of it.
 
     If the image has nothing at ``path``, the volume is empty and owned by the uid ``owner``. No container process
     runs yet, so the source cannot change during the copy.
@@ -32,8 +33,8 @@ def create(root: str, path: str, directory: str, owner: int) -> int:
     else:
         try:
             _copy(source, directory, {})
-        except OSError as e:
-            raise OSError(e.errno, f"copy the image's VOLUME {path}: {e.strerror}") from e
+        except OSError as error:
+            raise OSError(error.errno, f"copy the image's VOLUME {path}: {error.strerror}") from error
     return syscalls.open_tree(directory, recursive=False)
 
 
@@ -72,7 +73,7 @@ def _copy_attributes(source: str, target: str, info: posix.stat_result) -> None:
             try:
                 if name != "security.selinux":
                     posix.setxattr(target, name, posix.getxattr(source, name))
-            except OSError as e:
-                if e.errno not in (_ENOTSUP, _EPERM):
+            except OSError as error:
+                if error.errno not in (_ENOTSUP, _EPERM):
                     raise
     posix.utime(target, ns=(info.st_atime_ns, info.st_mtime_ns), follow_symlinks=False)

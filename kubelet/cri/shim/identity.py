@@ -82,8 +82,9 @@ ALL = (1 << len(CAPABILITIES)) - 1
 
 
 def capability_mask(add: list[str], drop: list[str]) -> int:
-    """Compute the capability bit mask for ``securityContext.capabilities``, including ``ALL``. An unknown name raises
-    ``ValueError``.
+    """Compute the capability bit mask for ``securityContext.capabilities``, including ``ALL``.
+
+    An unknown name raises ``ValueError``.
     """
 
     def bit(name: str) -> int:
@@ -125,8 +126,9 @@ def _table(path: str) -> list[list[str]]:
 
 
 def _number(text: str) -> int | None:
-    """Parse a uid or gid; return ``None`` for a name. Out-of-range ids are rejected, since the kernel reads -1 as
-    "unchanged".
+    """Parse a uid or gid; return ``None`` for a name.
+
+    Out-of-range ids are rejected, since the kernel reads -1 as "unchanged".
     """
     if not (text.isascii() and text.isdigit()):
         return None

@@ -13,8 +13,9 @@ MAX_LINE = 16384  # containerd's and CRI-O's limit: longer lines come as several
 
 
 class RotatingFile:
-    """An append-only file that rotates before it would exceed ``max_size`` bytes. ``max_files`` includes the current
-    file.
+    """An append-only file that rotates before it would exceed ``max_size`` bytes.
+
+    ``max_files`` includes the current file.
     """
 
     def __init__(self, path: str, max_size: int, max_files: int) -> None:

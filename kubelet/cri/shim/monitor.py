@@ -214,8 +214,8 @@ class Monitor:
         try:
             with open(f"{self.directory}/user", "xb") as file:
                 file.write(f"{user}\n".encode())
-        except OSError as e:
-            self._note(f"a container's user is not reported: {e.strerror}")
+        except OSError as error:
+            self._note(f"a container's user is not reported: {error.strerror}")
 
     def _note(self, text: str) -> None:
         self._broadcast({"event": "note", "text": text})

@@ -91,6 +91,7 @@ def _open(parent: int, name: str) -> int:
 
 
 def _open_inside(parent: int, name: str, make: str) -> int:
+    """Open one path component. If it is missing, first create it as the type ``make``, unless that is empty."""
     try:
         return _open(parent, name)
     except FileNotFoundError:
@@ -108,6 +109,7 @@ def _open_inside(parent: int, name: str, make: str) -> int:
 
 
 def _open_or_make(parent: int, name: str, mode: int) -> int:
+    """Open one path component. If it is missing, first create it as a directory with exactly ``mode``."""
     try:
         return _open(parent, name)
     except FileNotFoundError:

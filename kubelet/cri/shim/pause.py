@@ -61,9 +61,9 @@ def main(spec: dict[str, Any], sync: Any) -> NoReturn:
         syscalls.prctl(syscalls.PR_SET_NO_NEW_PRIVS, 1)
         syscalls.seccomp(spec["seccomp"])
         posix.execve(program, ["/pause"], {"MK8S_SANDBOX": spec["mark"]})
-    except BaseException as e:
+    except BaseException as error:
         try:
-            wire.send(sync, {"error": launch.format_error(e)})
+            wire.send(sync, {"error": launch.format_error(error)})
         finally:
             posix._exit(launch.EXIT_LAUNCH_FAILED)
 

@@ -44,6 +44,7 @@ def main(engine: str, place: str, sources: list[str]) -> None:
 
 
 def _enter_namespace_of(engine: str) -> None:
+    """Join the mount namespace of the process that listens on the socket ``engine``."""
     connection = _socket.socket(_socket.AF_UNIX, _socket.SOCK_STREAM)
     connection.connect(engine)
     pid, _uid, _gid = _UCRED.unpack(connection.getsockopt(_socket.SOL_SOCKET, _socket.SO_PEERCRED, _UCRED.size))
@@ -79,8 +80,8 @@ def _mount(volume: str, path: str, target: str, mount_points: list[str]) -> None
 def _remove(target: str) -> None:
     try:
         syscalls.umount(target)
-    except OSError as e:
-        if e.errno != _EINVAL:  # EINVAL: it was not mounted yet
+    except OSError as error:
+        if error.errno != _EINVAL:  # EINVAL: it was not mounted yet
             raise
     try:
         posix.rmdir(target)
@@ -92,7 +93,7 @@ def run() -> None:
     """Run :func:`main` with the command line ``SOCKET PLACE VOLUME PATH ...``, printing any error as one line."""
     try:
         main(sys.argv[2], sys.argv[3], sys.argv[4:])
-    except OSError as e:
-        prefix = f"{e.filename}: " if e.filename else ""
-        posix.write(2, f"{prefix}{e.strerror}\n".encode())
+    except OSError as error:
+        prefix = f"{error.filename}: " if error.filename else ""
+        posix.write(2, f"{prefix}{error.strerror}\n".encode())
         posix._exit(1)

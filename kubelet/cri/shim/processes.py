@@ -30,8 +30,9 @@ def start_time(pid: int) -> int:
 
 
 def kill_process(pid: int, started: int | None = None) -> None:
-    """SIGKILL a process. If ``started`` is given, do so only if its :func:`start_time` matches, to guard against pid
-    reuse.
+    """SIGKILL a process.
+
+    If ``started`` is given, do so only if its :func:`start_time` matches, to guard against pid reuse.
     """
     try:
         handle = syscalls.pidfd_open(pid)

@@ -117,10 +117,10 @@ def _mount_overlay(spec: dict[str, Any], root: str, path: str, layers: list[str]
         syscalls.mount(
             "overlay", paths.by_descriptor(lower[-1]), "overlay", syscalls.MS_RDONLY | syscalls.MS_NODEV, options
         )
-    except OSError as e:
+    except OSError as error:
         reason = "the host's directory is read-only, and an overlay on it failed; without root it may have no submounts"
         raise OSError(
-            e.errno, f"cannot add files or mount points to {path}: {reason} ({posix.strerror(e.errno or 0)})"
-        ) from e
+            error.errno, f"cannot add files or mount points to {path}: {reason} ({posix.strerror(error.errno or 0)})"
+        ) from error
     for other, tree in nested.items():
         syscalls.move_mount(tree, paths.by_descriptor(paths.inside(root, other)))

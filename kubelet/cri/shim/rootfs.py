@@ -101,8 +101,9 @@ def build(spec: dict[str, Any], shm: int, sources: Sources | None, note: Callabl
 
 
 def finish(spec: dict[str, Any]) -> None:
-    """Mount the terminal at ``/dev/console`` and make the root read-only, if the spec asks for these. Call inside the
-    new root, once the terminal and the working directory exist.
+    """Mount the terminal at ``/dev/console`` and make the root read-only, if the spec asks for these.
+
+    Call inside the new root, once the terminal and the working directory exist.
     """
     # With a volume at /dev the file may be the host's, and a mount on it could propagate there.
     if spec["tty"] and not any(normpath(m[1]).strip("/") in ("dev", "dev/console") for m in spec["mounts"]):
@@ -137,8 +138,9 @@ def assemble(spec: dict[str, Any], sources: Sources, note: Callable[[str], None]
 
 
 def _mount_layers(target: str, flags: int, layers: str, lower: list[str], options: str) -> None:
-    """Mount an overlay at ``target`` whose lower directories are ``lower``, relative to the directory ``layers``. If
-    their names would exceed the kernel's limit on mount options, they are passed as file descriptor numbers instead.
+    """Mount an overlay at ``target`` whose lower directories are ``lower``, relative to the directory ``layers``.
+
+    If their names would exceed the kernel's limit on mount options, they are passed as file descriptor numbers instead.
     """
     posix.chdir(layers or "/")
     names = ":".join(map(_escape, lower))
@@ -176,8 +178,9 @@ def images(spec: dict[str, Any]) -> Trees:
 
 
 def overlay(spec: dict[str, Any], root: str, note: Callable[[str], None]) -> None:
-    """Mount the image's layers at ``root``, with a writable layer on top. For an image without layers, the empty
-    directory ``root`` serves as the lower layer.
+    """Mount the image's layers at ``root``, with a writable layer on top.
+
+    For an image without layers, the empty directory ``root`` serves as the lower layer.
 
     If the container's directory cannot hold an upper layer, a tmpfs is used and ``note(text)`` reports that.
     """
@@ -191,9 +194,9 @@ def overlay(spec: dict[str, Any], root: str, note: Callable[[str], None]) -> Non
 
     try:
         attempt(spec["directory"])
-    except OSError as e:
+    except OSError as error:
         # EINVAL: a directory that is on an overlay itself (a node in a container) or on NFS cannot be an upper layer.
-        if e.errno != _EINVAL:
+        if error.errno != _EINVAL:
             raise
         scratch = spec["directory"] + "/scratch"
         posix.mkdir(scratch)
@@ -287,8 +290,9 @@ def _mount_sys(root: str, spec: dict[str, Any]) -> None:
 
 
 def _bind_readonly(source: str, target: str) -> None:
-    """Bind-mount a host directory and its submounts, all read-only. Otherwise root in a rootless pod could modify the
-    cgroups of the user who runs the cluster.
+    """Bind-mount a host directory and its submounts, all read-only.
+
+    Otherwise root in a rootless pod could modify the cgroups of the user who runs the cluster.
     """
     tree = syscalls.open_tree(source)
     syscalls.make_readonly(tree, recursive=True)
@@ -319,10 +323,10 @@ def _mount_dev(root: str, spec: dict[str, Any], shm: int, devices: Trees, note: 
         mount("/dev/shm", f"{dev}/shm", "", MS_BIND)
     try:
         mount("mqueue", f"{dev}/mqueue", "mqueue", MS_NOSUID | MS_NODEV | MS_NOEXEC)
-    except OSError as e:
-        if e.errno not in (_EPERM, _ENODEV):  # EPERM: rootless with hostIPC; ENODEV: no message queues
+    except OSError as error:
+        if error.errno not in (_EPERM, _ENODEV):  # EPERM: rootless with hostIPC; ENODEV: no message queues
             raise
-        note(f"no /dev/mqueue: {e.strerror}")
+        note(f"no /dev/mqueue: {error.strerror}")
 
 
 def _copy_host_devices(source: str, target: str, skipped: tuple[str, ...] = ()) -> None:
@@ -349,8 +353,8 @@ def _mount_volume(root: str, target: str, tree: int, readonly: bool, propagation
     directory = stat.S_ISDIR(posix.fstat(tree).st_mode)
     try:
         mount_point = _create_mount_point(root, target, directory=directory)
-    except OSError as e:
-        raise OSError(e.errno, f"create the mount point {target}: {e.strerror}") from e
+    except OSError as error:
+        raise OSError(error.errno, f"create the mount point {target}: {error.strerror}") from error
     syscalls.move_mount(tree, mount_point)
     mounted = paths.by_descriptor(tree)  # not by name, which a pod may have swapped by now
     if readonly:

@@ -1,5 +1,6 @@
-"""The spawner process, which forks container monitors and pause processes on the kubelet's request. Their code is
-preloaded here, so each starts in a millisecond and shares the spawner's memory.
+"""The spawner process, which forks container monitors and pause processes on the kubelet's request.
+
+Their code is preloaded here, so each starts in a millisecond and shares the spawner's memory.
 
 The kubelet starts it (:mod:`kubelet.cri.native.spawning`) with one end of a ``SEQPACKET`` socket pair, and it exits
 when the other end closes. Its children keep running, reparented to init, so the kubelet can replace the spawner at

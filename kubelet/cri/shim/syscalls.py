@@ -129,8 +129,9 @@ def join_new_session_keyring() -> None:
 
 
 def default_signal_action(number: int) -> None:
-    """Reset a signal to its default action. Works also for glibc's two reserved signals, which ``posix_spawn`` leaves
-    ignored.
+    """Reset a signal to its default action.
+
+    Works also for glibc's two reserved signals, which ``posix_spawn`` leaves ignored.
     """
     action = (ctypes.c_uint64 * 4)()  # struct sigaction, all zero: SIG_DFL
     _check(_call(_machine_number(_RT_SIGACTION), number, ctypes.addressof(action), 0, 8), f"rt_sigaction({number})")

@@ -122,6 +122,6 @@ def sources(spec: dict[str, Any], note: Callable[[str], None]) -> rootfs.Sources
 def _map(tree: int, users: int, path: str) -> None:
     try:
         syscalls.map_users(tree, users)
-    except OSError as e:
+    except OSError as error:
         reason = "its file system, or one that is mounted in it, cannot map user ids, which hostUsers: false needs"
-        raise OSError(e.errno, f"{path}: {reason} ({posix.strerror(e.errno or 0)})") from e
+        raise OSError(error.errno, f"{path}: {reason} ({posix.strerror(error.errno or 0)})") from error

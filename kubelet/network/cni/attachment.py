@@ -45,6 +45,7 @@ class Attachment:
     lock: threading.Lock = field(default_factory=threading.Lock)  # ADD and DEL of a sandbox never overlap
 
     def add(self, file: Path) -> None:
+        """Call ``ADD`` on each plugin in order, and save the result to ``file``."""
         with self.lock:
             self._save(file)
             result = None
@@ -55,6 +56,7 @@ class Attachment:
             self._save(file)
 
     def delete(self, file: Path) -> None:
+        """Call ``DEL`` on each plugin in reverse order, and remove ``file``. Does nothing if that is gone."""
         with self.lock, self._netns_path_for_del() as namespace:
             if file.exists():
                 for settings in reversed(self.network.plugins):
@@ -62,6 +64,7 @@ class Attachment:
                 statefile.remove(file)
 
     def _call(self, command: str, settings: dict[str, Any], previous: Any, namespace: str) -> Any:
+        """Call the plugin that ``settings`` configure, passing the ``previous`` result, and return its own."""
         runtime_config = {
             name: self.capability_args[name] for name in offered(settings) if name in self.capability_args
         }
@@ -113,8 +116,9 @@ def load(directory: Path) -> dict[str, Attachment]:
 
 
 def purge(state_dir: Path) -> list[str]:
-    """Call ``DEL`` for all of a node's leftover attachments, so that plugins release their addresses. Return one
-    message per failure.
+    """Call ``DEL`` for all of a node's leftover attachments, so that plugins release their addresses.
+
+    Return one message per failure.
     """
     problems = []
     if (state_dir / "cni").is_dir():

@@ -15,6 +15,8 @@ _MAX_BYTES = 1 << 20
 
 @dataclass(frozen=True, slots=True)
 class Configuration:
+    """A CNI network: its name, its ``cniVersion`` and the settings of each plugin in the chain."""
+
     name: str
     version: str
     plugins: list[dict[str, Any]]
@@ -26,6 +28,7 @@ class Configuration:
 
 
 def offered(plugin: dict[str, Any]) -> list[str]:
+    """Return the capabilities that a plugin's settings enable."""
     return [name for name, enabled in (plugin.get("capabilities") or {}).items() if enabled is True]
 
 

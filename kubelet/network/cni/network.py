@@ -111,6 +111,7 @@ class CNINetwork:
         self._pod_cidr = pod_cidr
 
     async def join(self, sandbox: str, namespace: str, config: PodSandboxConfig) -> list[str]:
+        """Call ``ADD`` for a sandbox and return its IPs. After a failure, ``DEL`` releases what was set up."""
         network = self._configuration()
         if network is None:
             raise RuntimeServiceError(_NOT_INITIALIZED)

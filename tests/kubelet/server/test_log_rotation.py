@@ -19,5 +19,5 @@ def test_rotation_just_after_the_listing_skips_no_file(tmp_path, monkeypatch):
         return found
 
     monkeypatch.setattr(logs, "rotated", list_then_rotate)
-    with first.open("rb") as file, logs._next(path, file) as following:
+    with first.open("rb") as file, logs._open_successor(path, file) as following:
         assert following.read() == b"second"

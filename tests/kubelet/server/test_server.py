@@ -115,7 +115,7 @@ async def test_previous_run_log_is_served(node: Node, web: KubeletClient) -> Non
 
 
 async def test_a_container_that_waits_has_no_log_yet(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("minik8s.kubelet.kuberuntime.imagemanager._SHOWN_SECONDS", 600)
+    monkeypatch.setattr("minik8s.kubelet.kuberuntime.imagemanager._ERROR_SHOWN_SECONDS", 600)
     await node.start()
     await node.create("p", {"image": "none:1"})
     await node.pod("p", "no image", lambda p: state(p).get("waiting", {}).get("reason") == "ErrImagePull")
