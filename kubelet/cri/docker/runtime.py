@@ -344,7 +344,7 @@ class DockerRuntime:
     async def create_container(
         self, pod_sandbox_id: str, config: api.ContainerConfig, sandbox_config: api.PodSandboxConfig
     ) -> str:
-        """Create a container with its CDI devices, pinned subPaths and, if its image needs them, the host's programs."""
+        """Create a container with its CDI devices, pinned subPaths and any host programs that its image needs."""
         if config.cdi_devices:  # most nodes have none
             from minik8s.kubelet.cri import cdi
 

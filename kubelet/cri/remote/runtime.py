@@ -271,7 +271,7 @@ class RemoteRuntime:
     async def create_container(
         self, pod_sandbox_id: str, config: api.ContainerConfig, sandbox_config: api.PodSandboxConfig
     ) -> str:
-        """Create a container with its CDI devices, pinned subPaths and, if its image needs them, the host's programs."""
+        """Create a container with its CDI devices, pinned subPaths and any host programs that its image needs."""
         image = await self._images.image_status(config.image)
         if image is None:
             raise ImageNotFound(f"image {config.image} is not on this node")

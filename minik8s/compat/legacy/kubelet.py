@@ -17,11 +17,11 @@ class PodWorkers(podworkers.PodWorkers):
         writer: StatusManager,
         make_worker: Callable[..., Any],
         refuse: Callable[..., Any],
-        tell: RecordEvent,
+        record_event: RecordEvent,
         on_gone: Callable[..., None],
     ) -> None:
-        super().__init__(writer, tell)
-        self._dispatcher = PodDispatcher(self, writer, make_worker, refuse, tell, on_gone)
+        super().__init__(writer, record_event)
+        self._dispatcher = PodDispatcher(self, writer, make_worker, refuse, record_event, on_gone)
 
     def follow(self, pods: PodSource) -> None:
         self._dispatcher.follow(pods)
