@@ -1,5 +1,6 @@
 """A copy of a cluster's directory does not act on what belongs to the original."""
 
+import json
 import os
 import shutil
 import subprocess
@@ -15,6 +16,7 @@ from minik8s.cluster.lifecycle.down import take_down
 from minik8s.cluster.lifecycle.progress import Progress
 from minik8s.cluster.processes import pidfile
 from minik8s.cluster.spec import Spec
+from minik8s.componentbase.host.system import LINUX
 
 QUIET = Progress(quiet=True)
 
@@ -86,3 +88,49 @@ def test_a_copy_of_a_joined_machine_is_refused(running: Home) -> None:
     with pytest.raises(ClusterError, match="both would be using the same node"):
         _relocation.claim(copy, Spec.load(copy), QUIET)
     assert origin.original(copy.path) == str(running.path)
+
+
+def stopped_by_an_earlier_version(parent: Path) -> Home:
+    """Make a cluster that has neither a recorded location nor pid files."""
+    home = Home("first", parent)
+    home.create()
+    Spec("first", nodes=0, bridged=False, ports={"apiserver-0": 6443}).save(home)
+    (home.pki / "ca.crt").write_text(f"the CA of {parent}")
+    cluster = {"name": "mk8s-first", "cluster": {"server": "https://127.0.0.1:6443"}}
+    home.kubeconfig.write_text(json.dumps({"apiVersion": "v1", "kind": "Config", "clusters": [cluster]}))
+    return home
+
+
+@pytest.mark.parametrize(
+    "evidence", ["neighbour", "subnet", pytest.param("supervisor", marks=pytest.mark.skipif(not LINUX, reason="/proc"))]
+)
+def test_a_stopped_copy_of_an_earlier_version_is_recognized(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, evidence: str
+) -> None:
+    monkeypatch.setattr(origin, "SUBNET_RESERVATIONS", str(tmp_path))
+    original = stopped_by_an_earlier_version(tmp_path / "home")
+    copy = original.path.with_name("second") if evidence == "neighbour" else tmp_path / "elsewhere" / "first"
+    shutil.copytree(original.path, copy)
+    if evidence == "subnet":
+        (tmp_path / "0").symlink_to(original.path)
+    arguments = ["minik8s.cluster.supervisor", str(original.path)] if evidence == "supervisor" else []
+    command = ["sh", "-c", "echo; read -r _", *arguments]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        process.stdout.readline()
+        assert (origin.original(copy), origin.former(original.path)) == (str(original.path), "")
+        (copy / "pki/ca.crt").write_text("another CA")
+        assert origin.former(copy) == ""
+
+
+@pytest.mark.parametrize("is_recorded", [False, True])
+def test_purge_keeps_the_merged_kubeconfig_of_what_may_be_a_copy(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_recorded: bool
+) -> None:
+    home = stopped_by_an_earlier_version(tmp_path / "home")
+    merged = Path(shutil.copy(home.kubeconfig, tmp_path / "config"))
+    monkeypatch.setenv("KUBECONFIG", str(merged))
+    monkeypatch.setenv("HOME", str(tmp_path))
+    if is_recorded:
+        _relocation.record_location(home)
+    take_down(home, QUIET, purge=True)
+    assert ("mk8s-first" in merged.read_text()) != is_recorded

@@ -17,7 +17,7 @@ from ipaddress import ip_address, ip_interface, ip_network
 from pathlib import Path
 from typing import Any
 
-from minik8s.cluster import ClusterError
+from minik8s.cluster import ClusterError, origin
 from minik8s.cluster.networking import edge, ipv6, packetfilter
 from minik8s.cluster.spec import SLOTS, Spec
 from minik8s.componentbase.host import system
@@ -26,8 +26,7 @@ from minik8s.componentbase.linux.privileges import has_root
 from minik8s.componentbase.linux.rtnetlink import BOOT, Link, Route, Rtnetlink
 
 NETNS = Path("/run/netns")
-#: Symlinks from each reserved subnet's number to the directory of its cluster.
-_RESERVATIONS = Path("/run/mk8s-subnets")
+_RESERVATIONS = Path(origin.SUBNET_RESERVATIONS)
 _MTU = 1500
 
 
