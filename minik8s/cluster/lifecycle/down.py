@@ -24,6 +24,10 @@ from minik8s.componentbase.linux import syscalls
 
 #: Seconds; the default of a pod's terminationGracePeriodSeconds.
 GRACE_PERIOD = 30.0
+#: Seconds for the supervisor to stop all components, for a process to react to SIGTERM, and for a fork to get going.
+_STOP_TIMEOUT = 60.0
+_TERM_TIMEOUT = 5.0
+_FORK_TIMEOUT = 30.0
 _SECRET_PLUGINS = ("secret", "projected")
 
 
@@ -58,6 +62,7 @@ def take_down(home: Home, progress: Progress, *, purge: bool, grace_period: floa
 
 
 def _take_down(home: Home, spec: Spec | None, progress: Progress, grace_period: float, *, purge: bool) -> bool:
+    may_be_a_copy = not origin.is_known(home.path)
     faults.resume_all(home)  # the others need a working API server and store to stop in order
     with contextlib.ExitStack() as stack:
         if spec and grace_period > 0:
@@ -86,7 +91,8 @@ def _take_down(home: Home, spec: Spec | None, progress: Progress, grace_period: 
     if problems:
         raise ClusterError("not everything could be removed: " + "; ".join(problems))
     if purge and home.path.exists():
-        kubeconfig.forget(home)
+        if not may_be_a_copy:  # a copy's entries in the user's kubeconfig are its original's too
+            kubeconfig.forget(home)
         remove_folder(home.path)
         if spec and spec.bridged and not spec.rootless:
             with machine_lock():
@@ -124,14 +130,8 @@ def _stop_processes(home: Home, progress: Progress, *, at_once: bool) -> list[st
     """Stop all of the cluster's processes and return their names. ``at_once`` uses SIGKILL, for when the data is
     deleted anyway.
     """
-    stopped = []
-    if control.supervisor_alive(home):
-        request = {"do": "stop", "signal": signal.SIGKILL if at_once else signal.SIGTERM}
-        with contextlib.suppress(OSError):
-            for line in control.ask(home, request, timeout=60.0):
-                if "stopped" in line:
-                    stopped.append(line["stopped"])
-        control.reap(home)
+    supervisor = control.supervisor_alive(home)
+    stopped = _stop_through_supervisor(home, supervisor, at_once=at_once) if supervisor else []
     # Any survivor has no supervisor, or an unresponsive one.
     left = _kill_recorded(home)
     control.reap(home)
@@ -144,6 +144,20 @@ def _stop_processes(home: Home, progress: Progress, *, at_once: bool) -> list[st
     if stopped or left:
         progress.done(f"stopped {len(stopped) + len(left)} processes")
     return stopped + left
+
+
+def _stop_through_supervisor(home: Home, supervisor: pidfile.Record, *, at_once: bool) -> list[str]:
+    """Have the supervisor stop the components and exit. Return the names of those that it stopped."""
+    stopped = []
+    request = {"do": "stop", "signal": signal.SIGKILL if at_once else signal.SIGTERM}
+    with contextlib.suppress(OSError):
+        for reply in control.ask(home, request, timeout=_STOP_TIMEOUT):
+            if "stopped" in reply:
+                stopped.append(reply["stopped"])
+            elif "done" in reply:  # it has deleted its pid file, so nothing would find it later
+                _await_exit_or_kill({"supervisor": supervisor})
+    control.reap(home)
+    return stopped
 
 
 def _kill_recorded(home: Home) -> list[str]:
@@ -163,11 +177,8 @@ def _kill_recorded(home: Home) -> list[str]:
         record = pidfile.load(home.run / f"{name}.pid")
         if record and _kill(name, record, signal.SIGTERM):
             killed.append(name)
-    records = [record for name in killed if (record := pidfile.load(home.run / f"{name}.pid"))]
-    _await_exit(records, 5.0)
-    for record in records:
-        record.kill(signal.SIGKILL)
-    _await_exit(records, 30.0)
+    records = {name: record for name in killed if (record := pidfile.load(home.run / f"{name}.pid"))}
+    _await_exit_or_kill(records)
     return killed
 
 
@@ -180,10 +191,11 @@ def _kill(name: str, record: pidfile.Record, number: int) -> bool:
     return record.kill(number)
 
 
-def _await_exit(records: list[pidfile.Record], seconds: float) -> None:
-    deadline = time.monotonic() + seconds
-    while any(record.alive for record in records) and time.monotonic() < deadline:
-        time.sleep(0.005)
+def _await_exit_or_kill(records: dict[str, pidfile.Record]) -> None:
+    """Give stopping processes a few seconds, then kill them. Raises ClusterError if one survives even that."""
+    for name in pidfile.await_exit(records, _TERM_TIMEOUT):
+        records[name].kill(signal.SIGKILL)
+    pidfile.await_killed(records)
 
 
 def _await_forks(home: Home) -> None:
@@ -191,7 +203,7 @@ def _await_forks(home: Home) -> None:
 
     Such a child holds the supervisor's lock until it has written the file, so this waits for the lock to be free.
     """
-    deadline = time.monotonic() + 30
+    deadline = time.monotonic() + _FORK_TIMEOUT
     with contextlib.suppress(FileNotFoundError), open(home.run / "supervisor.lock", "rb") as lock:
         while time.monotonic() < deadline:
             with contextlib.suppress(BlockingIOError):

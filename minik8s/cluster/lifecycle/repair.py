@@ -425,8 +425,8 @@ def _store_stopped(home: Home, members: list[str]) -> Iterator[bool]:
         return
     control.ask_once(home, {"do": "remove", "names": members})
     try:
-        while any(_is_alive(home, member) for member in members):
-            time.sleep(_POLL_INTERVAL)  # they have been sent SIGKILL
+        records = {member: pidfile.load(home.run / f"{member}.pid") for member in members}
+        pidfile.await_killed({member: record for member, record in records.items() if record})
         yield True
     finally:
         control.ask_once(home, {"do": "reload", "as_it_is": True})

@@ -7,7 +7,6 @@ at the API server's port. If interrupted, the cluster keeps running with mixed v
 
 import asyncio
 import signal
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -86,15 +85,16 @@ def _uninterrupted() -> Iterator[None]:
 def kill_supervisor(home: Home) -> None:
     """Kill the supervisor and the guard process that would restart it, and wait until both have exited.
 
-    The supervisor gets SIGSTOP first, so that it cannot restart the guard.
+    The supervisor gets SIGSTOP first, so that it cannot restart the guard. Raises ClusterError if one does not exit.
     """
-    records = [pidfile.load(home.run / f"{name}.pid") for name in ("supervisor", "guard")]
-    if records[0]:
-        records[0].kill(signal.SIGSTOP)
-    for record in filter(None, reversed(records)):
+    supervisor = pidfile.load(home.run / "supervisor.pid")
+    guard = pidfile.load(home.run / "guard.pid")
+    if supervisor:
+        supervisor.kill(signal.SIGSTOP)
+    records = {name: record for name, record in (("guard", guard), ("supervisor", supervisor)) if record}
+    for record in records.values():
         record.kill()
-        while record.alive:
-            time.sleep(0.01)
+    pidfile.await_killed(records)
 
 
 def _take_over(home: Home, spec: Spec, progress: Progress, timeout: float) -> None:

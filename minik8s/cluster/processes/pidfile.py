@@ -3,17 +3,22 @@
 import errno
 import os
 import signal
+import time
+from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, fields
 from pathlib import Path
 
 import orjson
 
-from minik8s.cluster import origin
+from minik8s.cluster import ClusterError, origin
 from minik8s.cluster.home import write
 from minik8s.componentbase.host import system
 
 #: Clock ticks in a second.
 TICKS = system.TICKS
+#: Seconds that a process may outlive SIGKILL, as one in a disk wait does.
+KILL_TIMEOUT = 30.0
+_POLL_INTERVAL = 0.005
 
 
 @dataclass
@@ -46,6 +51,25 @@ def start_time(pid: int) -> int:
     return system.start_time(pid)
 
 
+def await_exit(records: Mapping[str, Record], seconds: float) -> list[str]:
+    """Wait up to ``seconds`` for the processes, given by name, to exit. Return the names of those that still run."""
+    deadline = time.monotonic() + seconds
+    while any(record.alive for record in records.values()) and time.monotonic() < deadline:
+        time.sleep(_POLL_INTERVAL)
+    return [name for name, record in records.items() if record.alive]
+
+
+def await_killed(records: Mapping[str, Record]) -> None:
+    """Wait for processes that were sent SIGKILL to exit. Raises ClusterError if one outlives ``KILL_TIMEOUT``."""
+    if survivors := await_exit(records, KILL_TIMEOUT):
+        name = survivors[0]
+        pid = records[name].pid
+        raise ClusterError(
+            f"{name} (pid {pid}) still runs {KILL_TIMEOUT:g} s after SIGKILL, probably because a disk or mount does "
+            f"not answer (see: dmesg). Repeat this command once 'ps -p {pid}' no longer lists it, or after a reboot"
+        )
+
+
 def save(path: Path, record: Record) -> None:
     """Write a pid file atomically. On a full disk, overwrite the old one in place, so that processes can still be
     restarted.
@@ -66,9 +90,8 @@ def load(path: Path) -> Record | None:
     if origin.original(path.parent.parent):
         return None
     try:
-        found = orjson.loads(path.read_bytes())
-        return Record(
-            **{f.name: found[f.name] for f in fields(Record) if f.name in found}
-        )  # ignore fields that a newer version added
+        stored = orjson.loads(path.read_bytes())
+        known_fields = [item.name for item in fields(Record) if item.name in stored]  # a newer version may add some
+        return Record(**{name: stored[name] for name in known_fields})
     except (OSError, TypeError, orjson.JSONDecodeError):
         return None
