@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from minik8s.cli.__main__ import main
 from minik8s.cluster.home import Home
-from minik8s.cluster.processes import pidfile
+from minik8s.cluster.processes import control, pidfile
 from minik8s.cluster.spec import Spec
 from tests.disks import ScratchDisk
 from tests.e2e.running import LAUNCHER
@@ -43,6 +43,11 @@ class Machine:
             assert result.code == 0, f"mk8s {command} failed:\n{result.out}{result.err}"
             output = result.out
         return output
+
+    def await_recovery(self) -> None:
+        """Wait until the cluster, if it runs, is healthy. A full disk stops the store at its next write, if any."""
+        if control.supervisor_alive(self.home):
+            eventually(lambda: self.attempt("status").code == 0, "the cluster has recovered", 60, interval=0.5)
 
     def lose_power(self) -> None:
         with self.disk.power_cut():

@@ -19,7 +19,6 @@ from tests.durability.machines import Server, Workstation
 from tests.e2e.running import Running
 from tests.kubelet.images.archives import docker_files, packed
 from tests.kubelet.images.registry_server import FakeRegistry, build, tar_of
-from tests.waiting import eventually
 
 NEEDS_DISK = [pytest.mark.root, pytest.mark.binary("mke2fs")]
 NEEDS_CLUSTER = [*NEEDS_DISK, pytest.mark.long, pytest.mark.binary("nsenter")]
@@ -55,11 +54,11 @@ def test_what_it_acknowledged_survives_a_power_cut(writer, machine):
 def test_on_a_full_disk_it_works_or_names_the_disk_and_works_once_there_is_room(writer, machine):
     with machine.disk.full():
         result = machine.attempt(writer.command)
+    machine.await_recovery()
     if result.code:
         assert_names_the_disk(result, machine)
-        if machine.home.exists() and writer.machine == "server":
-            eventually(lambda: machine.attempt("status").code == 0, "the cluster has recovered", 30, interval=0.5)
-        machine.run(writer.command)
+        retry = machine.attempt(writer.command)
+        assert retry.code == 0 or (writer.already and writer.already in retry.err), retry
     assert_effect(writer, machine)
 
 

@@ -9,9 +9,11 @@ class Writer:
 
     - ``machine`` is the fixture that it runs on. ``before`` prepares that, and ``after`` cleans it up.
     - The command has taken effect if ``probe`` succeeds and prints ``shows``, but not ``lacks``.
-    - ``file`` is a file that it writes, or else relies on, as a glob. When all that match are damaged, the commands ``meets`` run:
-      by default, ``before`` and the command again. If one fails, it must name the file and say ``advice``, and
-      ``remedy`` is run. In ``remedy``, ``rm`` alone is the line that the message prints.
+    - ``file`` is a file that it writes, or else relies on, as a glob. When all that match are damaged, the commands
+      ``meets`` run: by default, ``before`` and the command again. If one fails, it must name the file and say
+      ``advice``, and ``remedy`` is run. In ``remedy``, ``rm`` alone is the line that the message prints.
+    - ``already`` is the command's error when it has taken effect before. If the store stops in mid-write, a command
+      fails although its write may be in the log.
     """
 
     command: str
@@ -25,6 +27,7 @@ class Writer:
     meets: tuple[str, ...] = ()
     advice: str = ""
     remedy: tuple[str, ...] = ()
+    already: str = ""
 
 
 def _config(command, *, shows="", lacks=""):
@@ -133,6 +136,7 @@ WRITERS = {
         "get configmaps",
         "kubeconfig",
         shows="kept",
+        already="already exists",
         after=("delete configmap kept",),
         meets=("get configmaps",),
         advice="'mk8s up' writes a local cluster's again",
@@ -203,6 +207,7 @@ WRITERS = {
         "token list",
         "pki/ca.crt",
         shows="abcdef",
+        already="there is a token abcdef already",
         after=("token delete abcdef",),
         meets=("token create --print-join-command",),
     ),

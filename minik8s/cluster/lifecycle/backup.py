@@ -20,7 +20,7 @@ from typing import BinaryIO, TypeVar
 import orjson
 
 from minik8s.apimachinery import names
-from minik8s.cluster import ClusterError, origin
+from minik8s.cluster import ClusterError, disk, origin
 from minik8s.cluster.home import Home
 from minik8s.cluster.lifecycle import _archive, _datadirs, down, failure, repair, snapshots
 from minik8s.cluster.lifecycle.progress import Progress
@@ -101,7 +101,10 @@ def _save_store(home: Home, spec: Spec, target: Path) -> None:
     if member := repair.answering_member(home, spec):
         asyncio.run(_download_snapshot(home, member, target))
     elif control.supervisor_alive(home):
-        raise ClusterError(f"the store does not answer; to save its files, stop it first: mk8s down --name {home.name}")
+        raise ClusterError(
+            f"the store does not answer; to save its files, stop it first: mk8s down --name {home.name}"
+            + disk.hint(home)
+        )
     else:
         _datadirs.export(home, repair.newest_of_quorum(home, spec).source, target)
     _datadirs.read(home, target)  # a backup that cannot be restored is worse than an error
@@ -114,7 +117,7 @@ async def _download_snapshot(home: Home, member: str, target: Path) -> None:
         for line in response.content.splitlines():
             message = orjson.loads(line)
             if "result" not in message:
-                raise ClusterError(f"the store could not make a snapshot: {message.get('error')}")
+                raise ClusterError(f"the store could not make a snapshot: {message.get('error')}{disk.hint(home)}")
             file.write(b64decode(message["result"].get("blob", "")))
 
 

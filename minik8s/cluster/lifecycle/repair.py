@@ -13,7 +13,7 @@ from pathlib import Path
 
 import orjson
 
-from minik8s.cluster import ClusterError, origin
+from minik8s.cluster import ClusterError, disk, origin
 from minik8s.cluster.home import Home
 from minik8s.cluster.lifecycle import _datadirs, _localize, _rejoin, failure, snapshots
 from minik8s.cluster.lifecycle._datadirs import Contents, DamagedStore
@@ -364,7 +364,9 @@ def take_snapshot(home: Home) -> snapshots.Snapshot:
     member = answering_member(home, spec)
     values = asyncio.run(_read_live(home, member, serializable=False)) if member else None
     if values is None:
-        raise ClusterError(f"the store of cluster {home.name} does not answer; see: mk8s status --name {home.name}")
+        raise ClusterError(
+            f"the store of cluster {home.name} does not answer; see: mk8s status --name {home.name}{disk.hint(home)}"
+        )
     if corrupt := _corrupt_keys(values):
         raise ClusterError(f"the stored object {min(corrupt)} is corrupt; see: mk8s store check --name {home.name}")
     return values
@@ -433,7 +435,9 @@ def _store_stopped(home: Home, members: list[str]) -> Iterator[bool]:
     deadline = time.monotonic() + _START_TIMEOUT
     while not all(asyncio.run(_answers(home, member)) for member in members):
         if time.monotonic() > deadline:
-            raise ClusterError(f"the store was rebuilt, but does not answer; see the logs in {home.logs}")
+            raise ClusterError(
+                f"the store was rebuilt, but does not answer; see the logs in {home.logs}{disk.hint(home)}"
+            )
         time.sleep(_POLL_INTERVAL)
 
 

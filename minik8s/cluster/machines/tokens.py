@@ -18,7 +18,7 @@ import orjson
 from minik8s.apimachinery import bootstraptokens as tokens
 from minik8s.apimachinery import meta
 from minik8s.apimachinery.addresses import ipv4
-from minik8s.cluster import ClusterError
+from minik8s.cluster import ClusterError, disk
 from minik8s.cluster.home import Home
 from minik8s.cluster.machines import uploadcerts, wireguard
 from minik8s.cluster.spec import SERVICE_CIDR, Spec
@@ -210,7 +210,9 @@ async def create(home: Home, spec: Spec, made: dict[str, Any], certificate_key: 
                 while tokens.SIGNATURE + identity not in (await maps.get(tokens.INFO, tokens.INFO_NAMESPACE))["data"]:
                     await asyncio.sleep(0.05)
         except TimeoutError:
-            raise ClusterError("the controller manager does not sign the token: see mk8s status") from None
+            raise ClusterError(
+                f"the controller manager does not sign the token: see mk8s status{disk.hint(home)}"
+            ) from None
 
 
 async def listed(home: Home) -> list[dict[str, Any]]:

@@ -10,7 +10,7 @@ import pytest
 
 from minik8s.cluster import ClusterError
 from minik8s.cluster.home import Home
-from minik8s.cluster.lifecycle import repair, snapshots
+from minik8s.cluster.lifecycle import backup, repair, snapshots
 from minik8s.cluster.lifecycle.progress import Progress
 from minik8s.cluster.spec import Spec
 from tests.cluster.lifecycle.stopped import KEY, VALUE, flip_a_bit, stopped_cluster, stored
@@ -56,6 +56,19 @@ def test_a_damaged_member_says_why_in_one_line(tmp_path: Path, damage, diagnosis
     if is_repairable:
         assert repair.repair(home, QUIET)
         assert stored(home) == {KEY: VALUE}
+
+
+@pytest.mark.parametrize(
+    "save",
+    [repair.take_snapshot, lambda home: backup.save(home, home.path.parent / "saved.tgz", QUIET)],
+    ids=["snapshot", "backup"],
+)
+def test_saving_names_the_full_disk_that_stopped_the_store(tmp_path: Path, monkeypatch, save) -> None:
+    home = stopped_cluster(tmp_path)
+    monkeypatch.setattr("minik8s.cluster.processes.control.supervisor_alive", lambda home: True)
+    monkeypatch.setattr("minik8s.componentbase.host.diskspace.is_full", lambda path: True)
+    with pytest.raises(ClusterError, match=r"does not answer.*\nno space left in"):
+        save(home)
 
 
 def test_a_member_with_a_corrupt_object_gets_the_others_copy(tmp_path: Path) -> None:
