@@ -39,10 +39,10 @@ _EXPORTS = {
 def __getattr__(name: str) -> Any:
     if name not in _EXPORTS:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    home = _EXPORTS[name]
-    found = getattr(import_module(home if "." in home else f"{__name__}.{home}"), name)
-    globals()[name] = found
-    return found
+    module = _EXPORTS[name]
+    value = getattr(import_module(module if "." in module else f"{__name__}.{module}"), name)
+    globals()[name] = value
+    return value
 
 
 __all__ = [

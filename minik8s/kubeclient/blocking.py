@@ -6,15 +6,12 @@ suspending, so they finish in their first step.
 
 import select
 import socket
-import ssl
-from collections.abc import AsyncGenerator, Mapping
-from typing import Any
+from collections.abc import AsyncGenerator
 
 import httptools
 
 from minik8s.kubeclient.wire import (
     CONNECT_TIMEOUT,
-    ConnectError,
     ConnectionBroken,
     Exchange,
     ReadTimeout,
@@ -52,28 +49,26 @@ class _Connection(ResponseReader):
         try:
             data = self._socket.recv(_CHUNK)
         except TimeoutError:
-            raise ReadTimeout(f"no data from the server for {timeout:g} s") from None
+            raise ReadTimeout.after(timeout) from None
         except OSError as error:
             raise ConnectionBroken(str(error)) from error
         if data:
             try:
                 self._parser.feed_data(data)
             except httptools.HttpParserError as error:
-                raise ConnectionBroken(f"malformed HTTP response: {error}") from None
-        elif self._until_close and self._exchange is not None and self._exchange.status:
-            # A response without a length ends when the connection closes.
-            self._finish()
-        else:
-            raise ConnectionBroken("the server closed the connection")
+                raise ConnectionBroken.malformed(error) from None
+        elif not self._finish_at_eof():
+            raise ConnectionBroken.closed_by_server()
 
     def _finish(self) -> None:
         self._exchange.complete = True
         self._exchange = None
         self.reusable = self._parser.should_keep_alive() and not self._until_close
 
-    def quiet(self) -> bool:
-        """Return whether the idle connection is reusable: if it is readable, the server has closed it."""
-        return not select.select([self._socket], [], [], 0)[0]
+    def hung_up(self) -> bool:
+        """Return whether the server has closed this idle connection, which makes it readable."""
+        readable, _, _ = select.select([self._socket], [], [], 0)
+        return bool(readable)
 
     def close(self) -> None:
         self._socket.close()
@@ -82,22 +77,9 @@ class _Connection(ResponseReader):
 class BlockingClient(Transport):
     """An HTTP transport that blocks instead of using an event loop, and keeps one connection alive."""
 
-    def __init__(self, *where: Any, proxy_url: str = "", **how: Any) -> None:
-        super().__init__(*where, **how)
-        self._proxy_url = proxy_url
-        self._idle: _Connection | None = None
+    _idle: _Connection | None = None
 
-    async def request(
-        self,
-        method: str,
-        path: str,
-        *,
-        params: Mapping[str, Any] | None = None,
-        headers: Mapping[str, str] | None = None,
-        content: bytes | None = None,
-        timeout: float,
-    ) -> Response:
-        request = self._encode(method, path, params, headers, content)
+    async def _round_trip(self, request: bytes, timeout: float) -> Exchange:
         connection = self._acquire()
         try:
             exchange = connection.send(request, timeout)
@@ -105,18 +87,11 @@ class BlockingClient(Transport):
                 connection.receive(timeout)
         finally:
             self._release(connection)
-        return Response(exchange.status, exchange.headers, b"".join(exchange.chunks))
+        return exchange
 
-    async def stream(
-        self,
-        path: str,
-        *,
-        params: Mapping[str, Any] | None = None,
-        headers: Mapping[str, str] | None = None,
-        timeout: float,
-        read_timeout: float | None,
+    async def _stream(
+        self, request: bytes, timeout: float, read_timeout: float | None
     ) -> AsyncGenerator[bytes | Response, None]:
-        request = self._encode("GET", path, params, headers, None)
         connection = self._acquire()
         try:
             exchange = connection.send(request, timeout)
@@ -143,7 +118,7 @@ class BlockingClient(Transport):
         connection = self._idle
         self._idle = None
         if connection is not None:
-            if connection.quiet():
+            if not connection.hung_up():
                 return connection
             connection.close()
         return _Connection(self._connect())
@@ -155,7 +130,7 @@ class BlockingClient(Transport):
             connection.close()
 
     def send_get(self, path: str, timeout: float) -> socket.socket:
-        """Send a GET on a new connection and return its socket, for a caller that reads the response in its own select loop."""
+        """Send a GET on a new connection and return its socket, for a caller that has its own select loop."""
         request = self._encode("GET", path, None, None, None)
         sock = self._connect(timeout)
         try:
@@ -178,7 +153,5 @@ class BlockingClient(Transport):
                 return sock
             with sock:  # closed if the context cannot be made; wrap_socket detaches it otherwise
                 return self._context().wrap_socket(sock, server_hostname=self._server_name)
-        except TimeoutError:
-            raise ConnectError(f"no connection to {self._host}:{self._port} within {timeout:g} s") from None
-        except (OSError, ssl.SSLError) as error:
-            raise ConnectError(f"cannot connect to {self._host}:{self._port}: {error}") from error
+        except OSError as error:
+            raise self._connect_error(error, timeout) from error

@@ -32,13 +32,13 @@ class ApiResource:
 async def served(client: Client) -> list[ApiResource]:
     """List all resources (without subresources) in all versions, with each group's preferred version first."""
     core, groups = await asyncio.gather(_document(client, "/api"), _document(client, "/apis"))
-    found: list[ApiResource] = []
+    resources: list[ApiResource] = []
     for document, root in ((core, "/api"), (groups, "/apis")):
         if document.get("kind") == "APIGroupDiscoveryList":
-            found += _aggregated(document)
+            resources += _aggregated(document)
         else:
-            found += await _legacy(client, document, root)
-    return found
+            resources += await _legacy(client, document, root)
+    return resources
 
 
 async def preferred(client: Client) -> list[ApiResource]:
@@ -54,13 +54,14 @@ async def _document(client: Client, path: str) -> dict[str, Any]:
 
 
 def _aggregated(document: dict[str, Any]) -> list[ApiResource]:
-    found = []
+    """Return the resources of an APIGroupDiscoveryList."""
+    resources = []
     for group in document["items"]:
         name = group["metadata"].get("name", "")
         for version in group.get("versions") or []:
             api_version = f"{name}/{version['version']}" if name else version["version"]
             for resource in version.get("resources") or []:
-                found.append(
+                resources.append(
                     ApiResource(
                         api_version=api_version,
                         kind=(resource.get("responseKind") or {}).get("kind", ""),
@@ -69,23 +70,27 @@ def _aggregated(document: dict[str, Any]) -> list[ApiResource]:
                         verbs=frozenset(resource.get("verbs") or ()),
                     )
                 )
-    return found
+    return resources
 
 
 async def _legacy(client: Client, document: dict[str, Any], root: str) -> list[ApiResource]:
+    """Fetch the APIResourceList of each version in an APIVersions or APIGroupList, and return their resources."""
+    api_versions: list[str] = []
     if root == "/api":
-        api_versions = list(document.get("versions") or [])
+        api_versions += document.get("versions") or []
     else:
-        api_versions = [
-            version["groupVersion"] for group in document.get("groups") or [] for version in _preferred_first(group)
-        ]
+        for group in document.get("groups") or []:
+            api_versions += [version["groupVersion"] for version in _preferred_first(group)]
     lists = await asyncio.gather(*(client.json("GET", f"{root}/{version}") for version in api_versions))
-    return [
-        ApiResource(api_version, row["kind"], row["name"], bool(row["namespaced"]), frozenset(row.get("verbs") or ()))
-        for api_version, listed in zip(api_versions, lists, strict=True)
-        for row in listed.get("resources") or []
-        if "/" not in row["name"]
-    ]
+
+    resources = []
+    for api_version, resource_list in zip(api_versions, lists, strict=True):
+        for row in resource_list.get("resources") or []:
+            is_subresource = "/" in row["name"]
+            if not is_subresource:
+                verbs = frozenset(row.get("verbs") or ())
+                resources.append(ApiResource(api_version, row["kind"], row["name"], bool(row["namespaced"]), verbs))
+    return resources
 
 
 def _preferred_first(group: dict[str, Any]) -> list[dict[str, Any]]:

@@ -10,9 +10,9 @@ from minik8s.componentbase.tokenbucket import TokenBucket
 
 _BURST = 25
 _REFILL_SECONDS = 300.0
-_DISTINCT = 10
-_SIMILAR_SECONDS = 600.0
-_LIMIT = 4096
+_MAX_DISTINCT_MESSAGES = 10
+_GROUP_TTL = 600.0
+_MAX_ENTRIES = 4096
 
 COMBINED = "(combined from similar events): "
 
@@ -33,7 +33,7 @@ class EventSpamFilter:
 
     def expire(self, now: float) -> None:
         """Drop the buckets that have refilled."""
-        while len(self._buckets) > _LIMIT or (self._buckets and self._oldest_is_full(now)):
+        while len(self._buckets) > _MAX_ENTRIES or (self._buckets and self._oldest_is_full(now)):
             self._buckets.popitem(last=False)
 
     def _oldest_is_full(self, now: float) -> bool:
@@ -45,6 +45,7 @@ class EventAggregator:
     """Detects runs of events that differ only in their message, so that they can be combined."""
 
     def __init__(self) -> None:
+        #: Group -> its distinct messages and the time of its last event; least recently used first.
         self._groups: OrderedDict[tuple[str, ...], tuple[tuple[str, ...], float]] = OrderedDict()
 
     def combines(self, group: tuple[str, ...], message: str, now: float) -> bool:
@@ -53,18 +54,21 @@ class EventAggregator:
         ``group`` identifies events that are equal apart from their message. The result is True for a new message
         once the group has ten distinct ones; ten minutes without an event reset the group.
         """
-        messages, since = self._groups.pop(group, ((), now))
-        if now - since > _SIMILAR_SECONDS:
+        messages, last_seen = self._groups.pop(group, ((), now))
+        if now - last_seen > _GROUP_TTL:
             messages = ()
-        combined = message not in messages and len(messages) >= _DISTINCT
-        if not combined and message not in messages:
-            messages = (*messages, message)  # bounded by _DISTINCT
+        is_new = message not in messages
+        combined = is_new and len(messages) >= _MAX_DISTINCT_MESSAGES
+        if is_new and not combined:
+            messages = (*messages, message)
         self._groups[group] = (messages, now)
         self.expire(now)
         return combined
 
     def expire(self, now: float) -> None:
         """Drop the groups that have had no event for ten minutes."""
-        groups = self._groups
-        while len(groups) > _LIMIT or (groups and next(iter(groups.values()))[1] < now - _SIMILAR_SECONDS):
-            groups.popitem(last=False)
+        while self._groups:
+            _, last_seen = next(iter(self._groups.values()))
+            if len(self._groups) <= _MAX_ENTRIES and last_seen >= now - _GROUP_TTL:
+                return
+            self._groups.popitem(last=False)

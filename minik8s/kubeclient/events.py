@@ -30,7 +30,7 @@ _EXPIRE_SECONDS = 120.0
 def reference(obj: Object) -> Object:
     """Return an ObjectReference to ``obj``, which must have kind and apiVersion."""
     meta = obj["metadata"]
-    found = {
+    fields = {
         "kind": obj["kind"],
         "namespace": meta.get("namespace"),
         "name": meta["name"],
@@ -38,7 +38,7 @@ def reference(obj: Object) -> Object:
         "apiVersion": obj["apiVersion"],
         "resourceVersion": meta.get("resourceVersion"),
     }
-    return {k: v for k, v in found.items() if v}
+    return {key: value for key, value in fields.items() if value}
 
 
 class EventRecorder:
@@ -68,57 +68,63 @@ class EventRecorder:
         field_path: str = "",
         annotations: dict[str, str] | None = None,
     ) -> None:
-        """Record an event about ``obj``. ``type_`` is Normal or Warning; ``field_path`` names a part, such as
-        ``spec.containers{web}``. ``annotations`` go into the Event's metadata, as with client-go's ``AnnotatedEventf``.
+        """Record an event about ``obj``.
+
+        ``type_`` is Normal or Warning, and ``field_path`` names a part such as ``spec.containers{web}``.
+        ``annotations`` go into the Event's metadata, as with client-go's ``AnnotatedEventf``.
         """
-        involved, message = (
-            reference(obj),
-            message[:_MAX_MESSAGE_LENGTH],
-        )  # messages are cached, and a probe's output can be long
+        involved = reference(obj)
         if field_path:
             involved["fieldPath"] = field_path
-        clock = current_world().monotonic()
+        message = message[:_MAX_MESSAGE_LENGTH]  # messages are cached, and a probe's output can be long
+        now = current_world().monotonic()
+
         group: tuple[str, ...] = (
             involved["kind"],
             involved.get("uid", ""),
             involved["name"],
-            involved.get("fieldPath", ""),
+            field_path,
             type_,
             reason,
         )
-        combined = self._similar.combines(group, message, clock)
+        combined = self._similar.combines(group, message, now)
         if combined:
             message = COMBINED + message
-        if not self._spam.allows(f"{involved['kind']} {involved.get('uid') or involved['name']}", clock):
+        if not self._spam.allows(f"{involved['kind']} {involved.get('uid') or involved['name']}", now):
             return
-        if type_ == "Normal" and not self._normal_budget.take(clock):
+        if type_ == "Normal" and not self._normal_budget.take(now):
             self._drop(reason, message)
             return
-        now = now_rfc3339()
-        event = {
+
+        event = self._new_event(involved, type_, reason, message)
+        if annotations:
+            event["metadata"]["annotations"] = annotations
+        try:
+            self._queue.put_nowait((event, group if combined else (*group, message)))
+        except asyncio.QueueFull:
+            self._drop(reason, message)
+
+    def _new_event(self, involved: Object, type_: str, reason: str, message: str) -> Object:
+        timestamp = now_rfc3339()
+        return {
             "apiVersion": "v1",
             "kind": "Event",
             "metadata": {
                 "name": f"{involved['name']}.{int(current_world().time() * 1e9):x}",
                 # Events about cluster-scoped objects live in "default".
                 "namespace": involved.get("namespace") or "default",
-                **({"annotations": annotations} if annotations else {}),
             },
             "involvedObject": involved,
             "reason": reason,
             "message": message[:_MAX_MESSAGE_LENGTH],
             "type": type_,
             "source": self._source,
-            "firstTimestamp": now,
-            "lastTimestamp": now,
+            "firstTimestamp": timestamp,
+            "lastTimestamp": timestamp,
             "count": 1,
             "reportingComponent": self._source["component"],
             "reportingInstance": self._host,
         }
-        try:
-            self._queue.put_nowait((event, group if combined else (*group, message)))
-        except asyncio.QueueFull:
-            self._drop(reason, message)
 
     def _drop(self, reason: str, message: str) -> None:
         if not self._dropped % _QUEUE_LIMIT:
@@ -155,7 +161,7 @@ class EventRecorder:
         """Create the Event, or update the count and message of the one already sent for ``key``."""
         earlier = self._seen.get(key)
         if earlier is not None:
-            namespace, name, count, _when = earlier
+            namespace, name, count, _ = earlier
             patch = {"count": count + 1, "lastTimestamp": event["lastTimestamp"], "message": event["message"]}
             if annotations := event["metadata"].get("annotations"):
                 patch["metadata"] = {"annotations": annotations}
@@ -176,6 +182,9 @@ class EventRecorder:
         self._expire(now)
 
     def _expire(self, now: float) -> None:
-        seen = self._seen
-        while len(seen) > _CACHE_LIMIT or (seen and next(iter(seen.values()))[3] < now - _CACHE_TTL):
-            seen.popitem(last=False)
+        """Forget the oldest Events: those that the server has deleted by now, and those beyond the cache's limit."""
+        while self._seen:
+            _, _, _, last_sent = next(iter(self._seen.values()))
+            if len(self._seen) <= _CACHE_LIMIT and last_sent >= now - _CACHE_TTL:
+                return
+            self._seen.popitem(last=False)

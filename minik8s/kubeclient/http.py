@@ -6,12 +6,11 @@ each. ``benchmarks/httpclient.py`` compares it with httpx.
 
 import asyncio
 import select
-import ssl
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator
 from typing import Any
 
 import httptools
-import orjson  # noqa: F401 - who lives on an event loop lives long: componentbase.formats.jsontext takes it from here on
+import orjson  # noqa: F401 - worth its import in a long-lived process; formats.jsontext uses it once it is loaded
 
 from minik8s.componentbase.world import current_world
 from minik8s.kubeclient.wire import (
@@ -37,6 +36,8 @@ _HIGH_WATER = 1 << 20
 _LOW_WATER = 1 << 18
 #: A connection is not reused after a stream of this size: its TLS buffers, at both ends, never shrink.
 _LARGE_STREAM = 1 << 16
+#: Seconds; event loops round shorter delays to zero.
+_TIMER_RESOLUTION = 0.001
 
 
 class _Exchange(Exchange):
@@ -91,7 +92,7 @@ class _Connection(ResponseReader, asyncio.Protocol):
         try:
             self._parser.feed_data(data)
         except httptools.HttpParserError as error:
-            self.abort(ConnectionBroken(f"malformed HTTP response: {error}"))
+            self.abort(ConnectionBroken.malformed(error))
 
     def connection_lost(self, exc: Exception | None) -> None:
         self.closed = True
@@ -99,11 +100,10 @@ class _Connection(ResponseReader, asyncio.Protocol):
         exchange = self._exchange
         if exchange is None:
             return
-        if exc is None and self._until_close and exchange.status:
-            # A response without a length ends when the connection closes.
-            self._finish()
-        else:
-            exchange.fail(ConnectionBroken(str(exc) if exc else "the server closed the connection"))
+        if exc is not None:
+            exchange.fail(ConnectionBroken(str(exc)))
+        elif not self._finish_at_eof():
+            exchange.fail(ConnectionBroken.closed_by_server())
 
     # --- the parser ---------------------------------------------------------------------------------------------
 
@@ -131,8 +131,9 @@ class _Connection(ResponseReader, asyncio.Protocol):
         assert exchange is not None
         exchange.complete = True
         exchange.wake()
-        large = exchange.streaming and self._received > _LARGE_STREAM
-        if self._parser.should_keep_alive() and not large and not self.closed and not self._until_close:
+        stays_open = self._parser.should_keep_alive() and not self._until_close and not self.closed
+        was_large_stream = exchange.streaming and self._received > _LARGE_STREAM
+        if stays_open and not was_large_stream:
             self._pool.release(self)
         else:
             self.close()
@@ -145,13 +146,13 @@ class _Connection(ResponseReader, asyncio.Protocol):
         """
         if self.closed or self._transport.is_closing():
             return True
-        if (below := self._transport.get_extra_info("socket")) is None:  # a simulated connection
+        if (sock := self._transport.get_extra_info("socket")) is None:  # a simulated connection
             return False
-        if below.fileno() < 0:
+        if sock.fileno() < 0:
             return True
-        asking = select.poll()
-        asking.register(below.fileno(), getattr(select, "POLLRDHUP", select.POLLHUP))
-        return bool(asking.poll(0))
+        poller = select.poll()
+        poller.register(sock.fileno(), getattr(select, "POLLRDHUP", select.POLLHUP))
+        return bool(poller.poll(0))
 
     def send(self, request: bytes, *, streaming: bool) -> _Exchange:
         exchange = _Exchange(streaming=streaming)
@@ -162,7 +163,7 @@ class _Connection(ResponseReader, asyncio.Protocol):
         self._transport.write(request)
         return exchange
 
-    def taken(self, exchange: _Exchange, chunk: bytes) -> None:
+    def on_consumed(self, exchange: _Exchange, chunk: bytes) -> None:
         """Account for a chunk that the reader consumed, and resume reading below the low-water mark."""
         exchange.size -= len(chunk)
         if self._paused and exchange.size < _LOW_WATER:
@@ -186,56 +187,35 @@ class _Connection(ResponseReader, asyncio.Protocol):
 class HttpClient(Transport):
     """An HTTP transport with a pool of keep-alive connections to one server. Use it from one event loop only."""
 
-    def __init__(self, *where: Any, proxy_url: str = "", **how: Any) -> None:
-        super().__init__(*where, **how)
-        self._proxy_url = proxy_url
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
         self._idle: list[_Connection] = []
         self._open: set[_Connection] = set()
         self._closed = False
-        self._turns = asyncio.Semaphore(MAX_IN_FLIGHT)
+        self._in_flight = asyncio.Semaphore(MAX_IN_FLIGHT)
 
     def clock(self) -> float:
         return asyncio.get_running_loop().time()
 
-    async def request(
-        self,
-        method: str,
-        path: str,
-        *,
-        params: Mapping[str, Any] | None = None,
-        headers: Mapping[str, str] | None = None,
-        content: bytes | None = None,
-        timeout: float,
-    ) -> Response:
-        request = self._encode(method, path, params, headers, content)
-        async with self._turns:
-            return await self._exchange(request, timeout)
-
-    async def _exchange(self, request: bytes, timeout: float) -> Response:
-        connection = await self._acquire()
-        exchange = connection.send(request, streaming=False)
-        watchdog = _Watchdog(connection, timeout)
-        try:
-            while not exchange.complete and exchange.error is None:
-                await exchange.wait()
-        finally:
-            watchdog.stop()
-            if not exchange.complete:
-                connection.abort(ConnectionBroken("request abandoned"))
+    async def _round_trip(self, request: bytes, timeout: float) -> Exchange:
+        async with self._in_flight:
+            connection = await self._acquire()
+            exchange = connection.send(request, streaming=False)
+            watchdog = _Watchdog(connection, timeout)
+            try:
+                while not exchange.complete and exchange.error is None:
+                    await exchange.wait()
+            finally:
+                watchdog.stop()
+                if not exchange.complete:
+                    connection.abort(ConnectionBroken("request abandoned"))
         if exchange.error is not None:
             raise exchange.error
-        return Response(exchange.status, exchange.headers, b"".join(exchange.chunks))
+        return exchange
 
-    async def stream(
-        self,
-        path: str,
-        *,
-        params: Mapping[str, Any] | None = None,
-        headers: Mapping[str, str] | None = None,
-        timeout: float,
-        read_timeout: float | None,
+    async def _stream(
+        self, request: bytes, timeout: float, read_timeout: float | None
     ) -> AsyncGenerator[bytes | Response, None]:
-        request = self._encode("GET", path, params, headers, None)
         connection = await self._acquire()
         exchange = connection.send(request, streaming=True)
         watchdog = _Watchdog(connection, timeout)
@@ -249,7 +229,7 @@ class HttpClient(Transport):
             while True:
                 while exchange.chunks:
                     chunk = exchange.chunks.popleft()
-                    connection.taken(exchange, chunk)
+                    connection.on_consumed(exchange, chunk)
                     yield chunk
                 if exchange.complete:
                     return
@@ -325,10 +305,8 @@ class HttpClient(Transport):
                     ssl=self._context() if self._context else None,
                     server_hostname=self._server_name,
                 )
-        except TimeoutError:
-            raise ConnectError(f"no connection to {self._host}:{self._port} within {CONNECT_TIMEOUT:g} s") from None
-        except (OSError, ssl.SSLError) as error:
-            raise ConnectError(f"cannot connect to {self._host}:{self._port}: {error}") from error
+        except OSError as error:
+            raise self._connect_error(error, CONNECT_TIMEOUT) from error
         self._open.add(connection)
         return connection
 
@@ -355,11 +333,11 @@ class _Watchdog:
     def _check(self) -> None:
         assert self._timeout is not None
         loop = asyncio.get_running_loop()
-        left = self._connection.last_activity + self._timeout - loop.time()
-        if left > 0.001:
-            self._timer = loop.call_later(left, self._check)
+        remaining = self._connection.last_activity + self._timeout - loop.time()
+        if remaining > _TIMER_RESOLUTION:
+            self._timer = loop.call_later(remaining, self._check)
         else:
-            self._connection.abort(ReadTimeout(f"no data from the server for {self._timeout:g} s"))
+            self._connection.abort(ReadTimeout.after(self._timeout))
 
     def stop(self) -> None:
         if self._timer is not None:

@@ -24,28 +24,37 @@ def selected(lister: Lister, namespace: str, selector: Selector) -> list[Object]
 
 
 def index_selectors(lister: Lister, required: Callable[[Object], Mapping[str, str]]) -> None:
-    """Add the index that ``may_select`` reads. ``required(obj)`` returns the labels that the object's selector requires."""
+    """Add the index that ``may_select`` reads. ``required(obj)`` returns the labels that its selector requires."""
 
-    def value(obj: Object) -> list[str]:
+    def index_values(obj: Object) -> list[str]:
         # Of labels such as `app` and `tier`, the longest value is the likeliest to be particular to this object.
         pairs = sorted(required(obj).items(), key=lambda pair: (-len(pair[1]), pair[0]))
-        return [f"{meta.namespace(obj)}/{'='.join(pairs[0]) if pairs else ''}"]
+        label = "=".join(pairs[0]) if pairs else ""
+        return [f"{meta.namespace(obj)}/{label}"]
 
-    lister.add_index(_SELECTOR, value)
+    lister.add_index(_SELECTOR, index_values)
 
 
 def may_select(lister: Lister, obj: Object) -> list[Object]:
     """Return the objects in the namespace of ``obj`` whose selector may match it. The caller tests each."""
     if not lister.count():
         return []
-    return [found for value in _label_values(obj) for found in lister.by_index(_SELECTOR, value)]
+    candidates: list[Object] = []
+    for value in _label_values(obj):
+        candidates += lister.by_index(_SELECTOR, value)
+    return candidates
 
 
 def required_labels(selector: Selector) -> dict[str, str]:
     """Return the labels for which a selector accepts only one value."""
-    return {r.key: r.values[0] for r in selector.requirements if r.operator in (EQUALS, IN) and len(r.values) == 1}
+    return {
+        requirement.key: requirement.values[0]
+        for requirement in selector.requirements
+        if requirement.operator in (EQUALS, IN) and len(requirement.values) == 1
+    }
 
 
 def _label_values(obj: Object) -> list[str]:
+    """Return an object's index values: ``NAMESPACE/``, and ``NAMESPACE/KEY=VALUE`` for each label."""
     prefix = f"{meta.namespace(obj)}/"
     return [prefix, *(f"{prefix}{key}={value}" for key, value in meta.labels(obj).items())]

@@ -11,9 +11,9 @@ from minik8s.apimachinery.meta import Object
 
 #: The kinds of which a large cluster has thousands.
 _KINDS = ("Pod", "Node")
-#: How many objects are kept for comparison, and for how long.
-_MODELS = 512
-_SECONDS = 60.0
+#: How many objects ("models") are kept for comparison, and for how many seconds.
+_MAX_MODELS = 512
+_MODEL_TTL = 60.0
 _CONTAINERS = (dict, list)
 
 
@@ -25,7 +25,8 @@ class Deduplicator:
     """
 
     def __init__(self) -> None:
-        self._models: dict[Any, Object] = {}
+        #: The latest object of each family, which is a workload and a phase; least recently used first.
+        self._models: dict[tuple[str, str | None], Object] = {}
 
     def __call__(self, obj: Object) -> Object:
         """Return the object, changed in place."""
@@ -36,13 +37,15 @@ class Deduplicator:
         if kind not in _KINDS:
             return obj
         if not models:
-            asyncio.get_running_loop().call_later(_SECONDS, models.clear)
-        family = metadata.get("generateName") or kind, (obj.get("status") or {}).get("phase")
+            asyncio.get_running_loop().call_later(_MODEL_TTL, models.clear)
+        phase = (obj.get("status") or {}).get("phase")
+        family = (metadata.get("generateName") or kind, phase)
+        # The first object of a family is compared with the latest of any other.
         model = models.pop(family, None) or next(reversed(models.values()), None)
         if model is not None:
             share_equal_parts(obj, model)
         models[family] = obj
-        if len(models) > _MODELS:
+        if len(models) > _MAX_MODELS:
             del models[next(iter(models))]
         return obj
 
@@ -58,9 +61,9 @@ def share_equal_parts(new: Any, model: Any) -> None:
             elif type(value) in _CONTAINERS and type(value) is type(other):
                 share_equal_parts(value, other)
         return
-    for at, (value, other) in enumerate(zip(new, model, strict=False)):
+    for index, (value, other) in enumerate(zip(new, model, strict=False)):
         if type(value) is type(other):
             if value == other:
-                new[at] = other
+                new[index] = other
             elif type(value) in _CONTAINERS:
                 share_equal_parts(value, other)

@@ -64,20 +64,20 @@ class Channels:
         """Yield ``(channel, data)`` until the server closes the WebSocket. Raises ConnectionBroken if the connection
         drops.
         """
-        fresh: set[bool] = {True}
+        at_message_start = True
         channel = 0
         while True:
             for event in self._frames.events():
                 if isinstance(event, BytesMessage | TextMessage):
                     piece = event.data if isinstance(event.data, bytes | bytearray) else event.data.encode()
-                    if fresh and piece:
+                    if at_message_start and piece:
                         # A message may come in several pieces; only the first begins with the channel.
                         channel = piece[0]
                         piece = piece[1:]
-                        fresh.clear()
+                        at_message_start = False
                     yield channel, bytes(piece)
                     if event.message_finished:
-                        fresh.add(True)
+                        at_message_start = True
                 elif isinstance(event, Ping):
                     self._writer.write(self._frames.send(event.response()))
                 elif isinstance(event, CloseConnection):
@@ -92,7 +92,7 @@ class Channels:
         except OSError as error:
             raise ConnectionBroken(str(error)) from error
         if not data:
-            raise ConnectionBroken("the server closed the connection")
+            raise ConnectionBroken.closed_by_server()
         self._frames.receive_data(data)
 
     async def shake_hands(self, request: Request) -> None:
@@ -121,10 +121,11 @@ async def connect(client: Client, path: str, params: Parameters, protocols: list
     """Open a channel WebSocket to ``path`` with the client's credentials."""
     config = client.config
     parts = urlsplit(config.server)
+    port = parts.port or (443 if client.tls else 80)
     try:
         async with asyncio.timeout(CONNECT_TIMEOUT):
             reader, writer = await asyncio.open_connection(
-                **await route(config.proxy_url, parts.hostname or "", parts.port or (443 if client.tls else 80)),
+                **await route(config.proxy_url, parts.hostname or "", port),
                 ssl=client.tls() if client.tls else None,
                 server_hostname=(config.tls_server_name or parts.hostname) if client.tls else None,
             )

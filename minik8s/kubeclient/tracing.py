@@ -42,15 +42,20 @@ class _Uploader:
         self._task: asyncio.Task[None] | None = None
 
     def record(self, document: Document) -> None:
+        """Queue a finished span, and start the upload task unless it is running."""
         if self.closed:
             return
         if len(self._waiting) < _MAX_WAITING:
             self._waiting.append(document)
-        elif (trace := document["traceId"]) in self._dropped or len(self._dropped) < _BATCH:
-            self._dropped[trace] = self._dropped.get(trace, 0) + 1
+        else:
+            self._count_dropped(document["traceId"])
         if self._task is None:
             with contextlib.suppress(RuntimeError):  # a blocking client has no event loop to upload from
                 self._task = asyncio.get_running_loop().create_task(self._upload(), name="span upload")
+
+    def _count_dropped(self, trace_id: str) -> None:
+        if trace_id in self._dropped or len(self._dropped) < _BATCH:
+            self._dropped[trace_id] = self._dropped.get(trace_id, 0) + 1
 
     async def _upload(self) -> None:
         tracehooks.current.set(None)
@@ -78,8 +83,8 @@ def watch_event_span(client: _Client, event: Object) -> AbstractContextManager[o
 
     It is a child of the write that caused the event, and is recorded only if the handlers cause further work.
     """
-    found = _TRACEPARENT.fullmatch(str(event["traceparent"]))
-    if found is None:
+    traceparent = _TRACEPARENT.fullmatch(str(event["traceparent"]))
+    if traceparent is None:
         return contextlib.nullcontext()
     uploader = _uploaders.get(client)
     if uploader is None or uploader.closed:
@@ -87,10 +92,19 @@ def watch_event_span(client: _Client, event: Object) -> AbstractContextManager[o
         _uploaders[client] = uploader
     obj = event["object"]
     meta = obj.get("metadata") or {}
+    trace_id, parent_id = traceparent.groups()
+    summary = f"{obj.get('kind')} {meta.get('name')} {event['type']}"
     span = Span(
-        uploader, "Watch event", f"{obj.get('kind')} {meta.get('name')} {event['type']}", "minik8s.kubeclient.informer",
-        trace_id=found[1], parent_id=found[2], state=event.get("tracestate", ""), kind="consumer", optional=True,
-    )  # fmt: skip
+        uploader,
+        "Watch event",
+        summary,
+        "minik8s.kubeclient.informer",
+        trace_id=trace_id,
+        parent_id=parent_id,
+        state=event.get("tracestate", ""),
+        kind="consumer",
+        optional=True,
+    )
     span.attributes = {
         "k8s.namespace.name": meta.get("namespace", ""),
         "resourceVersion": meta.get("resourceVersion", ""),

@@ -10,8 +10,23 @@ from minik8s.componentbase.net.httprequest import encode_head
 from minik8s.kubeclient.wire import CONNECT_TIMEOUT
 
 _MAX_HEAD = 1 << 16
-_NO_AUTHENTICATION = b"\x05\x00"
-_PASSWORD = b"\x05\x02"
+_DEFAULT_HTTP_PORT = 80
+_DEFAULT_SOCKS_PORT = 1080
+
+_SOCKS_VERSION = 5
+_PASSWORD_VERSION = 1
+#: Authentication methods.
+_NO_AUTHENTICATION = 0
+_PASSWORD = 2
+#: The command, and the reserved byte after it.
+_CONNECT = 1
+_RESERVED = 0
+#: Address types, and the sizes of those that have no length prefix.
+_IPV4 = 1
+_DOMAIN_NAME = 3
+_IPV6 = 4
+_ADDRESS_SIZES = {_IPV4: 4, _IPV6: 16}
+_PORT_SIZE = 2
 _SOCKS_FAILURES = {
     2: "not allowed by its rules",
     3: "network unreachable",
@@ -28,8 +43,10 @@ def connect(proxy_url: str, host: str, port: int) -> socket.socket:
     is_http = proxy.scheme == "http"
     sock = None
     try:
-        sock = socket.create_connection((proxy.hostname, proxy.port or (80 if is_http else 1080)), CONNECT_TIMEOUT)
-        (_http_connect if is_http else _socks5)(sock, proxy, host, port)
+        proxy_port = proxy.port or (_DEFAULT_HTTP_PORT if is_http else _DEFAULT_SOCKS_PORT)
+        sock = socket.create_connection((proxy.hostname, proxy_port), CONNECT_TIMEOUT)
+        handshake = _http_connect if is_http else _socks5
+        handshake(sock, proxy, host, port)
     except (OSError, ValueError) as error:
         if sock is not None:
             sock.close()
@@ -42,11 +59,13 @@ def _login(proxy: SplitResult) -> tuple[bytes, bytes]:
 
 
 def _receive(sock: socket.socket, size: int) -> bytes:
+    """Read exactly ``size`` bytes."""
     data = b""
     while len(data) < size:
-        if not (more := sock.recv(size - len(data))):
+        chunk = sock.recv(size - len(data))
+        if not chunk:
             raise OSError("it closed the connection")
-        data += more
+        data += chunk
     return data
 
 
@@ -61,26 +80,39 @@ def _http_connect(sock: socket.socket, proxy: SplitResult, host: str, port: int)
     while not head.endswith((b"\r\n\r\n", b"\n\n")) and len(head) < _MAX_HEAD:
         head += _receive(sock, 1)
     if not re.match(rb"HTTP/1\.\d 2\d\d", head):
-        raise OSError(f"it answered CONNECT with {head.splitlines()[0][:100].decode('latin-1')!r}")
+        status_line = head.splitlines()[0].decode("latin-1")
+        raise OSError(f"it answered CONNECT with {status_line[:100]!r}")
 
 
 def _socks5(sock: socket.socket, proxy: SplitResult, host: str, port: int) -> None:
-    sock.sendall(b"\x05\x02\x00\x02" if proxy.username else b"\x05\x01\x00")
-    method = _receive(sock, 2)
-    if method == _PASSWORD and proxy.username:
-        sock.sendall(b"\x01" + b"".join(bytes([len(part)]) + part for part in _login(proxy)))
-        if _receive(sock, 2)[1]:
-            raise OSError("it refused the user name and password")
-    elif method != _NO_AUTHENTICATION:
-        raise OSError("it does not speak SOCKS5, or needs another authentication method")
-    try:
-        packed = ipaddress.ip_address(host).packed
-        address = (b"\x01" if len(packed) == 4 else b"\x04") + packed
-    except ValueError:
-        name = host.encode("idna")
-        address = bytes([3, len(name)]) + name
-    sock.sendall(b"\x05\x01\x00" + address + port.to_bytes(2))
+    _socks5_authenticate(sock, proxy)
+    sock.sendall(bytes([_SOCKS_VERSION, _CONNECT, _RESERVED]) + _socks5_address(host) + port.to_bytes(_PORT_SIZE))
     _, status, _, address_type = _receive(sock, 4)
     if status:
         raise OSError(_SOCKS_FAILURES.get(status, f"SOCKS5 failure {status}"))
-    _receive(sock, ({1: 4, 4: 16}.get(address_type) or _receive(sock, 1)[0]) + 2)
+    # Skip the proxy's bound address and port.
+    address_size = _ADDRESS_SIZES.get(address_type) or _receive(sock, 1)[0]
+    _receive(sock, address_size + _PORT_SIZE)
+
+
+def _socks5_authenticate(sock: socket.socket, proxy: SplitResult) -> None:
+    offered = [_NO_AUTHENTICATION, _PASSWORD] if proxy.username else [_NO_AUTHENTICATION]
+    sock.sendall(bytes([_SOCKS_VERSION, len(offered), *offered]))
+    version, method = _receive(sock, 2)
+    if version != _SOCKS_VERSION or method not in offered:
+        raise OSError("it does not speak SOCKS5, or needs another authentication method")
+    if method == _PASSWORD:
+        username, password = _login(proxy)
+        sock.sendall(bytes([_PASSWORD_VERSION, len(username), *username, len(password), *password]))
+        _, status = _receive(sock, 2)
+        if status:
+            raise OSError("it refused the user name and password")
+
+
+def _socks5_address(host: str) -> bytes:
+    try:
+        address = ipaddress.ip_address(host)
+    except ValueError:
+        name = host.encode("idna")
+        return bytes([_DOMAIN_NAME, len(name)]) + name
+    return bytes([_IPV4 if address.version == 4 else _IPV6]) + address.packed

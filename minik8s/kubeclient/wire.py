@@ -16,7 +16,8 @@ from minik8s.componentbase.net.httprequest import encode_head, header_lines
 
 #: Seconds for the TCP and TLS handshakes together; client-go's dial timeout.
 CONNECT_TIMEOUT = 30.0
-_PATH_SAFE = "/:@!$&'()*+,;=-._~%"
+_PATH_SAFE = "/:@!$&'()*+,;=-._~%?"
+_SWITCHING_PROTOCOLS = 101
 
 
 class TransportError(Exception):
@@ -30,9 +31,21 @@ class ConnectError(TransportError):
 class ConnectionBroken(TransportError):
     """The connection closed before the response was complete; the server may or may not have acted."""
 
+    @classmethod
+    def malformed(cls, error: httptools.HttpParserError) -> "ConnectionBroken":
+        return cls(f"malformed HTTP response: {error}")
+
+    @classmethod
+    def closed_by_server(cls) -> "ConnectionBroken":
+        return cls("the server closed the connection")
+
 
 class ReadTimeout(TransportError):
     """The server sent no data within the timeout."""
+
+    @classmethod
+    def after(cls, seconds: float | None) -> "ReadTimeout":
+        return cls(f"no data from the server for {seconds:g} s")
 
 
 class Response:
@@ -76,15 +89,16 @@ class ResponseReader:
             key = name.decode("latin-1").lower()
             text = value.decode("latin-1")
             headers = self._exchange.headers
-            # The only repeated header that callers read.
-            headers[key] = f"{headers[key]}, {text}" if key == "warning" and key in headers else text
+            if key == "warning" and key in headers:  # the only repeated header that callers read
+                text = f"{headers[key]}, {text}"
+            headers[key] = text
 
     def on_headers_complete(self) -> None:
         exchange = self._exchange
         code = self._parser.get_status_code()
         if exchange is None:
             return
-        self._informational = 100 <= code < 200 and code != 101
+        self._informational = 100 <= code < 200 and code != _SWITCHING_PROTOCOLS
         if self._informational:
             exchange.headers.clear()
             return
@@ -100,14 +114,23 @@ class ResponseReader:
         if self._exchange is not None and not self._informational:
             self._finish()
 
+    def _finish_at_eof(self) -> bool:
+        """Handle the server's orderly close. Return whether that ends the current response, which has no length."""
+        is_complete = self._until_close and self._exchange is not None and bool(self._exchange.status)
+        if is_complete:
+            self._finish()
+        return is_complete
+
     def _finish(self) -> None:
         """Handle the end of the current response."""
         raise NotImplementedError
 
 
 class Transport:
-    """The base class of HTTP transports to one server. ``context`` returns the TLS context for each new connection;
-    None means no TLS.
+    """The base class of HTTP transports to one server. It encodes requests; subclasses do the I/O.
+
+    ``context`` returns the TLS context for each new connection; None means no TLS. ``proxy_url`` is the kubeconfig's
+    ``proxy-url``.
     """
 
     def __init__(
@@ -117,6 +140,7 @@ class Transport:
         *,
         server_name: str = "",
         headers: Mapping[str, str] | None = None,
+        proxy_url: str = "",
     ) -> None:
         parts = urlsplit(base_url)
         if parts.scheme not in ("http", "https") or not parts.hostname:
@@ -126,7 +150,8 @@ class Transport:
         self._context = context if parts.scheme == "https" else None
         self._server_name = (server_name or parts.hostname) if self._context is not None else None
         self._prefix = parts.path.rstrip("/")
-        self._fixed = header_lines({"host": parts.netloc.rpartition("@")[2], **(headers or {})}.items())
+        self._proxy_url = proxy_url
+        self._common_headers = header_lines({"host": parts.netloc.rpartition("@")[2], **(headers or {})}.items())
 
     async def request(
         self,
@@ -139,7 +164,8 @@ class Transport:
         timeout: float,
     ) -> Response:
         """Send a request and return the complete response. ``timeout`` is the longest wait for data, in seconds."""
-        raise NotImplementedError
+        exchange = await self._round_trip(self._encode(method, path, params, headers, content), timeout)
+        return Response(exchange.status, exchange.headers, b"".join(exchange.chunks))
 
     def stream(
         self,
@@ -154,13 +180,28 @@ class Transport:
 
         ``timeout`` applies until the headers arrive, ``read_timeout`` (None for no limit) between chunks.
         """
-        raise NotImplementedError
+        return self._stream(self._encode("GET", path, params, headers, None), timeout, read_timeout)
 
     async def sleep(self, seconds: float) -> None:
         raise NotImplementedError
 
     async def close(self) -> None:
         raise NotImplementedError
+
+    async def _round_trip(self, request: bytes, timeout: float) -> Exchange:
+        """Send an encoded request, and return its exchange once that is complete."""
+        raise NotImplementedError
+
+    def _stream(
+        self, request: bytes, timeout: float, read_timeout: float | None
+    ) -> AsyncGenerator[bytes | Response, None]:
+        """Send an encoded request, and yield what :meth:`stream` does."""
+        raise NotImplementedError
+
+    def _connect_error(self, error: OSError, timeout: float) -> ConnectError:
+        if isinstance(error, TimeoutError):
+            return ConnectError(f"no connection to {self._host}:{self._port} within {timeout:g} s")
+        return ConnectError(f"cannot connect to {self._host}:{self._port}: {error}")
 
     def _encode(
         self,
@@ -170,14 +211,12 @@ class Transport:
         headers: Mapping[str, str] | None,
         content: bytes | None,
     ) -> bytes:
-        target = (
-            quote(self._prefix + path, safe=_PATH_SAFE + "?")
-            if not path.isascii() or " " in path
-            else self._prefix + path
-        )
+        target = self._prefix + path
+        if not path.isascii() or " " in path:
+            target = quote(target, safe=_PATH_SAFE)
         if params:
             target += ("&" if "?" in target else "?") + urlencode(params)
-        lines = self._fixed + header_lines(headers.items()) if headers else self._fixed
+        lines = self._common_headers + header_lines(headers.items()) if headers else self._common_headers
         if content is not None or method not in ("GET", "HEAD", "DELETE"):
             lines += f"content-length: {len(content or b'')}\r\n"
         return encode_head(method, target, (), lines) + (content or b"")
