@@ -37,24 +37,27 @@ class Hierarchies:
 
 
 def parse_mountinfo(text: str) -> Hierarchies:
-    """Parse ``/proc/self/mountinfo``. A cgroup2 mount counts only if v1 has neither the memory nor the cpu controller."""
+    """Parse ``/proc/self/mountinfo``. A cgroup2 mount counts only if v1 has neither ``memory`` nor ``cpu``."""
     v1: dict[str, str] = {}
     v2 = ""
-    places = []
+    mount_points = []
     for line in text.splitlines():
-        left, _, right = line.partition(" - ")
-        place = left.split()[4].replace("\\040", " ")
-        fstype, _source, options = right.split(" ", 2)
+        mount, _, file_system = line.partition(" - ")
+        _id, _parent, _device, _root, mount_point, *_ = mount.split()
+        mount_point = mount_point.replace("\\040", " ")
+        fstype, _source, options = file_system.split(" ", 2)
         if fstype in ("cgroup", "cgroup2"):
-            places.append(place)
+            mount_points.append(mount_point)
         if fstype == "cgroup":
             for option in options.split(","):
                 if option in _V1_WANTED:
-                    v1.setdefault(option, place)
+                    v1.setdefault(option, mount_point)
         elif fstype == "cgroup2":
-            v2 = v2 or place
+            v2 = v2 or mount_point
     if "memory" in v1 or "cpu" in v1:
-        return Hierarchies(1, v1, others=[place for place in places if place not in v1.values()])
+        return Hierarchies(
+            1, v1, others=[mount_point for mount_point in mount_points if mount_point not in v1.values()]
+        )
     if v2:
         return Hierarchies(2, {"": v2})
     return Hierarchies(0, {}, "no cgroup file system is mounted")
@@ -65,26 +68,24 @@ def mounted() -> Hierarchies:
     return parse_mountinfo(Path("/proc/self/mountinfo").read_text(encoding="utf-8", errors="surrogateescape"))
 
 
-def writable(found: Hierarchies) -> Hierarchies:
-    """Return the hierarchies ``found`` if this process can create cgroups in all of them. Otherwise return a
-    Hierarchies with version 0, no mounts, and the reason in ``why_not``.
-    """
-    for place in found.mounts.values():
-        if not os.access(place, os.W_OK):
-            return Hierarchies(0, {}, f"{place} is not writable")
-    return found
+def writable(hierarchies: Hierarchies) -> Hierarchies:
+    """Return ``hierarchies`` if this process can create cgroups in all of them; otherwise none, with the reason."""
+    for mount_point in hierarchies.mounts.values():
+        if not os.access(mount_point, os.W_OK):
+            return Hierarchies(0, {}, f"{mount_point} is not writable")
+    return hierarchies
 
 
-def delegated(found: Hierarchies, membership: str) -> Hierarchies:
+def delegated(hierarchies: Hierarchies, membership: str) -> Hierarchies:
     """Return the cgroup subtree that systemd delegates to a rootless cluster. ``membership`` is the text of
     ``/proc/self/cgroup``.
     """
-    if found.version != 2:
+    if hierarchies.version != 2:
         return Hierarchies(0, {}, "systemd delegates controllers only on cgroup v2")
-    own = next((line[3:] for line in membership.splitlines() if line.startswith("0::")), "")
-    for unit in (Path(own), *Path(own).parents):
+    own_cgroup = next((line.removeprefix("0::") for line in membership.splitlines() if line.startswith("0::")), "")
+    for unit in (Path(own_cgroup), *Path(own_cgroup).parents):
         if unit.name.startswith(UNIT_PREFIX) and unit.suffix in (".scope", ".service"):
-            return writable(Hierarchies(2, {"": found.mounts[""] + str(unit)}))
+            return writable(Hierarchies(2, {"": hierarchies.mounts[""] + str(unit)}))
     return Hierarchies(0, {}, "the cluster does not run in a delegated systemd unit")
 
 
@@ -94,10 +95,11 @@ def missing_controllers(root: bool) -> list[str]:
     If ``root`` is true, these are the ones that are not mounted writable. Otherwise they are the ones that systemd
     does not delegate to this user, which is all of them without cgroup v2.
     """
-    found = mounted()
+    hierarchies = mounted()
     if root:
-        return writable(found).missing()
-    if found.version != 2:
+        return writable(hierarchies).missing()
+    if hierarchies.version != 2:
         return list(CONTROLLERS)
     uid = outer_user()
-    return Hierarchies(2, {"": f"{found.mounts['']}/user.slice/user-{uid}.slice/user@{uid}.service"}).missing()
+    user_manager = f"{hierarchies.mounts['']}/user.slice/user-{uid}.slice/user@{uid}.service"
+    return Hierarchies(2, {"": user_manager}).missing()

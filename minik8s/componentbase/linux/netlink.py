@@ -14,6 +14,9 @@ EXCL = 0x200
 CREATE = 0x400
 APPEND = 0x800
 NESTED = 0x8000
+#: The bits of an attribute's type that are not flags.
+_TYPE_MASK = 0x3FFF
+_RECEIVE_BYTES = 1 << 17
 _ERROR = 2
 _DONE = 3
 _HEADER = struct.Struct("=IHHII")
@@ -21,6 +24,7 @@ _ATTRIBUTE = struct.Struct("=HH")
 
 
 def attribute(kind: int, value: bytes) -> bytes:
+    """Encode one attribute, padded to a multiple of four bytes."""
     length = _ATTRIBUTE.size + len(value)
     return _ATTRIBUTE.pack(length, kind) + value + b"\0" * (-length % 4)
 
@@ -32,7 +36,7 @@ def attribute_list(data: bytes) -> Iterator[tuple[int, bytes]]:
         length, kind = _ATTRIBUTE.unpack_from(data, offset)
         if length < _ATTRIBUTE.size:
             break
-        yield kind & 0x3FFF, data[offset + _ATTRIBUTE.size : offset + length]
+        yield kind & _TYPE_MASK, data[offset + _ATTRIBUTE.size : offset + length]
         offset += length + (-length % 4)
 
 
@@ -60,17 +64,22 @@ class Netlink:
     def _message(self, kind: int, flags: int, body: bytes) -> bytes:
         return _HEADER.pack(_HEADER.size + len(body), kind, flags | REQUEST, self._sequence, 0) + body
 
-    def _request(self, kind: int, flags: int, body: bytes, what: str) -> list[tuple[int, bytes]]:
-        """Send one request and return the ``(type, body)`` of its replies. Blocks for microseconds."""
-        self._sequence += 1
-        self._socket.send(self._message(kind, flags if flags & DUMP == DUMP else flags | ACK, body))
-        return self._replies(what)
+    def _request(self, kind: int, flags: int, body: bytes, action: str) -> list[tuple[int, bytes]]:
+        """Send one request and return the ``(type, body)`` of its replies. Blocks for microseconds.
 
-    def _replies(self, what: str) -> list[tuple[int, bytes]]:
+        ``action`` describes the request in an error.
+        """
+        self._sequence += 1
+        if flags & DUMP != DUMP:  # a dump has an end marker of its own
+            flags |= ACK
+        self._socket.send(self._message(kind, flags, body))
+        return self._replies(action)
+
+    def _replies(self, action: str) -> list[tuple[int, bytes]]:
         """Read the replies to the current sequence number, up to the first acknowledgement or error."""
         replies: list[tuple[int, bytes]] = []
         while True:
-            data = self._socket.recv(1 << 17)
+            data = self._socket.recv(_RECEIVE_BYTES)
             offset = 0
             while offset < len(data):
                 length, kind, _flags, sequence, _pid = _HEADER.unpack_from(data, offset)
@@ -81,7 +90,8 @@ class Netlink:
                 if kind == _DONE:
                     return replies
                 if kind == _ERROR:
-                    if number := -struct.unpack_from("=i", body)[0]:
-                        raise OSError(number, f"{what}: {os.strerror(number)}")
+                    number = -struct.unpack_from("=i", body)[0]  # 0 is an acknowledgement
+                    if number:
+                        raise OSError(number, f"{action}: {os.strerror(number)}")
                     return replies
                 replies.append((kind, body))

@@ -1,4 +1,4 @@
-"""Creating and entering network namespaces. Each thread has its own, and a socket stays in the one it was created in."""
+"""Creates and enters network namespaces. Each thread has its own, and a socket stays where it was created."""
 
 import ctypes
 import errno
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 _CLONE_NEWNET = 0x40000000
 _NS_GET_USERNS = 0xB701
-_NEEDED = 1 << 12 | 1 << 21  # CAP_NET_ADMIN, CAP_SYS_ADMIN
+_NEEDED_CAPABILITIES = 1 << 12 | 1 << 21  # CAP_NET_ADMIN, CAP_SYS_ADMIN
 _MS_BIND = 1 << 12
 _MS_REC = 1 << 14
 _MS_SHARED = 1 << 20
@@ -36,6 +36,7 @@ def enter(path: str) -> None:
 
 
 def enter_open(descriptor: int) -> None:
+    """Move this thread into the network namespace that ``descriptor`` refers to."""
     if _libc.setns(descriptor, _CLONE_NEWNET) != 0:
         number = ctypes.get_errno()
         raise OSError(number, os.strerror(number))
@@ -43,15 +44,16 @@ def enter_open(descriptor: int) -> None:
 
 @contextmanager
 def _restored() -> Iterator[None]:
-    ours = os.open(_CURRENT, os.O_RDONLY | os.O_CLOEXEC)
+    """Return this thread to its current network namespace after the block."""
+    original = os.open(_CURRENT, os.O_RDONLY | os.O_CLOEXEC)
     try:
         yield
     finally:
         try:
-            if os.fstat(ours).st_ino != os.stat(_CURRENT).st_ino:
-                enter_open(ours)
+            if os.fstat(original).st_ino != os.stat(_CURRENT).st_ino:
+                enter_open(original)
         finally:
-            os.close(ours)
+            os.close(original)
 
 
 @contextmanager
@@ -82,10 +84,10 @@ def machine_network() -> "Executor | None":
     return _machine
 
 
-def _check(result: int, what: str) -> None:
+def _check(result: int, action: str) -> None:
     if result != 0:
         number = ctypes.get_errno()
-        raise OSError(number, f"{what}: {os.strerror(number)}")
+        raise OSError(number, f"{action}: {os.strerror(number)}")
 
 
 def enter_new(path: Path) -> None:
@@ -122,8 +124,9 @@ def can_configure() -> bool:
     """Return whether this process may configure its network namespace: it has the capabilities, and its user namespace
     owns the network.
     """
-    [held] = [line for line in Path("/proc/self/status").read_text().splitlines() if line.startswith("CapEff:")]
-    if int(held.split()[1], 16) & _NEEDED != _NEEDED:
+    status = Path("/proc/self/status").read_text().splitlines()
+    [effective] = [line.removeprefix("CapEff:") for line in status if line.startswith("CapEff:")]
+    if int(effective, 16) & _NEEDED_CAPABILITIES != _NEEDED_CAPABILITIES:
         return False
     network = os.open("/proc/self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
     try:

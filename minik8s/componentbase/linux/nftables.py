@@ -35,34 +35,104 @@ DSTNAT = -100
 FILTER = 0
 SRCNAT = 100
 
+# Messages.
 _NETLINK_NETFILTER = 12
-_SUBSYSTEM = 10
-_BATCH_BEGIN = 16
-_BATCH_END = 17
-_NEWTABLE = 0
-_DELTABLE = 2
-_NEWCHAIN = 3
-_GETCHAIN = 4
-_NEWRULE = 6
-_GETRULE = 7
-_DELRULE = 8
-_TABLE = 1  # the same attribute in tables, chains and rules
-_CHAIN_NAME = 3
-_CHAIN_HOOK = 4
-_CHAIN_POLICY = 5
-_CHAIN_TYPE = 7
-_RULE_CHAIN = 2
-_RULE_HANDLE = 3
-_RULE_EXPRESSIONS = 4
-_RULE_USERDATA = 7
-_META_IIFNAME = 6
-_META_OIFNAME = 7
-_META_L4PROTO = 16
-_NETWORK_HEADER = 1
-_TRANSPORT_HEADER = 2
+_NFPROTO_UNSPEC = 0
+_NFNL_SUBSYS_NFTABLES = 10
+_NFNL_MSG_BATCH_BEGIN = 16
+_NFNL_MSG_BATCH_END = 17
+_NFT_MSG_NEWTABLE = 0
+_NFT_MSG_DELTABLE = 2
+_NFT_MSG_NEWCHAIN = 3
+_NFT_MSG_GETCHAIN = 4
+_NFT_MSG_NEWRULE = 6
+_NFT_MSG_GETRULE = 7
+_NFT_MSG_DELRULE = 8
+#: ``struct nfgenmsg``: family, version and resource ID. It starts every message.
+_NFGENMSG = struct.Struct("!BBH")
+
+# Attributes of tables, chains and rules.
+_NFTA_TABLE_NAME = 1  # equal to NFTA_CHAIN_TABLE and NFTA_RULE_TABLE
+_NFTA_HOOK_HOOKNUM = 1
+_NFTA_HOOK_PRIORITY = 2
+_NFTA_CHAIN_NAME = 3
+_NFTA_CHAIN_HOOK = 4
+_NFTA_CHAIN_POLICY = 5
+_NFTA_CHAIN_TYPE = 7
+_NFTA_RULE_CHAIN = 2
+_NFTA_RULE_HANDLE = 3
+_NFTA_RULE_EXPRESSIONS = 4
+_NFTA_RULE_USERDATA = 7
+_NFTNL_UDATA_RULE_COMMENT = 0
+
+# Attributes of expressions.
+_NFTA_LIST_ELEM = 1
+_NFTA_EXPR_NAME = 1
+_NFTA_EXPR_DATA = 2
+_NFTA_DATA_VALUE = 1
+_NFTA_DATA_VERDICT = 2
+_NFTA_VERDICT_CODE = 1
+_NFTA_BITWISE_SREG = 1
+_NFTA_BITWISE_DREG = 2
+_NFTA_BITWISE_LEN = 3
+_NFTA_BITWISE_MASK = 4
+_NFTA_BITWISE_XOR = 5
+_NFTA_CMP_SREG = 1
+_NFTA_CMP_OP = 2
+_NFTA_CMP_DATA = 3
+_NFTA_CT_DREG = 1
+_NFTA_CT_KEY = 2
+_NFTA_FIB_DREG = 1
+_NFTA_FIB_RESULT = 2
+_NFTA_FIB_FLAGS = 3
+_NFTA_IMMEDIATE_DREG = 1
+_NFTA_IMMEDIATE_DATA = 2
+_NFTA_META_DREG = 1
+_NFTA_META_KEY = 2
+_NFTA_NAT_TYPE = 1
+_NFTA_NAT_FAMILY = 2
+_NFTA_NAT_REG_ADDR_MIN = 3
+_NFTA_NAT_REG_PROTO_MIN = 5
+_NFTA_PAYLOAD_DREG = 1
+_NFTA_PAYLOAD_BASE = 2
+_NFTA_PAYLOAD_OFFSET = 3
+_NFTA_PAYLOAD_LEN = 4
+_NFTA_REDIR_REG_PROTO_MIN = 1
+_NFTA_REJECT_TYPE = 1
+_NFTA_REJECT_ICMP_CODE = 2
+_NFTA_TARGET_NAME = 1
+
+# Their values.
+_NFT_REG_VERDICT = 0
+_NFT_REG_1 = 1
+_NFT_REG_2 = 2
+_NFT_CMP_EQ = 0
+_NFT_CMP_NEQ = 1
+_NFT_CT_STATE = 0
+_CT_STATE_ESTABLISHED = 1 << 1
+_CT_STATE_RELATED = 1 << 2
+_NFT_FIB_RESULT_ADDRTYPE = 3
+_NFTA_FIB_F_DADDR = 1 << 1
+_RTN_LOCAL = 2
+_NFT_NAT_DNAT = 1
+_NFT_REJECT_ICMP_UNREACH = 0
+_ICMP_PKT_FILTERED = 13
+_NFT_META_IIFNAME = 6
+_NFT_META_OIFNAME = 7
+_NFT_META_L4PROTO = 16
+_NFT_PAYLOAD_NETWORK_HEADER = 1
+_NFT_PAYLOAD_TRANSPORT_HEADER = 2
+_NF_DROP = 0
+_NF_ACCEPT = 1
+_ENCODED_DROP = struct.pack("!i", _NF_DROP)
+
+# Packet headers.
 _PROTOCOLS = {"tcp": 6, "udp": 17, "sctp": 132}
-_DROP = 0
-_ACCEPT = 1
+_SOURCE_ADDRESS_OFFSET = 12
+_DESTINATION_ADDRESS_OFFSET = 16
+_ADDRESS_SIZE = 4
+_DESTINATION_PORT_OFFSET = 2
+_PORT_SIZE = 2
 
 #: A message of a transaction: type, flags, family, attributes.
 _Change = tuple[int, int, int, bytes]
@@ -80,97 +150,140 @@ def _decode(value: bytes) -> str:
     return value.rstrip(b"\0").decode(errors="surrogateescape")
 
 
+def _nested(kind: int, *values: bytes) -> bytes:
+    return attribute(kind | NESTED, b"".join(values))
+
+
 def _data(kind: int, value: bytes) -> bytes:
-    return attribute(kind | NESTED, attribute(1, value))
+    return _nested(kind, attribute(_NFTA_DATA_VALUE, value))
 
 
 def _expression(name: str, *values: bytes) -> bytes:
-    return attribute(1 | NESTED, _text(1, name) + attribute(2 | NESTED, b"".join(values)))
+    return _nested(_NFTA_LIST_ELEM, _text(_NFTA_EXPR_NAME, name), _nested(_NFTA_EXPR_DATA, *values))
 
 
 # -- matches: each loads register 1 and compares it ---------------------------------------------------------------------
 
 
 def _compare(value: bytes, *, negate: bool = False) -> bytes:
-    return _expression("cmp", _number(1, 1), _number(2, int(negate)), _data(3, value))
+    operator = _NFT_CMP_NEQ if negate else _NFT_CMP_EQ
+    return _expression(
+        "cmp", _number(_NFTA_CMP_SREG, _NFT_REG_1), _number(_NFTA_CMP_OP, operator), _data(_NFTA_CMP_DATA, value)
+    )
 
 
 def _mask(mask: bytes) -> bytes:
-    sizes = _number(1, 1) + _number(2, 1) + _number(3, len(mask))
-    return _expression("bitwise", sizes, _data(4, mask), _data(5, bytes(len(mask))))
+    return _expression(
+        "bitwise",
+        _number(_NFTA_BITWISE_SREG, _NFT_REG_1),
+        _number(_NFTA_BITWISE_DREG, _NFT_REG_1),
+        _number(_NFTA_BITWISE_LEN, len(mask)),
+        _data(_NFTA_BITWISE_MASK, mask),
+        _data(_NFTA_BITWISE_XOR, bytes(len(mask))),
+    )
 
 
 def _meta(key: int) -> bytes:
-    return _expression("meta", _number(1, 1), _number(2, key))
+    return _expression("meta", _number(_NFTA_META_DREG, _NFT_REG_1), _number(_NFTA_META_KEY, key))
 
 
 def _payload(header: int, offset: int, length: int) -> bytes:
-    return _expression("payload", _number(1, 1), _number(2, header), _number(3, offset), _number(4, length))
+    return _expression(
+        "payload",
+        _number(_NFTA_PAYLOAD_DREG, _NFT_REG_1),
+        _number(_NFTA_PAYLOAD_BASE, header),
+        _number(_NFTA_PAYLOAD_OFFSET, offset),
+        _number(_NFTA_PAYLOAD_LEN, length),
+    )
 
 
 def _address(offset: int, cidr: str, *, negate: bool) -> bytes:
     network = IPv4Network(cidr)
-    loaded = _payload(_NETWORK_HEADER, offset, 4) + _mask(network.netmask.packed)
+    loaded = _payload(_NFT_PAYLOAD_NETWORK_HEADER, offset, _ADDRESS_SIZE) + _mask(network.netmask.packed)
     return loaded + _compare(network.network_address.packed, negate=negate)
 
 
 def iifname(name: str, *, negate: bool = False) -> bytes:
-    return _meta(_META_IIFNAME) + _compare(name.encode() + b"\0", negate=negate)
+    return _meta(_NFT_META_IIFNAME) + _compare(name.encode() + b"\0", negate=negate)
 
 
 def oifname(name: str, *, negate: bool = False) -> bytes:
-    return _meta(_META_OIFNAME) + _compare(name.encode() + b"\0", negate=negate)
+    return _meta(_NFT_META_OIFNAME) + _compare(name.encode() + b"\0", negate=negate)
 
 
 def saddr(cidr: str, *, negate: bool = False) -> bytes:
-    return _address(12, cidr, negate=negate)
+    return _address(_SOURCE_ADDRESS_OFFSET, cidr, negate=negate)
 
 
 def daddr(cidr: str, *, negate: bool = False) -> bytes:
-    return _address(16, cidr, negate=negate)
+    return _address(_DESTINATION_ADDRESS_OFFSET, cidr, negate=negate)
 
 
 def protocol(name: str, port: int = 0) -> bytes:
-    """Return a rule expression that matches the protocol ``name`` (tcp, udp or sctp), and the destination ``port`` if
-    one is given.
-    """
-    found = _meta(_META_L4PROTO) + _compare(bytes([_PROTOCOLS[name]]))
-    return found + (_payload(_TRANSPORT_HEADER, 2, 2) + _compare(port.to_bytes(2)) if port else b"")
+    """Match the protocol ``name`` (tcp, udp or sctp), and the destination ``port`` if one is given."""
+    match = _meta(_NFT_META_L4PROTO) + _compare(bytes([_PROTOCOLS[name]]))
+    if port:
+        match += _payload(_NFT_PAYLOAD_TRANSPORT_HEADER, _DESTINATION_PORT_OFFSET, _PORT_SIZE)
+        match += _compare(port.to_bytes(_PORT_SIZE))
+    return match
 
 
 #: ``ct state established,related``
 ESTABLISHED = (
-    _expression("ct", _number(1, 1), _number(2, 0)) + _mask(struct.pack("=I", 6)) + _compare(bytes(4), negate=True)
+    _expression("ct", _number(_NFTA_CT_DREG, _NFT_REG_1), _number(_NFTA_CT_KEY, _NFT_CT_STATE))
+    + _mask(struct.pack("=I", _CT_STATE_ESTABLISHED | _CT_STATE_RELATED))
+    + _compare(struct.pack("=I", 0), negate=True)
 )
 #: ``fib daddr type local``
-LOCAL_DESTINATION = _expression("fib", _number(1, 1), _number(2, 3), _number(3, 2)) + _compare(struct.pack("=I", 2))
+LOCAL_DESTINATION = _expression(
+    "fib",
+    _number(_NFTA_FIB_DREG, _NFT_REG_1),
+    _number(_NFTA_FIB_RESULT, _NFT_FIB_RESULT_ADDRTYPE),
+    _number(_NFTA_FIB_FLAGS, _NFTA_FIB_F_DADDR),
+) + _compare(struct.pack("=I", _RTN_LOCAL))
 
 
 # -- actions ------------------------------------------------------------------------------------------------------------
 
 
 def _verdict(code: int) -> bytes:
-    return _expression("immediate", _number(1, 0), attribute(2 | NESTED, attribute(2 | NESTED, _number(1, code))))
+    verdict = _nested(_NFTA_DATA_VERDICT, _number(_NFTA_VERDICT_CODE, code))
+    return _expression(
+        "immediate", _number(_NFTA_IMMEDIATE_DREG, _NFT_REG_VERDICT), _nested(_NFTA_IMMEDIATE_DATA, verdict)
+    )
 
 
 def _load(register: int, value: bytes) -> bytes:
-    return _expression("immediate", _number(1, register), _data(2, value))
+    return _expression("immediate", _number(_NFTA_IMMEDIATE_DREG, register), _data(_NFTA_IMMEDIATE_DATA, value))
 
 
-ACCEPT = _verdict(_ACCEPT)
-DROP = _verdict(_DROP)
+ACCEPT = _verdict(_NF_ACCEPT)
+DROP = _verdict(_NF_DROP)
 #: ``reject with icmp admin-prohibited``
-REJECT = _expression("reject", _number(1, 0), attribute(2, bytes([13])))
+REJECT = _expression(
+    "reject",
+    _number(_NFTA_REJECT_TYPE, _NFT_REJECT_ICMP_UNREACH),
+    attribute(_NFTA_REJECT_ICMP_CODE, bytes([_ICMP_PKT_FILTERED])),
+)
 MASQUERADE = _expression("masq")
 
 
 def redirect(port: int) -> bytes:
-    return _load(1, port.to_bytes(2)) + _expression("redir", _number(1, 1))
+    """Send the packet to ``port`` on this machine."""
+    target = _load(_NFT_REG_1, port.to_bytes(_PORT_SIZE))
+    return target + _expression("redir", _number(_NFTA_REDIR_REG_PROTO_MIN, _NFT_REG_1))
 
 
 def dnat(ip: str, port: int) -> bytes:
-    target = _load(1, IPv4Address(ip).packed) + _load(2, port.to_bytes(2))
-    return target + _expression("nat", _number(1, 1), _number(2, IP), _number(3, 1), _number(5, 2))
+    """Rewrite the packet's destination."""
+    target = _load(_NFT_REG_1, IPv4Address(ip).packed) + _load(_NFT_REG_2, port.to_bytes(_PORT_SIZE))
+    return target + _expression(
+        "nat",
+        _number(_NFTA_NAT_TYPE, _NFT_NAT_DNAT),
+        _number(_NFTA_NAT_FAMILY, IP),
+        _number(_NFTA_NAT_REG_ADDR_MIN, _NFT_REG_1),
+        _number(_NFTA_NAT_REG_PROTO_MIN, _NFT_REG_2),
+    )
 
 
 # -- tables, chains and rules -------------------------------------------------------------------------------------------
@@ -198,29 +311,71 @@ class Rule(NamedTuple):
 
 
 def _denies(expressions: bytes) -> bool:
+    """Return whether a rule's expressions drop or reject, natively or by iptables' REJECT target."""
     for _, expression in attribute_list(expressions):
         values = attributes(expression)
-        name = _decode(values[1])
-        data = attributes(values.get(2, b""))
-        if name == "reject" or (name == "target" and _decode(data[1]) == "REJECT"):
+        name = _decode(values[_NFTA_EXPR_NAME])
+        data = attributes(values.get(_NFTA_EXPR_DATA, b""))
+        if name == "reject" or (name == "target" and _decode(data[_NFTA_TARGET_NAME]) == "REJECT"):
             return True
-        if name == "immediate" and attributes(attributes(data[2]).get(2, b"")).get(1) == bytes(4):
-            return True
+        if name == "immediate":
+            verdict = attributes(data[_NFTA_IMMEDIATE_DATA]).get(_NFTA_DATA_VERDICT, b"")
+            if attributes(verdict).get(_NFTA_VERDICT_CODE) == _ENCODED_DROP:
+                return True
     return False
+
+
+def _encode_comment(comment: str) -> bytes:
+    """Return a rule's user data as ``nft`` writes it: type, length and value."""
+    return bytes([_NFTNL_UDATA_RULE_COMMENT, len(comment) + 1]) + comment.encode() + b"\0"
+
+
+def _decode_comment(user_data: bytes) -> str:
+    if len(user_data) <= 2:
+        return ""
+    kind, length, *value = user_data
+    return _decode(bytes(value[:length])) if kind == _NFTNL_UDATA_RULE_COMMENT else ""
+
+
+def _decode_chain(family: int, values: dict[int, bytes]) -> Chain:
+    hook = attributes(values.get(_NFTA_CHAIN_HOOK, b""))
+    return Chain(
+        table=_decode(values[_NFTA_TABLE_NAME]),
+        name=_decode(values[_NFTA_CHAIN_NAME]),
+        hook=int.from_bytes(hook[_NFTA_HOOK_HOOKNUM]) if hook else None,
+        priority=int.from_bytes(hook.get(_NFTA_HOOK_PRIORITY, b""), signed=True),
+        kind=_decode(values.get(_NFTA_CHAIN_TYPE, b"")),
+        drops=values.get(_NFTA_CHAIN_POLICY) == _ENCODED_DROP,
+        family=family,
+    )
+
+
+def _decode_rule(values: dict[int, bytes]) -> Rule:
+    return Rule(
+        chain=_decode(values[_NFTA_RULE_CHAIN]),
+        handle=values[_NFTA_RULE_HANDLE],
+        comment=_decode_comment(values.get(_NFTA_RULE_USERDATA, b"")),
+        denies=_denies(values.get(_NFTA_RULE_EXPRESSIONS, b"")),
+    )
 
 
 def _new_chain(chain: Chain) -> _Change:
     assert chain.hook is not None
-    values = _text(_TABLE, chain.table) + _text(_CHAIN_NAME, chain.name) + _text(_CHAIN_TYPE, chain.kind)
-    values += attribute(_CHAIN_HOOK | NESTED, _number(1, chain.hook) + _number(2, chain.priority))
-    return _NEWCHAIN, CREATE, chain.family, values + _number(_CHAIN_POLICY, _DROP if chain.drops else _ACCEPT)
+    values = _text(_NFTA_TABLE_NAME, chain.table) + _text(_NFTA_CHAIN_NAME, chain.name)
+    values += _text(_NFTA_CHAIN_TYPE, chain.kind)
+    values += _nested(
+        _NFTA_CHAIN_HOOK, _number(_NFTA_HOOK_HOOKNUM, chain.hook), _number(_NFTA_HOOK_PRIORITY, chain.priority)
+    )
+    values += _number(_NFTA_CHAIN_POLICY, _NF_DROP if chain.drops else _NF_ACCEPT)
+    return _NFT_MSG_NEWCHAIN, CREATE, chain.family, values
 
 
 def _new_rule(chain: Chain, rule: bytes, flags: int, comment: str = "") -> _Change:
-    values = _text(_TABLE, chain.table) + _text(_RULE_CHAIN, chain.name) + attribute(_RULE_EXPRESSIONS | NESTED, rule)
+    values = _text(_NFTA_TABLE_NAME, chain.table) + _text(_NFTA_RULE_CHAIN, chain.name)
+    values += _nested(_NFTA_RULE_EXPRESSIONS, rule)
     if comment:
-        values += attribute(_RULE_USERDATA, bytes([0, len(comment) + 1]) + comment.encode() + b"\0")
-    return _NEWRULE, CREATE | flags, chain.family, values
+        values += attribute(_NFTA_RULE_USERDATA, _encode_comment(comment))
+    return _NFT_MSG_NEWRULE, CREATE | flags, chain.family, values
 
 
 class Nftables(Netlink):
@@ -231,63 +386,51 @@ class Nftables(Netlink):
     def __init__(self) -> None:
         super().__init__(_NETLINK_NETFILTER)
 
-    def _dump(self, kind: int, family: int, values: bytes, what: str) -> list[tuple[int, dict[int, bytes]]]:
-        replies = self._request(_SUBSYSTEM << 8 | kind, DUMP, bytes([family, 0, 0, 0]) + values, what)
-        return [(body[0], attributes(body[4:])) for _, body in replies]
+    def _dump(self, kind: int, family: int, values: bytes, action: str) -> list[tuple[int, dict[int, bytes]]]:
+        """Send a GET request, and return the family and attributes of each object."""
+        request = _NFGENMSG.pack(family, 0, 0) + values
+        replies = self._request(_NFNL_SUBSYS_NFTABLES << 8 | kind, DUMP, request, action)
+        return [(body[0], attributes(body[_NFGENMSG.size :])) for _, body in replies]
 
-    def _commit(self, changes: Sequence[_Change], what: str) -> None:
+    def _commit(self, changes: Sequence[_Change], action: str) -> None:
+        """Apply the changes in one transaction. ``action`` describes it in an error."""
         self._sequence += 1
-        marker = struct.pack("!BBH", 0, 0, _SUBSYSTEM)
-        batch = self._message(_BATCH_BEGIN, 0, marker)
+        marker = _NFGENMSG.pack(_NFPROTO_UNSPEC, 0, _NFNL_SUBSYS_NFTABLES)
+        batch = self._message(_NFNL_MSG_BATCH_BEGIN, 0, marker)
         for number, (kind, flags, family, values) in enumerate(changes, 1):
             acknowledge = ACK if number == len(changes) else 0  # errors are reported anyway, and before it
-            batch += self._message(_SUBSYSTEM << 8 | kind, flags | acknowledge, bytes([family, 0, 0, 0]) + values)
-        batch += self._message(_BATCH_END, 0, marker)
+            body = _NFGENMSG.pack(family, 0, 0) + values
+            batch += self._message(_NFNL_SUBSYS_NFTABLES << 8 | kind, flags | acknowledge, body)
+        batch += self._message(_NFNL_MSG_BATCH_END, 0, marker)
         self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, len(batch))
         self._socket.send(batch)
-        self._replies(what)
+        self._replies(action)
 
     def chains(self) -> list[Chain]:
-        found = []
-        for family, values in self._dump(_GETCHAIN, 0, b"", "list nftables chains"):
-            hook = attributes(values.get(_CHAIN_HOOK, b""))
-            found.append(
-                Chain(
-                    table=_decode(values[_TABLE]),
-                    name=_decode(values[_CHAIN_NAME]),
-                    hook=int.from_bytes(hook[1]) if hook else None,
-                    priority=int.from_bytes(hook.get(2, b""), signed=True),
-                    kind=_decode(values.get(_CHAIN_TYPE, b"")),
-                    drops=values.get(_CHAIN_POLICY) == bytes(4),
-                    family=family,
-                )
-            )
-        return found
+        replies = self._dump(_NFT_MSG_GETCHAIN, _NFPROTO_UNSPEC, b"", "list nftables chains")
+        return [_decode_chain(family, values) for family, values in replies]
 
     def rules(self, family: int, table: str) -> list[Rule]:
-        found = []
-        for _, values in self._dump(_GETRULE, family, _text(_TABLE, table), f"list the rules of table {table}"):
-            note = values.get(_RULE_USERDATA, b"")
-            comment = _decode(note[2 : 2 + note[1]]) if len(note) > 2 and note[0] == 0 else ""
-            denies = _denies(values.get(_RULE_EXPRESSIONS, b""))
-            found.append(Rule(_decode(values[_RULE_CHAIN]), values[_RULE_HANDLE], comment, denies))
-        return found
+        name = _text(_NFTA_TABLE_NAME, table)
+        replies = self._dump(_NFT_MSG_GETRULE, family, name, f"list the rules of table {table}")
+        return [_decode_rule(values) for _, values in replies]
 
     def replace_table(self, chains: dict[Chain, list[bytes]]) -> None:
         """Replace a table's whole content with these base chains and their rules."""
         [(family, table)] = {(chain.family, chain.table) for chain in chains}
-        name = _text(_TABLE, table)
-        changes = [(_NEWTABLE, CREATE, family, name), (_DELTABLE, 0, family, name), (_NEWTABLE, CREATE, family, name)]
+        name = _text(_NFTA_TABLE_NAME, table)
+        create = (_NFT_MSG_NEWTABLE, CREATE, family, name)
+        changes = [create, (_NFT_MSG_DELTABLE, 0, family, name), create]  # deleting a missing table would fail
         for chain, rules in chains.items():
             changes += [_new_chain(chain), *(_new_rule(chain, rule, APPEND) for rule in rules)]
         self._commit(changes, f"write nftables table {table}")
 
     def delete_table(self, table: str, family: int = IP) -> None:
-        self._commit([(_DELTABLE, 0, family, _text(_TABLE, table))], f"delete nftables table {table}")
+        self._commit([(_NFT_MSG_DELTABLE, 0, family, _text(_NFTA_TABLE_NAME, table))], f"delete nftables table {table}")
 
     def put_chain(self, chain: Chain) -> None:
         """Create a base chain and its table, or set the policy of the existing one."""
-        table = (_NEWTABLE, CREATE, chain.family, _text(_TABLE, chain.table))
+        table = (_NFT_MSG_NEWTABLE, CREATE, chain.family, _text(_NFTA_TABLE_NAME, chain.table))
         self._commit([table, _new_chain(chain)], f"write nftables chain {chain.table} {chain.name}")
 
     def insert_rules(self, chain: Chain, rules: Sequence[bytes], comment: str) -> None:
@@ -296,6 +439,6 @@ class Nftables(Netlink):
         self._commit(changes, f"insert into nftables chain {chain.table} {chain.name}")
 
     def delete_rules(self, family: int, table: str, rules: Sequence[Rule]) -> None:
-        places = (_text(_RULE_CHAIN, rule.chain) + attribute(_RULE_HANDLE, rule.handle) for rule in rules)
-        changes = [(_DELRULE, 0, family, _text(_TABLE, table) + place) for place in places]
+        places = (_text(_NFTA_RULE_CHAIN, rule.chain) + attribute(_NFTA_RULE_HANDLE, rule.handle) for rule in rules)
+        changes = [(_NFT_MSG_DELRULE, 0, family, _text(_NFTA_TABLE_NAME, table) + place) for place in places]
         self._commit(changes, f"delete rules from nftables table {table}")

@@ -5,7 +5,9 @@ from pathlib import Path
 
 from minik8s.componentbase.host import system
 
-_NEEDED = {12: "CAP_NET_ADMIN", 19: "CAP_SYS_PTRACE", 21: "CAP_SYS_ADMIN"}
+#: The uid map of the initial user namespace.
+_IDENTITY_MAP = [[0, 0, 2**32 - 1]]
+_NEEDED_CAPABILITIES = {12: "CAP_NET_ADMIN", 19: "CAP_SYS_PTRACE", 21: "CAP_SYS_ADMIN"}
 
 
 def _user_map() -> list[list[int]]:
@@ -18,7 +20,10 @@ def _user_map() -> list[list[int]]:
 def outer_user() -> int:
     """Return this process's uid in the parent user namespace."""
     user = os.geteuid()
-    return next((outside + user - here for here, outside, count in _user_map() if here <= user < here + count), user)
+    for inside, outside, count in _user_map():
+        if inside <= user < inside + count:
+            return outside + user - inside
+    return user
 
 
 def other_users() -> int:
@@ -26,16 +31,18 @@ def other_users() -> int:
 
     Return 0 unless the uid map has the rootless layout: one entry for uid 0, and one range that starts at uid 1.
     """
-    found = _user_map()
-    return found[1][2] if len(found) == 2 and found[0][::2] == [0, 1] and found[1][0] == 1 else 0
+    match _user_map():
+        case [[0, _, 1], [1, _, count]]:
+            return count
+    return 0
 
 
 def has_root() -> bool:
     """Return whether this process is real root. Uid 0 in a user namespace or an unprivileged container is not."""
-    if os.geteuid() != 0 or _user_map() != [[0, 0, 4294967295]]:
+    if os.geteuid() != 0 or _user_map() != _IDENTITY_MAP:
         return False
     for line in Path("/proc/self/status").read_text().splitlines():
         if line.startswith("CapEff:"):
-            held = int(line.split()[1], 16)
-            return all(held >> number & 1 for number in _NEEDED)
+            effective = int(line.split()[1], 16)
+            return all(effective >> number & 1 for number in _NEEDED_CAPABILITIES)
     return False

@@ -6,6 +6,7 @@ linux/rtnetlink.h, linux/if_link.h, linux/veth.h; man 7 rtnetlink.
 """
 
 import contextlib
+import errno
 import os
 import socket
 import struct
@@ -82,9 +83,13 @@ BOOT = 3
 _RT_TABLE_LOCAL = 255
 _RTNH_F_ONLINK = 4
 
+#: ``ifinfomsg``: family, type, index, flags, and the mask of the flags to change.
 _LINK = struct.Struct("=BxHiII")
+#: ``ifaddrmsg``: family, prefix length, flags, scope, link index.
 _ADDRESS = struct.Struct("=BBBBi")
+#: ``rtmsg``: family, destination and source prefix lengths, TOS, table, protocol, scope, type, flags.
 _ROUTE = struct.Struct("=BBBBBBBBI")
+#: ``rtnexthop``: length, flags, weight, link index.
 _NEXT_HOP = struct.Struct("=HBBi")
 
 
@@ -118,6 +123,21 @@ def _number(value: int) -> bytes:
     return struct.pack("=I", value)
 
 
+def _link_header(index: int = 0, *, flags: int = 0, change: int = 0, family: int = socket.AF_UNSPEC) -> bytes:
+    return _LINK.pack(family, 0, index, flags, change)
+
+
+def _link_name(name: str) -> bytes:
+    return attribute(_IFLA_IFNAME, name.encode() + b"\0")
+
+
+def _scope(route: Route) -> int:
+    if route.kind == LOCAL:
+        return _SCOPE_HOST
+    is_direct = route.kind == UNICAST and not (route.gateway or route.hops)
+    return _SCOPE_LINK if is_direct else _SCOPE_UNIVERSE
+
+
 class Rtnetlink(Netlink):
     """A netlink client for the links, addresses and routes of the network namespace in which it was opened."""
 
@@ -137,26 +157,23 @@ class Rtnetlink(Netlink):
         return Link(index, name, mtu, master, bool(flags & _IFF_UP), alias)
 
     def link(self, name: str) -> Link | None:
-        body = _LINK.pack(0, 0, 0, 0, 0) + attribute(_IFLA_IFNAME, name.encode() + b"\0")
+        body = _link_header() + _link_name(name)
         try:
-            answers = self._request(_GETLINK, 0, body, f"look up link {name}")
-        except OSError as e:
-            if e.errno == 19:  # ENODEV
+            [(_kind, reply), *_] = self._request(_GETLINK, 0, body, f"look up link {name}")
+        except OSError as error:
+            if error.errno == errno.ENODEV:
                 return None
             raise
-        return self._link(answers[0][1])
+        return self._link(reply)
 
     def links(self) -> list[Link]:
-        return [
-            self._link(body) for _kind, body in self._request(_GETLINK, DUMP, _LINK.pack(0, 0, 0, 0, 0), "list links")
-        ]
+        replies = self._request(_GETLINK, DUMP, _link_header(), "list links")
+        return [self._link(body) for _kind, body in replies]
 
     def add_bridge(self, name: str) -> Link:
         info = attribute(_IFLA_INFO_KIND, b"bridge")
         info += attribute(_IFLA_INFO_DATA, attribute(_IFLA_BR_FORWARD_DELAY, _number(0)))
-        body = (
-            _LINK.pack(0, 0, 0, 0, 0) + attribute(_IFLA_IFNAME, name.encode() + b"\0") + attribute(_IFLA_LINKINFO, info)
-        )
+        body = _link_header() + _link_name(name) + attribute(_IFLA_LINKINFO, info)
         try:
             self._request(_NEWLINK, CREATE | EXCL, body, f"add bridge {name}")
         except FileExistsError:
@@ -169,22 +186,22 @@ class Rtnetlink(Netlink):
         """Create a veth pair. The end ``name`` stays in this network namespace, up and attached to the bridge with
         index ``master``. The end ``peer`` goes into the namespace whose file descriptor is ``peer_namespace``.
         """
-        common = attribute(_IFLA_MTU, _number(mtu))
-        far = _LINK.pack(0, 0, 0, 0, 0) + attribute(_IFLA_IFNAME, peer.encode() + b"\0") + common
-        far += attribute(_IFLA_NET_NS_FD, _number(peer_namespace))
+        mtu_attribute = attribute(_IFLA_MTU, _number(mtu))
+        peer_attributes = _link_header() + _link_name(peer) + mtu_attribute
+        peer_attributes += attribute(_IFLA_NET_NS_FD, _number(peer_namespace))
         info = attribute(_IFLA_INFO_KIND, b"veth")
-        info += attribute(_IFLA_INFO_DATA, attribute(_VETH_INFO_PEER, far))
-        body = _LINK.pack(0, 0, 0, _IFF_UP, _IFF_UP) + attribute(_IFLA_IFNAME, name.encode() + b"\0") + common
+        info += attribute(_IFLA_INFO_DATA, attribute(_VETH_INFO_PEER, peer_attributes))
+        body = _link_header(flags=_IFF_UP, change=_IFF_UP) + _link_name(name) + mtu_attribute
         body += attribute(_IFLA_MASTER, _number(master)) + attribute(_IFLA_LINKINFO, info)
         self._request(_NEWLINK, CREATE | EXCL, body, f"add veth pair {name}")
 
     def send_back(self, index: int) -> None:
         """Enable hairpin mode on a bridge port, so that frames may leave by the port they arrived on."""
         mode = attribute(_IFLA_PROTINFO | NESTED, attribute(_IFLA_BRPORT_MODE, b"\1"))
-        self._request(_SETLINK, 0, _LINK.pack(socket.AF_BRIDGE, 0, index, 0, 0) + mode, f"set the mode of port {index}")
+        self._request(_SETLINK, 0, _link_header(index, family=socket.AF_BRIDGE) + mode, f"set the mode of port {index}")
 
     def set_up(self, index: int, *, mtu: int = 0, address: bytes = b"", master: int = 0) -> None:
-        body = _LINK.pack(0, 0, index, _IFF_UP, _IFF_UP)
+        body = _link_header(index, flags=_IFF_UP, change=_IFF_UP)
         if master:
             body += attribute(_IFLA_MASTER, _number(master))
         if mtu:
@@ -195,19 +212,19 @@ class Rtnetlink(Netlink):
 
     def set_down(self, index: int) -> None:
         """Take a link down. The other end of a veth pair loses its carrier, but keeps its addresses and routes."""
-        self._request(_NEWLINK, 0, _LINK.pack(0, 0, index, 0, _IFF_UP), f"set link {index} down")
+        self._request(_NEWLINK, 0, _link_header(index, change=_IFF_UP), f"set link {index} down")
 
     def set_alias(self, index: int, alias: str) -> None:
-        body = _LINK.pack(0, 0, index, 0, 0) + attribute(_IFLA_IFALIAS, os.fsencode(alias))
+        body = _link_header(index) + attribute(_IFLA_IFALIAS, os.fsencode(alias))
         self._request(_NEWLINK, 0, body, f"set the alias of link {index}")
 
     def delete_link(self, name: str) -> bool:
         """Delete a link by name; return whether it existed."""
-        body = _LINK.pack(0, 0, 0, 0, 0) + attribute(_IFLA_IFNAME, name.encode() + b"\0")
+        body = _link_header() + _link_name(name)
         try:
             self._request(_DELLINK, 0, body, f"delete link {name}")
-        except OSError as e:
-            if e.errno == 19:
+        except OSError as error:
+            if error.errno == errno.ENODEV:
                 return False
             raise
         return True
@@ -216,15 +233,15 @@ class Rtnetlink(Netlink):
 
     def addresses(self, version: int = 4) -> list[tuple[int, Interface]]:
         """List ``(link index, address with prefix)`` for all addresses of an IP version."""
-        found = []
+        addresses = []
         body = _ADDRESS.pack(_FAMILIES[version], 0, 0, 0, 0)
         for _kind, data in self._request(_GETADDR, DUMP, body, "list addresses"):
             family, prefix, _flags, _scope, index = _ADDRESS.unpack_from(data)
             values = attributes(data[_ADDRESS.size :])
             local = values.get(_IFA_LOCAL) or values.get(_IFA_ADDRESS)
             if family == _FAMILIES[version] and local:
-                found.append((index, ip_interface((local, prefix))))
-        return found
+                addresses.append((index, ip_interface((local, prefix))))
+        return addresses
 
     def add_address(self, index: int, address: Interface) -> bool:
         """Add an address to a link; return False if it was there already."""
@@ -248,8 +265,8 @@ class Rtnetlink(Netlink):
 
     def routes(self, version: int = 4, *, all_kinds: bool = False) -> list[Route]:
         """List the main table's routes of an IP version: only unicast routes, unless ``all_kinds`` is set."""
-        found = []
-        nowhere = bytes(4 if version == 4 else 16)
+        routes = []
+        unspecified = bytes(4 if version == 4 else 16)
         body = _ROUTE.pack(_FAMILIES[version], 0, 0, 0, 0, 0, 0, 0, 0)
         for _kind, data in self._request(_GETROUTE, DUMP, body, "list routes"):
             family, prefix, _src, _tos, table, protocol, _scope, kind, _flags = _ROUTE.unpack_from(data)
@@ -257,16 +274,16 @@ class Rtnetlink(Netlink):
             table = int.from_bytes(values.get(_RTA_TABLE, bytes([table])), "little")
             if family != _FAMILIES[version] or table != _RT_TABLE_MAIN or not (all_kinds or kind == UNICAST):
                 continue
-            network = ip_network((values.get(_RTA_DST, nowhere), prefix))
+            network = ip_network((values.get(_RTA_DST, unspecified), prefix))
             gateway = ip_address(values[_RTA_GATEWAY]) if _RTA_GATEWAY in values else None
             index = int.from_bytes(values.get(_RTA_OIF, b""), "little")
-            found.append(Route(network, gateway, index, protocol, kind))
-        return found
+            routes.append(Route(network, gateway, index, protocol, kind))
+        return routes
 
     def put_route(self, route: Route) -> None:
         """Add a route, replacing any route to the same network."""
-        what = f"route to {route.network} via {route.gateway or f'link {route.index}'}"
-        self._request(_NEWROUTE, CREATE | REPLACE, self._route(route), what)
+        action = f"route to {route.network} via {route.gateway or f'link {route.index}'}"
+        self._request(_NEWROUTE, CREATE | REPLACE, self._route(route), action)
 
     def delete_route(self, route: Route) -> None:
         try:
@@ -293,8 +310,7 @@ class Rtnetlink(Netlink):
 
     @staticmethod
     def _route(route: Route) -> bytes:
-        direct = route.kind == UNICAST and not (route.gateway or route.hops)
-        scope = _SCOPE_HOST if route.kind == LOCAL else _SCOPE_LINK if direct else _SCOPE_UNIVERSE
+        scope = _scope(route)
         table = _RT_TABLE_LOCAL if route.kind == LOCAL else route.table
         flags = _RTNH_F_ONLINK if route.gateway and route.index else 0
         family = _FAMILIES[route.network.version]

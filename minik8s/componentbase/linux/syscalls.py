@@ -1,8 +1,9 @@
 """Linux system calls that only some builds of Python expose. The counterpart of golang.org/x/sys/unix.
 
-CPython wraps a call only if the headers it was compiled against declare it. conda's and uv's builds target old C libraries, so they
-lack these although the running kernel (5.3 or newer) has them. Use this module instead of ``os``, ``signal`` and ``fcntl``:
-each function uses the interpreter's wrapper if there is one, and ctypes otherwise. Errors are the same OSError subclasses either way.
+CPython wraps a call only if the headers it was compiled against declare it. conda's and uv's builds target old C
+libraries, so they lack these although the running kernel (5.3 or newer) has them. Use this module instead of ``os``,
+``signal`` and ``fcntl``: each function uses the interpreter's wrapper if there is one, and ctypes otherwise. Errors
+are the same OSError subclasses either way.
 """
 
 import os
@@ -26,7 +27,10 @@ _MEMFD_CREATE = {"x86_64": 319, "aarch64": 279, "riscv64": 279, "ppc64le": 360, 
 
 
 def pidfd_open(pid: int) -> int:
-    """Return a close-on-exec descriptor that becomes readable when the process exits. Raises ProcessLookupError if it is gone."""
+    """Return a close-on-exec descriptor that becomes readable when the process exits.
+
+    Raises ProcessLookupError if it is already gone.
+    """
     if hasattr(os, "pidfd_open"):
         return os.pidfd_open(pid)
     return _call("syscall", _PIDFD_OPEN, pid, 0)
@@ -71,7 +75,7 @@ def _call(function: str, *arguments: int | bytes) -> int:
     import ctypes  # most interpreters never get here, and short commands start faster without it
 
     # syscall(2) reads each argument as a long; ctypes would pass an int and leave the upper half undefined.
-    words = [ctypes.c_long(each) if isinstance(each, int) else each for each in arguments]
+    words = [ctypes.c_long(argument) if isinstance(argument, int) else argument for argument in arguments]
     result: int = getattr(ctypes.CDLL(None, use_errno=True), function)(*words)
     if result < 0:
         number = ctypes.get_errno()
