@@ -14,6 +14,7 @@ of upstream's kind. The command line overrides the file.
 
 import argparse
 import dataclasses
+import itertools
 import math
 from collections.abc import Callable, Mapping, Sequence
 from types import MappingProxyType
@@ -77,12 +78,19 @@ def flag(
     type is the parser. ``name`` overrides the flag name derived from the field's. ``sign`` says which
     numbers are accepted.
     """
-    about = {"help": help, "read": read, "name": name, "required": required, "choices": choices, "shown": default}
-    about["sign"] = sign
+    metadata = {
+        "help": help,
+        "read": read,
+        "name": name,
+        "required": required,
+        "choices": choices,
+        "shown": default,
+        "sign": sign,
+    }
     if read is not None:
-        return dataclasses.field(default_factory=lambda: read(default), metadata=about)
-    about["read"] = boolean if isinstance(default, bool) else type(default)
-    return dataclasses.field(default=default, metadata=about)
+        return dataclasses.field(default_factory=lambda: read(default), metadata=metadata)
+    metadata["read"] = boolean if isinstance(default, bool) else type(default)
+    return dataclasses.field(default=default, metadata=metadata)
 
 
 def period(default: str, help: str, *, name: str = "", sign: _Sign = "non-negative") -> Any:
@@ -121,19 +129,23 @@ def parse(
         metavar="FILE",
         help=" or ".join(["YAML file whose keys are flags", *kinds]),
     )
-    given = vars(parser.parse_args(argv))
+    values = vars(parser.parse_args(argv))
     try:
-        if file := given.pop("config", ""):
-            given = {**vars(parser.parse_args(_from_file(file, fields, kinds))), **given}
-        missing = [f"--{n}" for n, f in fields.items() if f.metadata["required"] and not given.get(f.name)]
-        if missing:
-            raise ValueError(f"the following arguments are required: {', '.join(missing)}")
+        if file := values.pop("config", ""):
+            values = {**vars(parser.parse_args(_from_file(file, fields, kinds))), **values}
+        _check_required(fields, values)
         for field in fields.values():
-            if field.metadata["read"] is parts and field.name in given:  # flatten repeated comma-separated values
-                given[field.name] = tuple(part for one in given[field.name] for part in one)
-        return options(**given)
+            if field.metadata["read"] is parts and field.name in values:  # flatten repeated comma-separated values
+                values[field.name] = tuple(itertools.chain.from_iterable(values[field.name]))
+        return options(**values)
     except (ValueError, OSError) as error:
         parser.error(str(error))
+
+
+def _check_required(fields: Mapping[str, "dataclasses.Field[Any]"], values: Mapping[str, Any]) -> None:
+    required = {name: field for name, field in fields.items() if field.metadata["required"]}
+    if missing := [f"--{name}" for name, field in required.items() if not values.get(field.name)]:
+        raise ValueError(f"the following arguments are required: {', '.join(missing)}")
 
 
 def _name(field: "dataclasses.Field[Any]") -> str:
@@ -141,49 +153,50 @@ def _name(field: "dataclasses.Field[Any]") -> str:
 
 
 def _add(parser: argparse.ArgumentParser, name: str, field: "dataclasses.Field[Any]") -> None:
-    about = field.metadata
-    read = about["read"]
-    shown = about["shown"]
+    """Add the flag that a dataclass field declares to ``parser``."""
+    metadata = field.metadata
+    read = metadata["read"]
+    shown = metadata["shown"]
 
     def checked(text: str) -> Any:
         try:
             value = read(text)
-            _check_number(name, value, about)
+            _check_number(name, value, metadata)
         except ValueError as error:
             raise argparse.ArgumentTypeError(str(error)) from None
-        if about["choices"] and value not in about["choices"]:
-            raise argparse.ArgumentTypeError(f"{text!r} is none of {', '.join(about['choices'])}")
+        if metadata["choices"] and value not in metadata["choices"]:
+            raise argparse.ArgumentTypeError(f"{text!r} is none of {', '.join(metadata['choices'])}")
         return value
 
-    more: dict[str, Any] = {"nargs": "?", "const": True} if read is boolean else {}
+    extra_arguments: dict[str, Any] = {"nargs": "?", "const": True} if read is boolean else {}
     if read is parts:
-        more["action"] = "append"
+        extra_arguments["action"] = "append"
+    spellings = [f"-{name}", f"--{name}"] if len(name) == 1 else [f"--{name}"]
+    help_text = metadata["help"] if shown in ("", None) else f"{metadata['help']} (default: {shown})"
     parser.add_argument(
-        *([f"-{name}"] if len(name) == 1 else []),
-        f"--{name}",
+        *spellings,
         dest=field.name,
         type=checked,
         default=argparse.SUPPRESS,  # to tell unset flags from given ones
-        metavar=None if about["choices"] else name.rpartition("-")[2].upper(),
-        help=about["help"].replace("%", "%%")
-        + ("" if shown in ("", None) else f" (default: {shown})").replace("%", "%%"),
-        **more,
+        metavar=None if metadata["choices"] else name.rpartition("-")[2].upper(),
+        help=help_text.replace("%", "%%"),
+        **extra_arguments,
     )
 
 
-def _check_number(name: str, value: Any, about: Mapping[str, Any]) -> None:
+def _check_number(name: str, value: Any, metadata: Mapping[str, Any]) -> None:
     """Raise ValueError if ``value`` is a number outside the range of its flag."""
     if type(value) not in (int, float):
         return
-    if about["read"] is int:
-        most = _MAX_PORT if name.rpartition("-")[2] == "port" else _MAX_INTEGER
-        if value > most:
-            raise ValueError(f"must be at most {most}")
+    if metadata["read"] is int:
+        maximum = _MAX_PORT if name.rpartition("-")[2] == "port" else _MAX_INTEGER
+        if value > maximum:
+            raise ValueError(f"must be at most {maximum}")
     elif not math.isfinite(value):
         raise ValueError("must be a finite number")
-    if about["sign"] == "positive" and value <= 0:
+    if metadata["sign"] == "positive" and value <= 0:
         raise ValueError("must be greater than 0")
-    if about["sign"] == "non-negative" and value < 0:
+    if metadata["sign"] == "non-negative" and value < 0:
         raise ValueError("must not be negative")
 
 
@@ -206,6 +219,8 @@ def _from_file(path: str, fields: Mapping[str, Any], kinds: Mapping[str, Configu
     for key, value in document.items():
         if key not in fields:
             raise ValueError(f"{path}: there is no flag --{key}")
-        for one in (value or [""]) if isinstance(value, list) else [value]:  # an empty list is not the default
-            arguments.append(f"--{key}={str(one).lower() if isinstance(one, bool) else one}")
+        items = value if isinstance(value, list) else [value]
+        for item in items or [""]:  # an empty list must override the default
+            text = str(item).lower() if isinstance(item, bool) else item
+            arguments.append(f"--{key}={text}")
     return arguments

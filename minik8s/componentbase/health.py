@@ -18,6 +18,8 @@ from minik8s.componentbase.world import current_world
 
 log = logging.getLogger(__name__)
 
+_PLAIN_TEXT = "text/plain; charset=utf-8"
+
 Check = Callable[[], str | None]
 
 
@@ -29,11 +31,12 @@ class HealthServer:
     """
 
     def __init__(self, host: str, port: int, *, cert_file: str = "", key_file: str = "", metrics: bool = True) -> None:
-        """Configure the server. Pass ``metrics=False`` to hide ``/metrics`` on an address that other hosts can reach."""
+        """Configure the server. ``metrics=False`` hides ``/metrics``, for an address that other hosts can reach."""
         self.host = host
         self.port = port
         self._metrics = metrics
         self._tls = (cert_file, key_file)
+        #: Each check's name, its function, and whether only ``/readyz`` runs it.
         self._checks: list[tuple[str, Check, bool]] = [("ping", lambda: None, False)]
         self._slis = HealthMetrics()
         self._texts: dict[str, str] = {}
@@ -56,40 +59,45 @@ class HealthServer:
         """Serve a fixed text at ``path``. Call before :meth:`start`."""
         self._texts[path] = text
 
-    def _checked(self, path: str, *, verbose: bool) -> tuple[int, str]:
-        found = [(name, check()) for name, check, ready_only in self._checks if path == "/readyz" or not ready_only]
-        for name, wrong in found:
-            self._slis.observe(name, path[1:], healthy=wrong is None)
-        lines = "".join(f"[+]{name} ok\n" if wrong is None else f"[-]{name} failed: {wrong}\n" for name, wrong in found)
-        if any(wrong is not None for _, wrong in found):
-            return 500, f"{lines}{path[1:]} check failed\n"
-        return 200, f"{lines}{path[1:]} check passed\n" if verbose else "ok"
+    def _run_checks(self, path: str, *, verbose: bool) -> tuple[int, str]:
+        """Run the checks of a health endpoint, and return the response's status code and text."""
+        endpoint = path.removeprefix("/")
+        failures = [
+            (name, check()) for name, check, ready_only in self._checks if endpoint == "readyz" or not ready_only
+        ]
+        report = ""
+        for name, failure in failures:
+            self._slis.observe(name, endpoint, healthy=failure is None)
+            report += f"[+]{name} ok\n" if failure is None else f"[-]{name} failed: {failure}\n"
+        if any(failure is not None for _, failure in failures):
+            return 500, f"{report}{endpoint} check failed\n"
+        return 200, f"{report}{endpoint} check passed\n" if verbose else "ok"
 
-    async def __call__(self, scope: dict[str, Any], receive: Any, send: Any) -> None:
-        """Handle a request as plain ASGI; a framework for four paths would cost memory in every process."""
+    def _respond(self, scope: dict[str, Any]) -> tuple[int, str, str]:
+        """Return the status code, text and media type of the response to a request."""
         path = scope["path"].removesuffix("/") or "/"
-        media = b"text/plain; charset=utf-8"
         if scope["method"] not in ("GET", "HEAD"):
-            code = 405
-            text = "Method Not Allowed"
-        elif path in ("/healthz", "/livez", "/readyz"):
+            return 405, "Method Not Allowed", _PLAIN_TEXT
+        if path in ("/healthz", "/livez", "/readyz"):
             query = parse_qs(scope["query_string"].decode("latin-1"), keep_blank_values=True)
-            code, text = self._checked(path, verbose="verbose" in query)
-        elif path == "/metrics" and self._metrics:
+            code, text = self._run_checks(path, verbose="verbose" in query)
+            return code, text, _PLAIN_TEXT
+        if path == "/metrics" and self._metrics:
             # Imported on the first scrape: most processes of a short-lived cluster are never scraped.
             from prometheus_client import generate_latest
 
-            code = 200
-            text = generate_latest(current_world().metrics_registry).decode()
-            media = MEDIA_TYPE.encode()
-        elif path == "/metrics/slis" and self._metrics:
-            code = 200
-            text = self._slis.render()
-            media = MEDIA_TYPE.encode()
-        else:
-            code, text = (200, self._texts[path]) if path in self._texts else (404, "Not Found")
+            return 200, generate_latest(current_world().metrics_registry).decode(), MEDIA_TYPE
+        if path == "/metrics/slis" and self._metrics:
+            return 200, self._slis.render(), MEDIA_TYPE
+        if path in self._texts:
+            return 200, self._texts[path], _PLAIN_TEXT
+        return 404, "Not Found", _PLAIN_TEXT
+
+    async def __call__(self, scope: dict[str, Any], receive: Any, send: Any) -> None:
+        """Handle a request as plain ASGI; a framework for four paths would cost memory in every process."""
+        code, text, media_type = self._respond(scope)
         body = text.encode()
-        headers = [(b"content-type", media), (b"content-length", b"%d" % len(body))]
+        headers = [(b"content-type", media_type.encode()), (b"content-length", b"%d" % len(body))]
         await send({"type": "http.response.start", "status": code, "headers": headers})
         await send({"type": "http.response.body", "body": body})
 

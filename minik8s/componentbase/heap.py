@@ -58,10 +58,13 @@ class Collector:
         """Run a full collection, which includes the frozen objects if they are due."""
         blocks = sys.getallocatedblocks()
         self._peak = max(self._peak, blocks)
-        if self._frozen_at is not None and (
-            blocks < self._peak // 2 or time.monotonic() - self._frozen_at > _THAW_SECONDS
-        ):
+        if self._is_thaw_due(blocks):
             self._frozen_at = None
             self._peak = blocks
             gc.unfreeze()
         gc.collect()
+
+    def _is_thaw_due(self, blocks: int) -> bool:
+        if self._frozen_at is None:
+            return False
+        return blocks < self._peak // 2 or time.monotonic() - self._frozen_at > _THAW_SECONDS

@@ -16,6 +16,7 @@ _LETTERS = {"DEBUG": "D", "INFO": "I", "WARNING": "W", "ERROR": "E", "CRITICAL":
 BURST = 300.0
 PER_SECOND = 2.0
 MAX_LINE = 8192  # characters
+_DEBUG_VERBOSITY = 4
 
 
 class RateLimitFilter(logging.Filter):
@@ -47,7 +48,8 @@ class _Formatter(logging.Formatter):
             message = "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in message)
         if held_back := getattr(record, "held_back", 0):
             message += f" (and {held_back} similar lines suppressed)"
-        text = f"{letter}{clock}.{int(record.msecs):03d} {record.process} {record.name.removeprefix('minik8s.')}] {message}"
+        module = record.name.removeprefix("minik8s.")
+        text = f"{letter}{clock}.{int(record.msecs):03d} {record.process} {module}] {message}"
         if record.exc_info:
             text += "\n" + self.formatException(record.exc_info)
         return text
@@ -60,6 +62,6 @@ def setup(verbosity: int = 0) -> None:
     handler.addFilter(RateLimitFilter())
     root = logging.getLogger()
     root.handlers[:] = [handler]
-    root.setLevel(logging.DEBUG if verbosity >= 4 else logging.INFO)
+    root.setLevel(logging.DEBUG if verbosity >= _DEBUG_VERBOSITY else logging.INFO)
     for noisy in ("httpx", "httpcore", "asyncio", "uvicorn.error", "uvicorn.access", "docker", "urllib3"):
         logging.getLogger(noisy).setLevel(logging.WARNING)

@@ -1,5 +1,7 @@
-"""Handles dependencies that may be absent: installs an extra when a command needs it, and leaves out compiled packages that
-have no wheel on this platform, telling the user how to add one when a feature needs it.
+"""Handles dependencies that may be absent.
+
+An extra is installed when a command needs it. A compiled package that has no wheel on this platform is left out, and a
+feature that needs it tells the user how to add it.
 
 Environment markers cannot express "not on musl", so ``setup.py`` and ``./mk8s`` filter the requirements with
 :func:`installable`. They load this file before anything is installed: it may import the standard library only.
@@ -11,6 +13,8 @@ from typing import NamedTuple
 
 
 class Package(NamedTuple):
+    """A compiled dependency that some platforms lack."""
+
     distribution: str
     needed_for: str
     remedy: str
@@ -27,22 +31,24 @@ PACKAGES = {
         "cel-expr-python",
         "CEL (validation rules, admission policies, match conditions, device selectors)",
         "it has wheels only for Python 3.11 to 3.14 with glibc 2.27 or newer, on x86_64 and aarch64",
-        (3, 14),
-        (2, 27),
+        python=(3, 14),
+        glibc=(2, 27),
     ),
     "re2": Package(
         "google-re2",
         "matching regular expressions (schema patterns, CEL, HTTPRoutes)",
-        "without a wheel it needs a C++ compiler, RE2, Abseil and pybind11 (Alpine: apk add build-base python3-dev re2-dev)",
-        (3, 15),
-        (2, 27),
+        "without a wheel it needs a C++ compiler, RE2, Abseil and pybind11 "
+        "(Alpine: apk add build-base python3-dev re2-dev)",
+        python=(3, 15),
+        glibc=(2, 27),
     ),
     "lmdb": Package(
         "lmdb",
         "the built-in store (--etcd URL uses another)",
-        "without a wheel it needs a C compiler (Alpine: apk add build-base python3-dev; Debian: apt install gcc python3-dev)",
-        (3, 14),
-        (2, 17),
+        "without a wheel it needs a C compiler "
+        "(Alpine: apk add build-base python3-dev; Debian: apt install gcc python3-dev)",
+        python=(3, 14),
+        glibc=(2, 17),
         builds=True,
     ),
 }
@@ -59,14 +65,17 @@ def missing(module: str) -> str:
 
 def _advice(package: Package) -> str:
     install = f"{sys.executable} -m pip install {package.distribution}"
-    return f"{package.needed_for} needs the package {package.distribution}, which is not installed: run `{install}`; {package.remedy}"
+    return (
+        f"{package.needed_for} needs the package {package.distribution}, which is not installed: "
+        f"run `{install}`; {package.remedy}"
+    )
 
 
 def install_extra(name: str) -> str:
-    """Install an extra of minik8s, if ``./mk8s`` made this environment. Return what to tell the user if that fails.
+    """Install an extra of minik8s, if ``./mk8s`` made this environment. Return an error message, or an empty string.
 
-    Other environments are their owner's business, and are left alone. Call this before the command has any effect: where the
-    environment is read-only, the extra goes into one of the user's own, and the command starts again there.
+    Other environments are left alone. Call this before the command has any effect: where the environment is read-only,
+    the extra goes into one of the user's own, and the command starts again there.
     """
     stamp = os.path.join(sys.prefix, f".mk8s-{name}")
     try:
@@ -81,11 +90,13 @@ def install_extra(name: str) -> str:
 
     environment = {**os.environ, "MK8S_EXTRA": name}
     sys.stdout.flush()
-    if subprocess.run([launcher, "--help"], env=environment, stdout=subprocess.DEVNULL, check=False).returncode:
+    installer = subprocess.run([launcher, "--help"], env=environment, stdout=subprocess.DEVNULL, check=False)
+    if installer.returncode:
         return f"this command needs the extra minik8s[{name}], which could not be installed (the message is above)"
     if os.path.exists(stamp):
         importlib.invalidate_caches()
         return ""
+    # The extra went into another environment. Start again there, unless input may have been consumed already.
     arguments = sys.argv[1:]
     read_a_stream = any(word.endswith("-") or "/dev/" in word for word in arguments)
     if "minik8s.cli" in sys.orig_argv and not read_a_stream:
@@ -113,14 +124,14 @@ class Platform(NamedTuple):
         except (ValueError, OSError, IndexError):
             glibc = (0, 0)
         machine = os.uname().machine if sys.maxsize > 2**32 else "32-bit"
-        headers = os.path.exists(os.path.join(sysconfig.get_path("include"), "Python.h"))
+        has_headers = os.path.exists(os.path.join(sysconfig.get_path("include"), "Python.h"))
         free_threaded = bool(sysconfig.get_config_var("Py_GIL_DISABLED"))
-        return cls(sys.version_info[:2], glibc, machine, free_threaded, headers and bool(shutil.which("cc")))
+        return cls(sys.version_info[:2], glibc, machine, free_threaded, has_headers and bool(shutil.which("cc")))
 
     def can_install(self, package: Package) -> bool:
-        usual = self.machine in ("x86_64", "aarch64") and not self.free_threaded
-        wheel = usual and self.python <= package.python and self.glibc >= package.glibc
-        return wheel or (package.builds and self.compiler)
+        is_common_platform = self.machine in ("x86_64", "aarch64") and not self.free_threaded
+        has_wheel = is_common_platform and self.python <= package.python and self.glibc >= package.glibc
+        return has_wheel or (package.builds and self.compiler)
 
 
 def installable(requirements: list[str], platform: Platform | None = None) -> list[str]:

@@ -53,7 +53,7 @@ def outgoing_address() -> str:
 
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         try:
-            probe.connect(("192.0.2.1", 9))  # sends nothing
+            probe.connect(("192.0.2.1", 9))  # a documentation address; connecting a UDP socket sends nothing
             return str(probe.getsockname()[0])
         except OSError:
             return "127.0.0.1"

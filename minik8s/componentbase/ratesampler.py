@@ -25,23 +25,23 @@ class RateSampler(Generic[T]):
         clock: Callable[[], float] = time.monotonic,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
     ) -> None:
-        self._look = look
+        self._sample = look
         self._clock = clock
         self._sleep = sleep
         self._lock = asyncio.Lock()
         self._pair: tuple[T, T] | None = None
-        self._at = 0.0
+        self._sampled_at = 0.0
 
     async def __call__(self) -> tuple[T, T]:
         async with self._lock:
-            age = self._clock() - self._at
+            age = self._clock() - self._sampled_at
             if self._pair is not None and age < MIN_INTERVAL:
                 return self._pair
             if self._pair is None or age > MAX_INTERVAL:
-                before = await self._look()
+                previous = await self._sample()
                 await self._sleep(MIN_INTERVAL)
             else:
-                before = self._pair[1]
-            self._pair = before, await self._look()
-            self._at = self._clock()
+                _, previous = self._pair
+            self._pair = previous, await self._sample()
+            self._sampled_at = self._clock()
             return self._pair

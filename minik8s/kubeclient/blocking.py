@@ -7,6 +7,7 @@ suspending, so they finish in their first step.
 import select
 import socket
 from collections.abc import AsyncGenerator
+from typing import Any
 
 import httptools
 
@@ -77,7 +78,9 @@ class _Connection(ResponseReader):
 class BlockingClient(Transport):
     """An HTTP transport that blocks instead of using an event loop, and keeps one connection alive."""
 
-    _idle: _Connection | None = None
+    def __init__(self, *args: Any, proxy_url: str = "", **kwargs: Any) -> None:
+        super().__init__(*args, proxy_url=proxy_url, **kwargs)
+        self._idle: _Connection | None = None
 
     async def _round_trip(self, request: bytes, timeout: float) -> Exchange:
         connection = self._acquire()

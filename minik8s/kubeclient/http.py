@@ -187,8 +187,8 @@ class _Connection(ResponseReader, asyncio.Protocol):
 class HttpClient(Transport):
     """An HTTP transport with a pool of keep-alive connections to one server. Use it from one event loop only."""
 
-    def __init__(self, *args: Any, **kwargs: Any) -> None:
-        super().__init__(*args, **kwargs)
+    def __init__(self, *args: Any, proxy_url: str = "", **kwargs: Any) -> None:
+        super().__init__(*args, proxy_url=proxy_url, **kwargs)
         self._idle: list[_Connection] = []
         self._open: set[_Connection] = set()
         self._closed = False

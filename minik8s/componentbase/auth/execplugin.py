@@ -10,6 +10,17 @@ import subprocess
 import sys
 from typing import Any
 
+_EXTENSION = "client.authentication.k8s.io/exec"
+#: What a plugin with ``provideClusterInfo`` learns about the cluster.
+_CLUSTER_FIELDS = (
+    "server",
+    "tls-server-name",
+    "insecure-skip-tls-verify",
+    "certificate-authority-data",
+    "proxy-url",
+    "disable-compression",
+)
+
 
 class ExecPluginError(Exception):
     """The credential plugin is missing, failed or printed invalid output. The message names the plugin."""
@@ -20,41 +31,46 @@ def run_exec_plugin(program: dict[str, Any], cluster: dict[str, Any]) -> dict[st
 
     ``program`` is the user's ``exec`` section and ``cluster`` the cluster's entry.
     """
-    name = program.get("command") or ""
-    api_version = program.get("apiVersion") or "client.authentication.k8s.io/v1"
+    name = program.get("command")
     if not name:
         raise ExecPluginError("exec names no command")
-    interactive = program.get("interactiveMode") != "Never" and sys.stdin is not None and sys.stdin.isatty()
-    if program.get("interactiveMode") == "Always" and not interactive:
-        raise ExecPluginError(f"{name} needs a terminal to ask for credentials")
+    request = _request(program, cluster)
+    variables = {variable.get("name") or "": variable.get("value") or "" for variable in program.get("env") or []}
+    environment = {**os.environ, **variables, "KUBERNETES_EXEC_INFO": json.dumps(request)}
+    output = _run([name, *(program.get("args") or [])], environment, program)
+    return _user_entry(name, output)
+
+
+def _request(program: dict[str, Any], cluster: dict[str, Any]) -> dict[str, Any]:
+    """Build the ExecCredential that the plugin receives."""
+    mode = program.get("interactiveMode")
+    interactive = mode != "Never" and sys.stdin is not None and sys.stdin.isatty()
+    if mode == "Always" and not interactive:
+        raise ExecPluginError(f"{program['command']} needs a terminal to ask for credentials")
     spec: dict[str, Any] = {"interactive": interactive}
     if program.get("provideClusterInfo"):
-        fields = ("server", "tls-server-name", "insecure-skip-tls-verify", "certificate-authority-data", "proxy-url")
-        spec["cluster"] = {field: cluster[field] for field in (*fields, "disable-compression") if cluster.get(field)}
+        spec["cluster"] = {field: cluster[field] for field in _CLUSTER_FIELDS if cluster.get(field)}
         for extension in cluster.get("extensions") or []:
-            if extension.get("name") == "client.authentication.k8s.io/exec":
+            if extension.get("name") == _EXTENSION:
                 spec["cluster"]["config"] = extension.get("extension")
-    request = {"kind": "ExecCredential", "apiVersion": api_version, "spec": spec}
-    own = {variable.get("name") or "": variable.get("value") or "" for variable in program.get("env") or []}
-    done = _run(
-        [name, *(program.get("args") or [])],
-        {**os.environ, **own, "KUBERNETES_EXEC_INFO": json.dumps(request)},
-        program,
-    )
+    api_version = program.get("apiVersion") or "client.authentication.k8s.io/v1"
+    return {"kind": "ExecCredential", "apiVersion": api_version, "spec": spec}
+
+
+def _user_entry(name: str, output: bytes) -> dict[str, Any]:
+    """Convert the ExecCredential that the plugin ``name`` printed to a kubeconfig user entry."""
     try:
-        status = json.loads(done)["status"]
-        found = {
-            "token": status.get("token") or "",
-            "client-certificate-data": _encoded(status.get("clientCertificateData")),
-            "client-key-data": _encoded(status.get("clientKeyData")),
-        }
+        status = json.loads(output)["status"]
+        token = status.get("token") or ""
+        certificate = _encoded(status.get("clientCertificateData"))
+        key = _encoded(status.get("clientKeyData"))
     except (ValueError, KeyError, TypeError, AttributeError):
         raise ExecPluginError(f"{name} did not print an ExecCredential") from None
-    if not isinstance(found["token"], str):
+    if not isinstance(token, str):
         raise ExecPluginError(f"{name} gave a token that is not a string")
-    if not (found["token"] or found["client-certificate-data"]):
+    if not (token or certificate):
         raise ExecPluginError(f"{name} gave neither a token nor a certificate")
-    return found
+    return {"token": token, "client-certificate-data": certificate, "client-key-data": key}
 
 
 def _encoded(pem: str | None) -> str:
@@ -65,13 +81,13 @@ def _encoded(pem: str | None) -> str:
 def _run(command: list[str], environment: dict[str, str], program: dict[str, Any]) -> bytes:
     hint = f"\n{program['installHint']}" if program.get("installHint") else ""
     try:
-        done = subprocess.run(command, env=environment, stdout=subprocess.PIPE, check=False)
+        process = subprocess.run(command, env=environment, stdout=subprocess.PIPE, check=False)
     except OSError as error:
         raise ExecPluginError(
             f"cannot run {command[0]!r} for credentials: {str(error.strerror).lower()}{hint}"
         ) from None
     except ValueError as error:
         raise ExecPluginError(f"cannot run {command[0]!r} for credentials: {error}") from None
-    if done.returncode:
-        raise ExecPluginError(f"{command[0]} failed with exit code {done.returncode}{hint}")
-    return done.stdout
+    if process.returncode:
+        raise ExecPluginError(f"{command[0]} failed with exit code {process.returncode}{hint}")
+    return process.stdout

@@ -11,13 +11,14 @@ from itertools import product
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlsplit
 
-from minik8s.componentbase.auth.kubeconfigfile import PATHS, SECTIONS, InvalidConfig
+from minik8s.componentbase.auth.kubeconfigfile import SECTIONS, InvalidConfig
 from minik8s.componentbase.auth.kubeconfigfile import ConfigError as ConfigError
 from minik8s.componentbase.auth.kubeconfigfile import merged as merged
 from minik8s.componentbase.auth.tlsfiles import TlsFiles
 from minik8s.componentbase.host import system
 
 SERVICE_ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
+_MAX_DNS_LABEL = 63
 _CREDENTIALS = ("token", "tokenFile", "username", "client-certificate", "client-certificate-data")
 
 
@@ -62,10 +63,10 @@ class Config(NamedTuple):
         ``cluster`` and ``user`` name entries that override those of the context.
         """
         candidates = [path] if path else os.environ.get("KUBECONFIG", "").split(os.pathsep)
-        candidates = [c for c in candidates if c] or [os.path.expanduser("~/.kube/config")]
-        found = [c for c in candidates if os.path.exists(c)]
-        if found:
-            return cls.from_kubeconfig(found, context, cluster=cluster, user=user)
+        candidates = [file for file in candidates if file] or [os.path.expanduser("~/.kube/config")]
+        existing = [file for file in candidates if os.path.exists(file)]
+        if existing:
+            return cls.from_kubeconfig(existing, context, cluster=cluster, user=user)
         if path is None and os.path.exists(f"{SERVICE_ACCOUNT}/token"):
             return cls.in_cluster()
         raise NoKubeconfig(
@@ -95,43 +96,28 @@ class Config(NamedTuple):
     ) -> "Config":
         """Build a Config from kubeconfig files. If several define the same name, the first wins."""
         paths = [path] if isinstance(path, str) else path
-        document = merged(paths)
-        path = ", ".join(paths)
-        name = context or document.get("current-context") or ""
-        if not (name or (cluster and user)):
-            raise ConfigError(f"{path}: current-context is not set")
-        chosen = {} if cluster and user and not name else _named(document, "contexts", name, path).get("context") or {}
-        where = cluster or chosen.get("cluster") or ""
-        who = user or chosen.get("user")
-        server = _named(document, "clusters", where, path).get("cluster") or {}
-        account = (_named(document, "users", who, path).get("user") or {}) if who else {}
-        if not server.get("server"):
-            raise ConfigError(f"{path}: cluster {where!r} names no server")
+        source = ", ".join(paths)
+        cluster_entry, user_entry, namespace = _select(merged(paths), source, context, cluster, user)
         try:
-            ca, login = _material(server, "certificate-authority"), _login(account, server)
-            if ca and server.get("insecure-skip-tls-verify"):
-                raise InvalidConfig("a certificate-authority cannot be combined with insecure-skip-tls-verify")
-            secure = bool(ca or server.get("insecure-skip-tls-verify") or any(login.values()))
-            url, proxy_url = server_url(server["server"], secure=secure), _proxy_url(server.get("proxy-url") or "")
-            if (tls_name := server.get("tls-server-name")) and not (_scheme(f"https://{tls_name}") or ":" in tls_name):
-                raise InvalidConfig(f"tls-server-name {tls_name!r} is not a host name")
+            ca = _material(cluster_entry, "certificate-authority")
+            login = _login(user_entry, cluster_entry)
+            endpoint = _endpoint(cluster_entry, has_ca=bool(ca), has_login=any(login.values()))
         except InvalidConfig as error:
-            raise InvalidConfig(f"{path}: {error}") from None
-        extra = account.get("as-user-extra") or {}
+            raise InvalidConfig(f"{source}: {error}") from None
+
+        certificate_files = (
+            cluster_entry.get("certificate-authority"),
+            user_entry.get("client-certificate"),
+            user_entry.get("client-key"),
+        )
         return cls(
-            server=url,
             ca=ca,
-            **login,
-            namespace=chosen.get("namespace") or "default",
-            tls_server_name=server.get("tls-server-name") or "",
-            insecure_skip_tls_verify=bool(server.get("insecure-skip-tls-verify")),
-            files=(*paths, *filter(None, (server.get(PATHS[0]), account.get(PATHS[1]), account.get(PATHS[2])))),
+            namespace=namespace,
+            files=(*paths, *filter(None, certificate_files)),
             again=partial(cls.from_kubeconfig, paths, context, cluster=cluster, user=user),
-            proxy_url=proxy_url,
-            as_user=account.get("as") or "",
-            as_uid=account.get("as-uid") or "",
-            as_groups=tuple(account.get("as-groups") or ()),
-            as_user_extra=tuple((key, tuple(values or ())) for key, values in extra.items()),
+            **endpoint,
+            **login,
+            **_impersonation(user_entry),
         )
 
     def bearer_token(self) -> str:
@@ -174,40 +160,46 @@ class Config(NamedTuple):
         return self._replace(ca=fresh.ca, cert=self.cert and fresh.cert, key=self.key and fresh.key)
 
     def ssl_context(self) -> ssl.SSLContext:
-        """Build a TLS context that trusts only the given CA (by default the system's) and presents the client
-        certificate.
-        """
+        """Build a TLS context that trusts only ``ca``, or else the system's CAs, and presents ``cert``."""
+        context = self._verifying_context()
+        if self.cert:
+            self._add_client_certificate(context)
+        return context
+
+    def _verifying_context(self) -> ssl.SSLContext:
         if self.insecure_skip_tls_verify:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
             context.check_hostname = False
             context.verify_mode = ssl.CERT_NONE
-        elif not self.ca:
+            return context
+        if not self.ca:
             from minik8s.componentbase.auth import truststore
 
             try:
-                context = truststore.client_context()
+                return truststore.client_context()
             except OSError as error:
                 raise ConfigError(str(error)) from None
-        else:
-            pem = self.ca.decode("ascii", "ignore") or " "  # comments between certificates may be in any language
-            try:
-                context = ssl.create_default_context(cadata=pem)
-            except (ssl.SSLError, ValueError):
-                cause = _not_pem(self.ca, "certificate-authority")
-                raise self._invalid(f"unable to load root certificates: {cause}") from None
-            # Python 3.13 turned this on. It rejects certificates without a key usage or an authority key id; Go does not.
-            context.verify_flags &= ~ssl.VERIFY_X509_STRICT
-        if self.cert:
-            try:
-                _load_cert_chain(context, self.cert, self.key)
-            except ssl.SSLError as error:
-                if error.reason == "KEY_VALUES_MISMATCH":
-                    raise self._invalid("client-key does not match client-certificate") from None
-                if b"BEGIN CERTIFICATE" not in self.cert:
-                    raise self._invalid(_not_pem(self.cert, "client-certificate")) from None
-                cause = "client-certificate and client-key must be a PEM certificate and its unencrypted key"
-                raise self._invalid(f"{cause} ({error.reason or 'not PEM'})") from None
+
+        pem = self.ca.decode("ascii", "ignore") or " "  # comments between certificates may be in any language
+        try:
+            context = ssl.create_default_context(cadata=pem)
+        except (ssl.SSLError, ValueError):
+            cause = _not_pem(self.ca, "certificate-authority")
+            raise self._invalid(f"unable to load root certificates: {cause}") from None
+        # Python 3.13 turned this on. Unlike Go, it rejects certificates without a key usage or an authority key id.
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         return context
+
+    def _add_client_certificate(self, context: ssl.SSLContext) -> None:
+        try:
+            _load_cert_chain(context, self.cert, self.key)
+        except ssl.SSLError as error:
+            if error.reason == "KEY_VALUES_MISMATCH":
+                raise self._invalid("client-key does not match client-certificate") from None
+            if b"BEGIN CERTIFICATE" not in self.cert:
+                raise self._invalid(_not_pem(self.cert, "client-certificate")) from None
+            cause = "client-certificate and client-key must be a PEM certificate and its unencrypted key"
+            raise self._invalid(f"{cause} ({error.reason or 'not PEM'})") from None
 
 
 def server_url(text: str, *, secure: bool = False) -> str:
@@ -228,18 +220,70 @@ def _scheme(url: str) -> str:
     """Return a URL's scheme, or an empty string if its host or port is invalid."""
     try:
         parts = urlsplit(url)
-        labels = (parts.hostname or "").removesuffix(".").split(".")
-        valid = parts.port != 0 and url.isprintable() and parts.netloc.isascii() and " " not in parts.netloc
-        return parts.scheme if valid and all(0 < len(label) < 64 for label in labels) else ""
+        if parts.port == 0:
+            return ""
     except ValueError:
         return ""
+    labels = (parts.hostname or "").removesuffix(".").split(".")
+    has_valid_labels = all(0 < len(label) <= _MAX_DNS_LABEL for label in labels)
+    has_valid_characters = url.isprintable() and parts.netloc.isascii() and " " not in parts.netloc
+    return parts.scheme if has_valid_labels and has_valid_characters else ""
 
 
 def _proxy_url(url: str) -> str:
     if url and _scheme(url) not in ("http", "socks5"):
-        shown = "/".join(part.rpartition("@")[2] for part in url.split("/"))
-        raise InvalidConfig(f"proxy-url {shown!r} is not supported: use http://host:port or socks5://host:port")
+        without_password = "/".join(part.rpartition("@")[2] for part in url.split("/"))
+        raise InvalidConfig(
+            f"proxy-url {without_password!r} is not supported: use http://host:port or socks5://host:port"
+        )
     return url
+
+
+def _select(
+    document: dict[str, Any], source: str, context: str | None, cluster: str, user: str
+) -> tuple[dict[str, Any], dict[str, Any], str]:
+    """Return the cluster entry, user entry and namespace of a context. ``cluster`` and ``user`` override its own."""
+    context_name = context or document.get("current-context")
+    if context_name:
+        context_entry = _named(document, "contexts", context_name, source).get("context") or {}
+    elif cluster and user:
+        context_entry = {}
+    else:
+        raise ConfigError(f"{source}: current-context is not set")
+
+    cluster_name = cluster or context_entry.get("cluster") or ""
+    cluster_entry = _named(document, "clusters", cluster_name, source).get("cluster") or {}
+    user_entry: dict[str, Any] = {}
+    if user_name := user or context_entry.get("user"):
+        user_entry = _named(document, "users", user_name, source).get("user") or {}
+    if not cluster_entry.get("server"):
+        raise ConfigError(f"{source}: cluster {cluster_name!r} names no server")
+    return cluster_entry, user_entry, context_entry.get("namespace") or "default"
+
+
+def _endpoint(cluster: dict[str, Any], *, has_ca: bool, has_login: bool) -> dict[str, Any]:
+    """Return Config's fields that say how to reach a kubeconfig cluster."""
+    skip_verify = bool(cluster.get("insecure-skip-tls-verify"))
+    if has_ca and skip_verify:
+        raise InvalidConfig("a certificate-authority cannot be combined with insecure-skip-tls-verify")
+    url = server_url(cluster["server"], secure=has_ca or skip_verify or has_login)
+    proxy_url = _proxy_url(cluster.get("proxy-url") or "")
+    tls_name = cluster.get("tls-server-name") or ""
+    may_be_ipv6 = ":" in tls_name
+    if tls_name and not may_be_ipv6 and not _scheme(f"https://{tls_name}"):
+        raise InvalidConfig(f"tls-server-name {tls_name!r} is not a host name")
+    return {"server": url, "proxy_url": proxy_url, "tls_server_name": tls_name, "insecure_skip_tls_verify": skip_verify}
+
+
+def _impersonation(user: dict[str, Any]) -> dict[str, Any]:
+    """Return Config's impersonation fields for a kubeconfig user."""
+    extra = user.get("as-user-extra") or {}
+    return {
+        "as_user": user.get("as") or "",
+        "as_uid": user.get("as-uid") or "",
+        "as_groups": tuple(user.get("as-groups") or ()),
+        "as_user_extra": tuple((key, tuple(values or ())) for key, values in extra.items()),
+    }
 
 
 def _login(user: dict[str, Any], cluster: dict[str, Any]) -> dict[str, Any]:
@@ -264,7 +308,7 @@ def _login(user: dict[str, Any], cluster: dict[str, Any]) -> dict[str, Any]:
     if login["cert"] and not login["key"] and b"PRIVATE KEY" not in login["cert"]:
         raise InvalidConfig("client-certificate needs client-key or client-key-data")
     if user.get("tokenFile") and (not login["token"] or os.path.isfile(user["tokenFile"])):
-        _file(user, "tokenFile")
+        _file(user, "tokenFile")  # fail now if it is unreadable
         login["token_file"] = user["tokenFile"]
     return login
 
@@ -301,9 +345,8 @@ def _named(document: dict[str, Any], section: str, name: str, path: str) -> dict
         if entry.get("name") == name:
             return entry
     others = ", ".join(str(entry.get("name")) for entry in document[section])
-    raise ConfigError(
-        f'{SECTIONS[section]} "{name}" does not exist in {path}{f"; there is {others}" if others else ""}'
-    )
+    hint = f"; there is {others}" if others else ""
+    raise ConfigError(f'{SECTIONS[section]} "{name}" does not exist in {path}{hint}')
 
 
 def _material(entry: dict[str, Any], field: str) -> bytes:

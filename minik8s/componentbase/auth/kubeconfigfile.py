@@ -62,9 +62,9 @@ def read(path: str) -> dict[str, Any]:
     ConfigError.
     """
     document = _read_document(path)
-    for section, one in SECTIONS.items():
+    for section, key in SECTIONS.items():
         for entry in document.get(section) or []:
-            entry.update({"name": entry.get("name") or "", one: entry.get(one) or {}})
+            entry.update({"name": entry.get("name") or "", key: entry.get(key) or {}})
     return document
 
 
@@ -78,9 +78,10 @@ def _read_document(path: str) -> dict[str, Any]:
     except reader.ReadError as error:
         raise MalformedConfig(f"{path} is not YAML: {error.detail}") from None
     document = {} if document is None else document
-    if wrong := problem(document):
-        line = reader.Document(document, 1, reader.decode(data, path)).line_of(*wrong[0])
-        raise MalformedConfig(f"{path} is not a kubeconfig: line {line}: {wrong[1]}")
+    if first_problem := problem(document):
+        field_path, message = first_problem
+        line = reader.Document(document, 1, reader.decode(data, path)).line_of(*field_path)
+        raise MalformedConfig(f"{path} is not a kubeconfig: line {line}: {message}")
     return document
 
 
@@ -88,8 +89,8 @@ def problem(document: Any) -> tuple[tuple[str | int, ...], str] | None:
     """Validate a parsed kubeconfig as kubectl would. Return None if it is valid, or else ``(field path, message)`` for
     the first error.
     """
-    if wrong := mismatch(document, _SHAPE):
-        return wrong.path, str(wrong)
+    if type_error := mismatch(document, _SHAPE):
+        return type_error.path, str(type_error)
     for field, expected in (("kind", "Config"), ("apiVersion", "v1")):
         if (document.get(field) or expected) != expected:
             return (field,), f"{field} must be {expected}, not {document[field]}"
@@ -103,24 +104,27 @@ def problem(document: Any) -> tuple[tuple[str | int, ...], str] | None:
 
 
 def merged(paths: list[str]) -> dict[str, Any]:
-    """Merge kubeconfig files and make their paths absolute. The first file to set a name or ``current-context`` wins."""
-    whole: dict[str, Any] = {section: [] for section in SECTIONS}
+    """Merge kubeconfig files, with their paths made absolute. The first to set a name or ``current-context`` wins."""
+    combined: dict[str, Any] = {section: [] for section in SECTIONS}
     for path in paths:
         document = read(path)
         folder = os.path.dirname(os.path.abspath(path))
-        whole["current-context"] = whole.get("current-context") or document.get("current-context")
-        for section, one in SECTIONS.items():
-            taken = {entry["name"] for entry in whole[section]}
+        combined["current-context"] = combined.get("current-context") or document.get("current-context")
+        for section, key in SECTIONS.items():
+            taken = {entry["name"] for entry in combined[section]}
             entries = [entry for entry in document.get(section) or [] if entry["name"] not in taken]
-            whole[section] += [{**entry, one: _absolute(entry[one], one, folder)} for entry in entries]
-    return whole
+            combined[section] += [{**entry, key: _absolute(entry[key], key, folder)} for entry in entries]
+    return combined
 
 
 def _absolute(fields: dict[str, Any], kind: str, folder: str) -> dict[str, Any]:
-    paths = {
-        name: os.path.join(folder, fields[name]) for name in PATHS if fields.get(name) and isinstance(fields[name], str)
-    }
-    # A command without a slash is looked up on the PATH.
-    if kind == "user" and "/" in (command := (fields.get("exec") or {}).get("command") or ""):
-        return {**fields, **paths, "exec": {**fields["exec"], "command": os.path.join(folder, command)}}
-    return {**fields, **paths}
+    """Return a copy of an entry's fields whose paths are resolved against ``folder``."""
+    resolved = dict(fields)
+    for name in PATHS:
+        if fields.get(name) and isinstance(fields[name], str):
+            resolved[name] = os.path.join(folder, fields[name])
+    if kind == "user" and fields.get("exec"):
+        command = fields["exec"].get("command") or ""
+        if "/" in command:  # any other is looked up on the PATH
+            resolved["exec"] = {**fields["exec"], "command": os.path.join(folder, command)}
+    return resolved

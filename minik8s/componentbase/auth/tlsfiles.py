@@ -24,16 +24,16 @@ class TlsFiles:
     ) -> None:
         self._files = [file for file in files if file]
         self._make = make
-        self._seen = self._stat_files()
+        self._stamps = self._stat_files()
         self._context = context or make()
 
     def context(self) -> ssl.SSLContext:
         """Return the context for the next connection. If the changed files are inconsistent, as in mid-renewal, keep
         the old one.
         """
-        seen = self._stat_files()
-        if seen != self._seen:
-            self._seen = seen
+        stamps = self._stat_files()
+        if stamps != self._stamps:
+            self._stamps = stamps
             try:
                 self._context = self._make()
             except Exception as error:  # the old context still works
@@ -44,21 +44,22 @@ class TlsFiles:
 
     def listener(self) -> ssl.SSLContext:
         """Return a server context that switches each new connection to the current certificates."""
-        front = self._context
+        initial = self._context
 
-        def choose(connection: ssl.SSLObject, name: str | None, _: ssl.SSLContext) -> None:
+        def use_current_context(connection: ssl.SSLObject, name: str | None, _: ssl.SSLContext) -> None:
             connection.context = self.context()
 
-        front.sni_callback = choose
-        return front
+        initial.sni_callback = use_current_context
+        return initial
 
     def _stat_files(self) -> list[tuple[int, int] | None]:
         return [_stamp(file) for file in self._files]
 
 
 def _stamp(file: str) -> tuple[int, int] | None:
+    """Return a value that changes when a file is written or replaced; None if the file is missing."""
     try:
-        found = os.stat(file)
+        status = os.stat(file)
     except OSError:
         return None
-    return found.st_mtime_ns, found.st_ino
+    return status.st_mtime_ns, status.st_ino

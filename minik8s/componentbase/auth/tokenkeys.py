@@ -12,7 +12,7 @@ from typing import Any
 
 Claims = dict[str, Any]
 #: Verify only the signature, which is checked once; times and audiences are checked on each request.
-_SIGNATURE_ONLY = {
+_SIGNATURE_ONLY: Any = {
     "verify_aud": False, "verify_exp": False, "verify_nbf": False, "verify_iat": False, "verify_iss": False,
     "verify_sub": False, "verify_jti": False,
 }  # fmt: skip
@@ -37,7 +37,7 @@ class Key:
         import jwt
 
         try:
-            claims: Claims = jwt.decode(token, self.public, algorithms=[self.algorithm], options=_SIGNATURE_ONLY)  # type: ignore[arg-type]
+            claims: Claims = jwt.decode(token, self.public, algorithms=[self.algorithm], options=_SIGNATURE_ONLY)
         except jwt.InvalidTokenError:
             return None
         return claims
@@ -46,9 +46,9 @@ class Key:
         """Return the public key as a JSON Web Key."""
         from jwt.algorithms import get_default_algorithms
 
-        made: Claims = get_default_algorithms()[self.algorithm].to_jwk(self.public, as_dict=True)
-        made.pop("key_ops", None)
-        return {"use": "sig", "kid": self.id, "alg": self.algorithm, **made}
+        fields: Claims = get_default_algorithms()[self.algorithm].to_jwk(self.public, as_dict=True)
+        fields.pop("key_ops", None)
+        return {"use": "sig", "kid": self.id, "alg": self.algorithm, **fields}
 
 
 class Keys:
@@ -56,7 +56,7 @@ class Keys:
 
     def __init__(self, signing_file: str, verifying_files: Sequence[str]) -> None:
         self._signing_file = signing_file
-        self._files = [f for f in (signing_file, *verifying_files) if f]
+        self._files = [file for file in (signing_file, *verifying_files) if file]
         self._keys: dict[str, Key] | None = None
 
     def __bool__(self) -> bool:
@@ -80,12 +80,16 @@ class Keys:
         import jwt
 
         try:
-            named = jwt.get_unverified_header(token).get("kid")
+            key_id = jwt.get_unverified_header(token).get("kid")
         except jwt.InvalidTokenError:
             return None
         keys = self.by_id()
-        candidates = [keys[named]] if named in keys else list(keys.values())
-        return next((found for key in candidates if (found := key.claims(token)) is not None), None)
+        candidates = [keys[key_id]] if key_id in keys else list(keys.values())
+        for key in candidates:
+            claims = key.claims(token)
+            if claims is not None:
+                return claims
+        return None
 
     def jwks(self) -> Claims:
         """Return the public keys as a JSON Web Key Set."""
@@ -93,15 +97,16 @@ class Keys:
 
 
 def _load(path: str, *, private: bool) -> Key:
+    """Read a PEM private key, certificate or public key. A private key is kept only if ``private`` is set."""
     from cryptography.hazmat.primitives import serialization
     from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
     with open(path, "rb") as file:
         pem = file.read()
-    secret: Any = None
+    private_key: Any = None
     if b"PRIVATE KEY" in pem:
-        secret = serialization.load_pem_private_key(pem, None)
-        public: Any = secret.public_key()
+        private_key = serialization.load_pem_private_key(pem, None)
+        public: Any = private_key.public_key()
     elif b"BEGIN CERTIFICATE" in pem:
         from cryptography import x509
 
@@ -115,5 +120,5 @@ def _load(path: str, *, private: bool) -> Key:
     else:
         raise ValueError(f"{path}: a service-account key has to be RSA or ECDSA")
     der = public.public_bytes(serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo)
-    named = base64.urlsafe_b64encode(hashlib.sha256(der).digest()).rstrip(b"=")
-    return Key(named.decode(), algorithm, public, secret if private else None)
+    key_id = base64.urlsafe_b64encode(hashlib.sha256(der).digest()).rstrip(b"=")
+    return Key(key_id.decode(), algorithm, public, private_key if private else None)

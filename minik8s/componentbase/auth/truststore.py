@@ -33,9 +33,8 @@ def client_context() -> ssl.SSLContext:
     try:
         context.load_verify_locations(cafile=bundle)
     except OSError as error:
-        raise OSError(
-            f"cannot load CA certificates from {'SSL_CERT_FILE=' if override else ''}{bundle}: {error}"
-        ) from None
+        source = f"SSL_CERT_FILE={bundle}" if override else bundle
+        raise OSError(f"cannot load CA certificates from {source}: {error}") from None
     folders = os.environ.get("SSL_CERT_DIR")
     for folder in folders.split(":") if folders else FOLDERS:
         if os.path.isdir(folder):

@@ -4,4 +4,6 @@
 def printable(text: object) -> str:
     """Return the text on one line, with line breaks and other control characters as escapes."""
     text = str(text)
-    return text if text.isprintable() else "".join(c if c.isprintable() else ascii(c)[1:-1] for c in text)
+    if text.isprintable():
+        return text
+    return "".join(character if character.isprintable() else ascii(character)[1:-1] for character in text)

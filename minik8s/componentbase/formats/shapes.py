@@ -5,38 +5,57 @@ types that unmarshalling into a Go struct would reject.
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-#: A type; ``[shape]`` for a list; ``{name: shape}`` for a struct, whose other fields are free; ``{"*": shape}`` for a map.
+#: A shape is a type, ``[shape]`` for a list, ``{"*": shape}`` for a map, or ``{name: shape}`` for a struct, whose
+#: other fields may be anything.
 Shape = type | list[Any] | Mapping[str, Any]
 _NAMES = {str: "a string", bool: "a boolean", int: "a number", float: "a number", list: "a list", dict: "a mapping"}
 
 
 class Mismatch(NamedTuple):
+    """A field whose value, ``actual``, is not of the ``expected`` type."""
+
     path: tuple[str | int, ...]
     expected: type
-    found: Any
+    actual: Any
 
     def __str__(self) -> str:
         """Describe the mismatch by field and types, never by value, which may be a secret."""
-        field = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in self.path).removeprefix(".")
-        hint = "; put it in quotes" if self.expected is str and not isinstance(self.found, dict | list) else ""
-        found = _NAMES.get(type(self.found), "null")
-        return f"{field or 'the document'} must be {_NAMES[self.expected]}, not {found}{hint}"
+        steps = (f"[{step}]" if isinstance(step, int) else f".{step}" for step in self.path)
+        field = "".join(steps).removeprefix(".") or "the document"
+        is_scalar = not isinstance(self.actual, dict | list)
+        hint = "; put it in quotes" if self.expected is str and is_scalar else ""
+        actual_type = _NAMES.get(type(self.actual), "null")
+        return f"{field} must be {_NAMES[self.expected]}, not {actual_type}{hint}"
 
 
 def mismatch(value: Any, shape: Shape, path: tuple[str | int, ...] = ()) -> Mismatch | None:
-    """Return the first field whose type differs from ``shape``, or None. A null field counts as absent; a null list
-    item does not.
+    """Return the first field whose type differs from ``shape``, or None.
+
+    A null field counts as absent; a null list item does not.
     """
-    expected = shape if isinstance(shape, type) else list if isinstance(shape, list) else dict
-    if not isinstance(value, expected):
-        return Mismatch(path, expected, value)
+    if isinstance(shape, type):
+        return None if isinstance(value, shape) else Mismatch(path, shape, value)
     if isinstance(shape, list):
-        for index, item in enumerate(value):  # type: ignore[arg-type,var-annotated]
-            if found := mismatch(item, shape[0], (*path, index)):
-                return found
-    elif not isinstance(shape, type):
-        for key, item in value.items():  # type: ignore[attr-defined]
-            inner = shape.get(key) or shape.get("*")
-            if inner and item is not None and (found := mismatch(item, inner, (*path, key))):
-                return found
+        return _list_mismatch(value, shape[0], path)
+    return _mapping_mismatch(value, shape, path)
+
+
+def _list_mismatch(value: Any, item_shape: Shape, path: tuple[str | int, ...]) -> Mismatch | None:
+    if not isinstance(value, list):
+        return Mismatch(path, list, value)
+    for index, item in enumerate(value):
+        if error := mismatch(item, item_shape, (*path, index)):
+            return error
+    return None
+
+
+def _mapping_mismatch(value: Any, shapes: Mapping[str, Any], path: tuple[str | int, ...]) -> Mismatch | None:
+    if not isinstance(value, dict):
+        return Mismatch(path, dict, value)
+    for key, item in value.items():
+        item_shape = shapes.get(key) or shapes.get("*")
+        if not item_shape or item is None:
+            continue
+        if error := mismatch(item, item_shape, (*path, key)):
+            return error
     return None

@@ -1,4 +1,7 @@
-"""Writes JSON values as YAML that reads back unchanged here, in kubectl and in PyYAML. Upstream: ``sigs.k8s.io/yaml.Marshal``."""
+"""Writes JSON values as YAML that reads back unchanged here, in kubectl and in PyYAML.
+
+Upstream: ``sigs.k8s.io/yaml.Marshal``.
+"""
 
 import re
 from typing import Any
@@ -17,23 +20,27 @@ class _Dumper(getattr(yaml, "CSafeDumper", yaml.SafeDumper)):  # type: ignore[mi
         return True
 
     def represent_text(self, text: str) -> Any:
-        ambiguous = (
-            not isinstance(resolve(text), str)
-            or self.resolve(yaml.ScalarNode, text, (True, False)) != _STRING
-            or _TIMESTAMP.fullmatch(text)
-        )
+        return self.represent_scalar(_STRING, text, style=self._style(text))
+
+    def _style(self, text: str) -> str | None:
+        """Choose between double quotes, a literal block and, with None, PyYAML's own choice."""
         # Only escapes keep Unicode line breaks, and a tab where a block scalar's indentation is detected.
-        needs_escapes = _UNICODE_BREAK.search(text) or text.lstrip("\n").startswith("\t")
-        style = '"' if needs_escapes else "|" if "\n" in text else '"' if ambiguous else None
-        return self.represent_scalar(_STRING, text, style=style)
+        if _UNICODE_BREAK.search(text) or text.lstrip("\n").startswith("\t"):
+            return '"'
+        if "\n" in text:
+            return "|"
+        is_string_for_kubectl = isinstance(resolve(text), str) and not _TIMESTAMP.fullmatch(text)
+        is_string_for_pyyaml = self.resolve(yaml.ScalarNode, text, (True, False)) == _STRING
+        return None if is_string_for_kubectl and is_string_for_pyyaml else '"'
 
 
 _Dumper.add_representer(str, _Dumper.represent_text)
 
 
 def dump(value: Any, *, sort_keys: bool = True, width: int = 10**9) -> str:
-    """Serialize a value as block-style YAML, with multi-line strings as literal blocks and no anchors. Longer lines than
-    ``width`` are folded at spaces.
+    """Serialize a value as block-style YAML, with multi-line strings as literal blocks and no anchors.
+
+    Lines longer than ``width`` are folded at spaces.
     """
     return yaml.dump(
         value, Dumper=_Dumper, default_flow_style=False, sort_keys=sort_keys, allow_unicode=True, width=width

@@ -1,4 +1,4 @@
-"""Tells whether a folder's disk is full, in words that name the folder, the disk and the remedy."""
+"""Detects a full disk, and builds the message that names the folder, the disk and the remedy."""
 
 import os
 from pathlib import Path
@@ -26,7 +26,7 @@ class Disk(NamedTuple):
         return f"disk {self.mount_point}: {space if self.has_inodes else 'no free inodes'}"
 
 
-def of(path: Path) -> Disk | None:
+def containing(path: Path) -> Disk | None:
     """Return the disk that holds ``path``, or would hold it once created. Return None if it cannot be examined."""
     resolved = Path(os.path.realpath(path))
     existing = [folder for folder in (resolved, *resolved.parents) if os.path.exists(folder)]
@@ -40,11 +40,12 @@ def of(path: Path) -> Disk | None:
 
 
 def is_full(path: Path) -> bool:
-    disk = of(path)
+    disk = containing(path)
     return disk is not None and disk.is_full
 
 
 def no_space(folder: Path) -> str:
     """Return the message for a write into ``folder`` that did not fit."""
-    disk = of(folder)
-    return f"no space left in {folder}{f' ({disk})' if disk else ''}: free some"
+    disk = containing(folder)
+    details = f" ({disk})" if disk else ""
+    return f"no space left in {folder}{details}: free some"

@@ -155,7 +155,7 @@ def load(path: Path, decode: Callable[[bytes], _T]) -> _T | None:
     for file in (path, backup_path(path)):
         try:
             data = file.read_bytes()
-            found = decode(data)
+            value = decode(data)
         except FileNotFoundError:
             continue
         except (ValueError, TypeError, KeyError, AttributeError) as error:
@@ -166,7 +166,7 @@ def load(path: Path, decode: Callable[[bytes], _T]) -> _T | None:
         if file != path:
             log.warning("%s: using its backup", path)
             _restore(path, data)
-        return found
+        return value
     return None
 
 
@@ -179,7 +179,7 @@ def _restore(path: Path, data: bytes) -> None:
 
 
 def remove(path: Path) -> None:
-    """Delete a state file and its backup. The backup goes first, so that a crash in between cannot resurrect the state."""
+    """Delete a state file and its backup. The backup goes first, so that a crash cannot resurrect the state."""
     for file in (backup_path(path), path):
         _damaged(file).unlink(missing_ok=True)
         file.unlink(missing_ok=True)

@@ -1,4 +1,4 @@
-"""What depends on the operating system, for the parts that run on both Linux and macOS: all that run no containers.
+"""Hides the differences between Linux and macOS from the components that run on both: all that run no containers.
 
 Linux reads ``/proc``, because importing psutil would slow every start and grow every process. Other systems ask psutil.
 """
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     import psutil
 
 LINUX = sys.platform == "linux"
-#: The answer to every request for real pods on another system.
+#: The error message for a request to run real pods on another system.
 NO_CONTAINERS = (
     "pods that run containers need Linux: use hollow nodes (mk8s up --hollow-nodes 1; in pytest, hollow_nodes=1), "
     "or run the cluster with docker compose up"
@@ -31,6 +31,8 @@ _SOCKET_PATH_BYTES = 104
 #: Indexes into :func:`_stat`.
 _STATE = 0
 _START_TIME = 19
+#: An index into a line of ``/proc/self/mountinfo``.
+_MOUNT_POINT = 4
 
 # -- processes --
 
@@ -144,7 +146,8 @@ def listener(port: int) -> tuple[str, int] | None:
 
     for process in psutil.process_iter():  # only root may list all connections at once on macOS
         with _unless_gone():
-            if any(each.status == "LISTEN" and each.laddr[1] == port for each in process.net_connections("tcp")):
+            listeners = [connection for connection in process.net_connections("tcp") if connection.status == "LISTEN"]
+            if any(connection.laddr[1] == port for connection in listeners):
                 return process.name(), process.pid
     return None
 
@@ -167,7 +170,8 @@ def raise_open_file_limit() -> None:
     import resource
 
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (hard if LINUX else max(soft, min(hard, _OPEN_MAX)), hard))
+    highest = hard if LINUX else max(soft, min(hard, _OPEN_MAX))
+    resource.setrlimit(resource.RLIMIT_NOFILE, (highest, hard))
 
 
 def sync(descriptor: int, *, data_only: bool = False) -> None:
@@ -180,7 +184,7 @@ def sync(descriptor: int, *, data_only: bool = False) -> None:
             fcntl.fcntl(descriptor, command)
             return
         except OSError as error:
-            # A network or external file system may lack it. After a real I/O error, a second sync could falsely succeed.
+            # A network or external file system may lack it. After a real I/O error, fsync could falsely succeed.
             if error.errno not in (errno.ENOTSUP, errno.ENOTTY, errno.EINVAL):
                 raise
     if data_only and LINUX:
@@ -204,8 +208,9 @@ def mount_points() -> list[str]:
 
         return [mount.mountpoint for mount in psutil.disk_partitions(all=True)]
     with open("/proc/self/mountinfo", "rb") as file:
-        # The kernel writes spaces and the like as octal escapes.
-        return [os.fsdecode(line.split(b" ")[4].decode("unicode_escape").encode("latin-1")) for line in file]
+        escaped = [line.split(b" ")[_MOUNT_POINT] for line in file]
+    # The kernel writes spaces and the like as octal escapes.
+    return [os.fsdecode(path.decode("unicode_escape").encode("latin-1")) for path in escaped]
 
 
 @contextlib.contextmanager

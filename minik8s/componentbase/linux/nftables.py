@@ -162,7 +162,7 @@ def _expression(name: str, *values: bytes) -> bytes:
     return _nested(_NFTA_LIST_ELEM, _text(_NFTA_EXPR_NAME, name), _nested(_NFTA_EXPR_DATA, *values))
 
 
-# -- matches: each loads register 1 and compares it ---------------------------------------------------------------------
+# -- matches: each loads register 1 and compares it --
 
 
 def _compare(value: bytes, *, negate: bool = False) -> bytes:
@@ -243,7 +243,7 @@ LOCAL_DESTINATION = _expression(
 ) + _compare(struct.pack("=I", _RTN_LOCAL))
 
 
-# -- actions ------------------------------------------------------------------------------------------------------------
+# -- actions --
 
 
 def _verdict(code: int) -> bytes:
@@ -286,7 +286,7 @@ def dnat(ip: str, port: int) -> bytes:
     )
 
 
-# -- tables, chains and rules -------------------------------------------------------------------------------------------
+# -- tables, chains and rules --
 
 
 class Chain(NamedTuple):

@@ -27,7 +27,8 @@ _MAX_EARLY_BYTES = 1 << 20
 MAX_HEAD_BYTES = 1 << 20
 #: Closing while the client still sends resets the connection and loses the response, so linger as long as Go's server
 #: does.
-_REFUSED_SECONDS = 0.5
+_LINGER_SECONDS = 0.5
+_SD_LISTEN_FDS_START = 3
 _TOO_LARGE = b"HTTP/1.1 431 Request Header Fields Too Large\r\ncontent-length: 0\r\nconnection: close\r\n\r\n"
 
 
@@ -41,6 +42,7 @@ class Protocol(HttpToolsProtocol):
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self._upgrading = False
+        #: What the client sent after an upgrade request, before the response.
         self._early = b""
         #: Bytes received since the last parser callback: unfinished headers or trailers.
         self._pending = 0
@@ -57,12 +59,13 @@ class Protocol(HttpToolsProtocol):
             send.__self__.disconnected = True
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """Break the reference cycles, so that the connection's TLS buffers are freed now and not by a later collection."""
+        """Break the reference cycles, so that the TLS buffers are freed now and not by a later collection."""
         super().connection_lost(exc)
         self._unset_keepalive_if_required()
         self.pipeline.clear()
         self.app = self._application
-        self.cycle = self.scope = None  # type: ignore[assignment]
+        self.cycle = None  # type: ignore[assignment]
+        self.scope = None  # type: ignore[assignment]
 
     def on_message_begin(self) -> None:
         super().on_message_begin()
@@ -106,18 +109,18 @@ class Protocol(HttpToolsProtocol):
                 self.cycle.keep_alive = False
         except httptools.HttpParserError as error:
             if isinstance(error.__context__, _HeadTooLarge):
-                self._refuse()
+                self._refuse_large_head()
             else:
                 self._refused = True
                 self.send_400_response("Invalid HTTP request received.")
         else:
             if self._pending > MAX_HEAD_BYTES:
-                self._refuse()
+                self._refuse_large_head()
 
-    def _refuse(self) -> None:
+    def _refuse_large_head(self) -> None:
         self._refused = True
         self.transport.write(_TOO_LARGE)
-        self.loop.call_later(_REFUSED_SECONDS, self.transport.close)
+        self.loop.call_later(_LINGER_SECONDS, self.transport.close)
 
     def take_over(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         """Hijack the connection and return it as streams. The caller writes the response headers and closes it."""
@@ -180,7 +183,8 @@ def handed_over() -> list[socket.socket]:
     """Return the listening sockets inherited through socket activation (sd_listen_fds(3))."""
     if os.environ.get("LISTEN_PID") != str(os.getpid()):
         return []
-    return [socket.socket(fileno=3 + number) for number in range(int(os.environ.get("LISTEN_FDS", "0")))]
+    count = int(os.environ.get("LISTEN_FDS", "0"))
+    return [socket.socket(fileno=_SD_LISTEN_FDS_START + index) for index in range(count)]
 
 
 def listen(host: str, port: int) -> socket.socket:

@@ -1,7 +1,7 @@
 """httpx clients for servers outside the cluster, with the environment's proxy and the system's trust store.
 
-Every connection failure is an ``httpx.TransportError`` whose message names the cause and the proxy. Importing httpx takes 60 ms:
-import this module where it is used.
+Every connection failure is an ``httpx.TransportError`` whose message names the cause and the proxy. Importing
+httpx takes 60 ms: import this module where it is used.
 """
 
 import asyncio
@@ -18,6 +18,7 @@ from minik8s.componentbase.auth import truststore
 from minik8s.componentbase.net.httpproxy import InvalidProxy, Proxy, proxy_for
 
 _SOCKS_SECONDS = 60.0  # until the response headers; httpcore's SOCKS handshake has no timeout of its own
+_SOCKS_PORT = 1080
 _CA_HINT = "; add the issuing CA to the system trust store (update-ca-certificates) or name it in SSL_CERT_FILE"
 
 
@@ -56,7 +57,8 @@ def describe(error: BaseException) -> str:
     cause: BaseException | None = error
     while cause is not None:
         if isinstance(cause, ssl.SSLCertVerificationError):
-            hint = _CA_HINT if "issuer" in cause.verify_message or "self" in cause.verify_message else ""
+            is_unknown_authority = "issuer" in cause.verify_message or "self" in cause.verify_message
+            hint = _CA_HINT if is_unknown_authority else ""
             return f"failed to verify certificate: {cause.verify_message}{hint}"
         if isinstance(cause, ConnectionError) and cause.errno:
             return os.strerror(cause.errno).lower()
@@ -66,6 +68,7 @@ def describe(error: BaseException) -> str:
 
 @contextmanager
 def _explained(proxy: Proxy | None) -> Iterator[None]:
+    """Convert any connection failure in the block to an ``httpx.TransportError`` that names its cause and the proxy."""
     prefix = f"{proxy}: " if proxy else ""
     try:
         yield
@@ -86,20 +89,25 @@ def _is_socks(proxy: Proxy | None) -> bool:
 
 
 class _Routing:
+    """The base of both transports, which keep one connection pool for each proxy."""
+
     def __init__(self, tls: ssl.SSLContext | bool) -> None:
         self._tls = tls
 
     @cached_property
-    def _system(self) -> ssl.SSLContext:
+    def _system_context(self) -> ssl.SSLContext:
         return truststore.client_context()
 
-    def _options(self, proxy: Proxy | None) -> dict[str, Any]:
-        options: dict[str, Any] = {"verify": self._system if self._tls is True else self._tls, "trust_env": False}
+    def _pool_options(self, proxy: Proxy | None) -> dict[str, Any]:
+        options: dict[str, Any] = {
+            "verify": self._system_context if self._tls is True else self._tls,
+            "trust_env": False,
+        }
         if proxy is not None:
             url = httpx.URL(proxy.url)
             if _is_socks(proxy):  # the proxy resolves names under either scheme
-                url = url.copy_with(scheme="socks5", port=url.port or 1080)
-            options["proxy"] = httpx.Proxy(url, ssl_context=self._system if url.scheme == "https" else None)
+                url = url.copy_with(scheme="socks5", port=url.port or _SOCKS_PORT)
+            options["proxy"] = httpx.Proxy(url, ssl_context=self._system_context if url.scheme == "https" else None)
         return options
 
 
@@ -114,7 +122,7 @@ class _AsyncTransport(_Routing, httpx.AsyncBaseTransport):
         proxy = _proxy(request.url)
         with _explained(proxy):
             if proxy not in self._pools:
-                self._pools[proxy] = httpx.AsyncHTTPTransport(**self._options(proxy))
+                self._pools[proxy] = httpx.AsyncHTTPTransport(**self._pool_options(proxy))
             async with asyncio.timeout(_SOCKS_SECONDS if _is_socks(proxy) else None):
                 return await self._pools[proxy].handle_async_request(request)
 
@@ -132,7 +140,7 @@ class _Transport(_Routing, httpx.BaseTransport):
         proxy = _proxy(request.url)
         with _explained(proxy):
             if proxy not in self._pools:
-                self._pools[proxy] = httpx.HTTPTransport(**self._options(proxy))
+                self._pools[proxy] = httpx.HTTPTransport(**self._pool_options(proxy))
             return self._pools[proxy].handle_request(request)
 
     def close(self) -> None:

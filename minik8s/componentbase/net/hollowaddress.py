@@ -20,5 +20,5 @@ def is_hollow_address(host: str) -> bool:
 
 
 def is_hollow_endpoint(endpoint: Mapping[str, Any], address: str) -> bool:
-    """Return whether an EndpointSlice's endpoint at ``address`` is a hollow pod, not a server elsewhere in that range."""
+    """Return whether an EndpointSlice's endpoint at ``address`` is a hollow pod, and not a server in that range."""
     return str(endpoint.get("nodeName")).startswith("hollow-") and is_hollow_address(address)

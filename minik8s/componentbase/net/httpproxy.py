@@ -34,8 +34,8 @@ class Proxy:
 def proxy_for(scheme: str, host: str, port: int | None = None, environ: Mapping[str, str] = os.environ) -> Proxy | None:
     """Return the proxy for a request, or None to connect directly. Raises :class:`InvalidProxy`."""
     variable = _first_set(environ, f"{scheme.upper()}_PROXY", "ALL_PROXY")
-    exempt = environ.get(_first_set(environ, "NO_PROXY"), "")
-    if not variable or bypasses(exempt, host, port or (443 if scheme == "https" else 80)):
+    no_proxy = environ.get(_first_set(environ, "NO_PROXY"), "")
+    if not variable or bypasses(no_proxy, host, port or (443 if scheme == "https" else 80)):
         return None
     url = environ[variable].strip()
     proxy = Proxy(url if "://" in url else f"http://{url}", variable)
@@ -50,11 +50,16 @@ def proxy_for(scheme: str, host: str, port: int | None = None, environ: Mapping[
 
 
 def _first_set(environ: Mapping[str, str], *names: str) -> str:
-    return next((each for name in names for each in (name, name.lower()) if environ.get(each, "").strip()), "")
+    """Return the name of the first variable that is set, in upper or lower case; empty if none is."""
+    for name in names:
+        for spelling in (name, name.lower()):
+            if environ.get(spelling, "").strip():
+                return spelling
+    return ""
 
 
 def bypasses(no_proxy: str, host: str, port: int) -> bool:
-    """Whether ``host`` is loopback or matches an entry of ``no_proxy``. Names are not resolved; bad entries are ignored."""
+    """Return whether ``host`` is loopback or matches ``no_proxy``. Names are not resolved; bad entries are ignored."""
     host = host.strip("[]").lower()
     address = _address(host)
     if host == "localhost" or (address is not None and address.is_loopback):
@@ -63,6 +68,7 @@ def bypasses(no_proxy: str, host: str, port: int) -> bool:
 
 
 def _matches(entry: str, host: str, address: _Address | None, port: int) -> bool:
+    """Return whether one entry of NO_PROXY covers a host. ``address`` is None if the host is a name."""
     if entry == "*":
         return True
     if "/" in entry:
@@ -71,15 +77,17 @@ def _matches(entry: str, host: str, address: _Address | None, port: int) -> bool
         except ValueError:
             return False
     name, colon, wanted_port = entry.rpartition(":")
-    if not colon or entry.endswith("]") or _address(entry) is not None:
+    is_bare_ipv6 = entry.endswith("]") or _address(entry) is not None
+    if not colon or is_bare_ipv6:
         name = entry
     elif wanted_port != str(port):
         return False
     name = name.strip("[]")
     if not name:
         return False
-    if (wanted := _address(name)) is not None or address is not None:
-        return wanted == address
+    entry_address = _address(name)
+    if entry_address is not None or address is not None:
+        return entry_address == address
     if name.startswith((".", "*.")):
         return host.endswith(name.removeprefix("*"))
     return host == name or host.endswith(f".{name}")

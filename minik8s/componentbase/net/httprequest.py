@@ -17,8 +17,8 @@ def header_lines(headers: Headers) -> str:
 def encode_head(method: str, target: str, headers: Headers, encoded: str = "") -> bytes:
     """Return the request line, the headers and the blank line after them.
 
-    ``encoded`` holds further headers from :func:`header_lines`, for those that a client sends with every request. Raises
-    ValueError if the target or a header contains a line break.
+    ``encoded`` holds further headers from :func:`header_lines`, for those that a client sends with every request.
+    Raises ValueError if the target or a header contains a line break.
     """
     if "\r" in target or "\n" in target:
         raise ValueError("a request's path must be one line")

@@ -1,7 +1,7 @@
-"""HTTP/1.1 requests on a plain asyncio stream, which after an upgrade carries exec, attach, port-forward or a WebSocket.
+"""HTTP/1.1 requests on a plain asyncio stream, which after an upgrade can carry exec, attach or port-forward.
 
-The API server uses it for kubelets, proxied pods, aggregated APIs and admission webhooks, and the kubelet for probes and
-its runtimes' streams. ``send`` uses one connection per request; ``connect`` and ``exchange`` let a caller reuse
+The API server uses it for kubelets, proxied pods, aggregated APIs and admission webhooks, and the kubelet for probes
+and its runtimes' streams. ``send`` uses one connection per request; ``connect`` and ``exchange`` let a caller reuse
 connections. docs/reference/dependencies.md has the comparison with httpx.
 """
 
@@ -23,6 +23,10 @@ _MAX_HEAD = 64 * 1024
 _CHUNK = 64 * 1024
 #: The most responses read for one request, all but the last of them 1xx; Go bounds their total size instead.
 _MAX_RESPONSES = 100
+_SWITCHING_PROTOCOLS = 101
+_BODILESS_STATUSES = (204, 304)
+_MAX_LENGTH_DIGITS = 19
+_STATUS_CODE = re.compile("[1-5][0-9][0-9]")
 _FRAMING = ("content-length", "transfer-encoding")
 _NAME = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")
 _CONTROL = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
@@ -69,13 +73,15 @@ class StreamedResponse:
     def __init__(self, method: str, head: bytes, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         status_line, *lines = head.decode("latin-1").split("\r\n")
         self.status = _status(status_line)
-        self.listed = [_header(line) for line in lines if line]
-        self.headers = dict(self.listed)
-        lengths = {value for name, value in self.listed if name == "content-length"}
+        headers = [_header(line) for line in lines if line]
+        self.headers = dict(headers)
+        self.listed = [(name, value) for name, value in headers if name not in _FRAMING]
+
+        lengths = {value for name, value in headers if name == "content-length"}
+        is_bodiless = self.status in _BODILESS_STATUSES
         self._chunked = _is_chunked(self.headers)
-        self._empty = method == "HEAD" or self.status in (204, 304)
-        self.length = None if self._chunked or self.status in (204, 304) else _length(lengths)
-        self.listed = [pair for pair in self.listed if pair[0] not in _FRAMING]
+        self._empty = method == "HEAD" or is_bodiless
+        self.length = None if self._chunked or is_bodiless else _length(lengths)
         self.head = head
         self.reader = reader
         self.writer = writer
@@ -121,16 +127,19 @@ async def read_body(reader: asyncio.StreamReader, chunked: bool, length: int | N
         while data := await reader.read(_CHUNK):
             yield data
         return
-    while left := _chunk_size(await reader.readline()) if chunked else length:
-        while left:
-            data = await reader.read(min(left, _CHUNK))
+    while True:
+        remaining = _chunk_size(await reader.readline()) if chunked else length
+        if not remaining:
+            return
+        while remaining:
+            data = await reader.read(min(remaining, _CHUNK))
             if not data:
-                raise asyncio.IncompleteReadError(b"", left)
-            left -= len(data)
+                raise asyncio.IncompleteReadError(b"", remaining)
+            remaining -= len(data)
             yield data
         if not chunked:
             return
-        await reader.readexactly(2)
+        await reader.readexactly(2)  # the CRLF after a chunk
 
 
 async def _read_head(reader: asyncio.StreamReader, bare_lf: bool) -> bytes:
@@ -154,9 +163,7 @@ async def _read_head(reader: asyncio.StreamReader, bare_lf: bool) -> bytes:
 def _status(line: str) -> int:
     version, _, rest = line.partition(" ")
     code = rest.partition(" ")[0]
-    if not (
-        version.startswith("HTTP/") and len(code) == 3 and code.isascii() and code.isdigit() and "100" <= code < "600"
-    ):
+    if not version.startswith("HTTP/") or not _STATUS_CODE.fullmatch(code):
         raise HttpError(f'malformed HTTP response "{line[:100]}"')
     return int(code)
 
@@ -180,14 +187,15 @@ def _length(values: set[str]) -> int | None:
     if not values:
         return None
     value = min(values)
-    if len(values) > 1 or not (value.isascii() and value.isdigit() and len(value) < 20):
+    is_number = value.isascii() and value.isdigit() and len(value) <= _MAX_LENGTH_DIGITS
+    if len(values) > 1 or not is_number:
         raise HttpError(f'bad Content-Length "{value[:100]}"')
     return int(value)
 
 
 def _chunk_size(line: bytes) -> int:
     digits = line.partition(b";")[0].strip()
-    if not digits and not line:
+    if not line:
         raise asyncio.IncompleteReadError(b"", None)
     if not _HEX.fullmatch(digits):
         raise ValueError("invalid byte in chunk length")
@@ -226,8 +234,8 @@ async def exchange(
     sending = asyncio.create_task(_send_body(writer, body))
     try:
         for _ in range(_MAX_RESPONSES):
-            answer = StreamedResponse(method, await _read_head(reader, bare_lf), reader, writer)
-            if answer.status >= 200 or answer.status == 101:
+            response = StreamedResponse(method, await _read_head(reader, bare_lf), reader, writer)
+            if response.status >= 200 or response.status == _SWITCHING_PROTOCOLS:
                 break
         else:
             raise HttpError("too many 1xx informational responses")
@@ -237,8 +245,8 @@ async def exchange(
         if isinstance(error, OSError):
             raise HttpError(_reason(error)) from None
         raise
-    answer.sending = sending
-    return answer
+    response.sending = sending
+    return response
 
 
 async def connect(location: Location) -> Connection:

@@ -1,4 +1,4 @@
-"""Reads the nameservers from a ``resolv.conf``, and detects loopback ones, which other network namespaces cannot reach."""
+"""Reads the nameservers from a ``resolv.conf``, and detects loopback ones, which pods' namespaces cannot reach."""
 
 import socket
 import sys
@@ -10,6 +10,9 @@ STUB = "127.0.0.53"
 BEHIND_STUB = Path("/run/systemd/resolve/resolv.conf")
 #: Docker's embedded server listens on a random port, to which a NAT rule leads.
 _DOCKER = "127.0.0.11"
+_DNS_PORT = 53
+#: 0.0.0.0 and ::, packed.
+_WILDCARDS = (bytes(4), bytes(16))
 
 
 def parse(text: str) -> list[str]:
@@ -29,7 +32,8 @@ def nameservers(path: Path) -> list[str]:
 
 
 def is_loopback(server: str) -> bool:
-    return (server.startswith("127.") and server.replace(".", "").isdecimal()) or server in ("::1", "0.0.0.0")
+    is_ipv4_loopback = server.startswith("127.") and server.replace(".", "").isdecimal()
+    return is_ipv4_loopback or server in ("::1", "0.0.0.0")
 
 
 def is_listening(server: str) -> bool:
@@ -42,7 +46,22 @@ def is_listening(server: str) -> bool:
         packed = socket.inet_pton(socket.AF_INET6 if ":" in server else socket.AF_INET, server)
     except OSError:
         return False
-    words = (int.from_bytes(packed[at : at + 4], sys.byteorder) for at in range(0, len(packed), 4))
-    wanted = {f"{address}:0035" for address in ("".join(f"{word:08X}" for word in words), "0" * 8, "0" * 32)}
-    tables = (table.read_text() for name in ("udp", "udp6") if (table := Path("/proc/thread-self/net", name)).exists())
-    return any(line.split()[1] in wanted for table in tables for line in table.splitlines()[1:])
+    bound = _bound_udp_addresses()
+    return any(_proc_format(address) in bound for address in (packed, *_WILDCARDS))
+
+
+def _proc_format(packed: bytes) -> str:
+    """Format an address with the DNS port as ``/proc/net/udp`` does: in hex, as 32-bit words in host byte order."""
+    words = (int.from_bytes(packed[start : start + 4], sys.byteorder) for start in range(0, len(packed), 4))
+    return "".join(f"{word:08X}" for word in words) + f":{_DNS_PORT:04X}"
+
+
+def _bound_udp_addresses() -> set[str]:
+    addresses = set()
+    for name in ("udp", "udp6"):
+        table = Path("/proc/thread-self/net", name)
+        if table.exists():
+            for row in table.read_text().splitlines()[1:]:
+                _slot, local_address, *_ = row.split()
+                addresses.add(local_address)
+    return addresses

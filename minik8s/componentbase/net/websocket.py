@@ -11,6 +11,7 @@ TEXT = 0x1
 BINARY = 0x2
 _MAX_MESSAGE = 32 << 20
 _CHUNK = 1 << 16
+_NORMAL_CLOSURE = 1000
 
 
 class WebSocketError(Exception):
@@ -36,7 +37,7 @@ class WebSocket:
 
         self._reader = reader
         self._writer = writer
-        self._most = most
+        self._max_message = most
         self._frames = FrameProtocol(client=False, extensions=[])
         self._closed = False
 
@@ -57,7 +58,7 @@ class WebSocket:
                         await self._write(self._frames.pong(payload))
                     elif frame.opcode is not Opcode.PONG:
                         message += payload
-                        if len(message) > self._most:
+                        if len(message) > self._max_message:
                             raise WebSocketError("message too long")
                         if frame.message_finished:
                             yield bytes(message)
@@ -82,7 +83,7 @@ class WebSocket:
         self._writer.write(frame)
         await self._writer.drain()
 
-    async def close(self, code: int = 1000) -> None:
+    async def close(self, code: int = _NORMAL_CLOSURE) -> None:
         """Send a close frame, unless one was sent already."""
         with contextlib.suppress(OSError):
             await self._write(self._frames.close(code))

@@ -17,6 +17,8 @@ _TRACES_PATH = "/v1/traces"
 _REQUIREMENTS = "opentelemetry-exporter-otlp-proto-http opentelemetry-exporter-otlp-proto-grpc"
 #: Spans per request, which keeps it below gRPC's default limit of 4 MiB.
 _BATCH = 512
+_SCHEDULE_DELAY_MILLIS = 1000
+_MAX_CACHED_RESOURCES = 4096
 
 
 def _variable(suffix: str) -> str:
@@ -63,8 +65,8 @@ class Exporter:
         """Send the spans now, and return whether the collector accepted them all."""
         from opentelemetry.sdk.trace.export import SpanExportResult
 
-        spans = [self._readable(document) for document in documents]
-        batches = (spans[at : at + _BATCH] for at in range(0, len(spans), _BATCH))
+        spans = [self._readable_span(document) for document in documents]
+        batches = (spans[first : first + _BATCH] for first in range(0, len(spans), _BATCH))
         return all(self._exporter.export(batch) is SpanExportResult.SUCCESS for batch in batches)
 
     def submit(self, documents: Iterable[Document]) -> None:
@@ -72,16 +74,16 @@ class Exporter:
         if self._processor is None:
             from opentelemetry.sdk.trace.export import BatchSpanProcessor
 
-            delay = None if "OTEL_BSP_SCHEDULE_DELAY" in os.environ else 1000
+            delay = None if "OTEL_BSP_SCHEDULE_DELAY" in os.environ else _SCHEDULE_DELAY_MILLIS
             self._processor = BatchSpanProcessor(self._exporter, schedule_delay_millis=delay)
         for document in documents:
-            self._processor.on_end(self._readable(document))
+            self._processor.on_end(self._readable_span(document))
 
     def close(self) -> None:
         """Send what is queued, and close the connection."""
         (self._processor or self._exporter).shutdown()
 
-    def _readable(self, document: Document) -> Any:
+    def _readable_span(self, document: Document) -> Any:
         from opentelemetry.sdk.trace import ReadableSpan
         from opentelemetry.sdk.util.instrumentation import InstrumentationScope
         from opentelemetry.trace import Link, SpanContext, SpanKind, Status, StatusCode, TraceFlags
@@ -92,13 +94,13 @@ class Exporter:
         trace_id = document["traceId"]
         parent = document["parentSpanId"]
         start = document["startMicros"]
-        described = {"code.file.path": document["source"], "minik8s.summary": document["summary"]}
+        own_attributes = {"code.file.path": document["source"], "minik8s.summary": document["summary"]}
         return ReadableSpan(
             document["name"],
             context(trace_id, document["spanId"]),
             parent=context(trace_id, parent) if parent else None,
             resource=self._resource(document["service"], document["node"]),
-            attributes={**document["attributes"], **described},
+            attributes={**document["attributes"], **own_attributes},
             links=[Link(context(link["traceId"], link["spanId"])) for link in document["links"]],
             kind=SpanKind[document["kind"].upper()],
             status=Status(StatusCode.ERROR, document["error"]) if document["error"] else Status(),
@@ -111,10 +113,12 @@ class Exporter:
         from opentelemetry.sdk.resources import Resource
 
         if (service, node) not in self._resources:
-            if len(self._resources) >= 4096:
+            if len(self._resources) >= _MAX_CACHED_RESOURCES:
                 self._resources.clear()
-            named = {"service.name": service, "service.instance.id": node or service}
-            self._resources[service, node] = Resource.create({**named, "k8s.node.name": node} if node else named)
+            attributes = {"service.name": service, "service.instance.id": node or service}
+            if node:
+                attributes["k8s.node.name"] = node
+            self._resources[service, node] = Resource.create(attributes)
         return self._resources[service, node]
 
 
@@ -125,4 +129,5 @@ def _sdk_exporter(endpoint: str, protocol: str) -> Any:
         return grpc.OTLPSpanExporter(endpoint or None)
     from opentelemetry.exporter.otlp.proto.http import trace_exporter as http
 
-    return http.OTLPSpanExporter(endpoint.rstrip("/").removesuffix(_TRACES_PATH) + _TRACES_PATH if endpoint else None)
+    base_url = endpoint.rstrip("/").removesuffix(_TRACES_PATH)
+    return http.OTLPSpanExporter(base_url + _TRACES_PATH if endpoint else None)

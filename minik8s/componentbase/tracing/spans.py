@@ -50,9 +50,11 @@ def source_path(source: object) -> str:
     """Return the repository path of a function or of a module given by name, such as ``scheduler/loop.py``."""
     module = source if isinstance(source, str) else getattr(source, "__module__", None) or ""
     parts = module.split(".")
-    if parts[0] == "minik8s" and parts[1:2] and parts[1] in minik8s.TOP_LEVEL:
-        del parts[0]
-    return "/".join(parts) + ("/__init__.py" if hasattr(sys.modules.get(module), "__path__") else ".py")
+    match parts:
+        case ["minik8s", package, *_] if package in minik8s.TOP_LEVEL:
+            del parts[0]
+    is_package = hasattr(sys.modules.get(module), "__path__")
+    return "/".join(parts) + ("/__init__.py" if is_package else ".py")
 
 
 class Span:
@@ -173,6 +175,7 @@ class Span:
                 self._recorder.record(self.document())
 
     def _keep(self) -> None:
+        """Make an optional span permanent, and record it now if it has ended already."""
         if self._optional:
             self._optional = False
             if self._end is not None:
@@ -197,6 +200,10 @@ class Span:
 
 
 def _limited(value: Any) -> Any:
+    """Cut a text or a list to the size limits, and replace characters that UTF-8 cannot encode."""
     if isinstance(value, str):
-        return value[:MAX_TEXT] if value.isascii() else value[:MAX_TEXT].encode(errors="replace").decode()
-    return [_limited(item) for item in value[:MAX_ITEMS]] if isinstance(value, list) else value
+        text = value[:MAX_TEXT]
+        return text if text.isascii() else text.encode(errors="replace").decode()
+    if isinstance(value, list):
+        return [_limited(item) for item in value[:MAX_ITEMS]]
+    return value

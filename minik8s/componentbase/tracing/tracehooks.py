@@ -96,13 +96,17 @@ class Causes:
         if current.get() is not None and (cause := active()) is not None:
             waiting = self._waiting or {}
             self._waiting = waiting
-            if waiting.get(key, (True,))[0]:
+            if key not in waiting or self._is_deferred(key):
                 waiting[key] = True, [cause]
 
     def interrupt(self, key: Hashable = None) -> None:
         """Drop the deferred cause of ``key`` if the change that is being handled is not traced."""
-        if self._waiting is not None and active() is None and self._waiting.get(key, (False,))[0]:
+        if self._waiting is not None and active() is None and self._is_deferred(key):
             self.forget(key)
+
+    def _is_deferred(self, key: Hashable) -> bool:
+        deferred, _ = (self._waiting or {}).get(key, (False, []))
+        return deferred
 
     def forget(self, key: Hashable = None) -> None:
         """Drop all causes of ``key``."""
@@ -123,4 +127,5 @@ class Causes:
         causes = [cause for cause in causes if not cause.expired]
         if not causes:
             return _UNTRACED
-        return causes[-1].consumer(name, summary, source, causes[:-1], lambda: self.defer(key))
+        *links, parent = causes
+        return parent.consumer(name, summary, source, links, lambda: self.defer(key))

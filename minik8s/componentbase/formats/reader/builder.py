@@ -4,6 +4,7 @@ An alias is first a shared reference whose size is only counted, so a file of ne
 any memory. :func:`unshared` makes the copies once the whole input is known to be within the limits.
 """
 
+from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from yaml import AliasEvent, MappingEndEvent, MappingStartEvent, ScalarEvent, SequenceEndEvent
@@ -13,8 +14,12 @@ from minik8s.componentbase.formats.reader.scalars import TAG, Dialect, json_key,
 from minik8s.componentbase.formats.reader.source import MAX_DEPTH, TOO_DEEP, Limits
 
 #: go-yaml lets 99% of a document's nodes come from aliases up to the first size, and 10% from the second on.
-_SMALL = 400_000
-_LARGE = 4_000_000
+_SMALL_DOCUMENT = 400_000
+_LARGE_DOCUMENT = 4_000_000
+_SMALL_SHARE = 0.99
+_LARGE_SHARE = 0.10
+#: Up to this many nodes, any share is allowed.
+_TINY_DOCUMENT = 1000
 #: Finding the shortest spelling of a float key takes as long as reading this many nodes.
 _FLOAT_KEY_NODES = 10
 _MERGE_TAGS = ("!", f"{TAG}merge")
@@ -37,8 +42,10 @@ class Builder:
     def __init__(self, dialect: Dialect, limits: Limits) -> None:
         self._dialect = dialect
         self._limits = limits
+        #: The nodes that are written out, and the characters of all scalars with aliases expanded.
         self._written = 0
         self._characters = 0
+        #: The nodes and characters that aliases stand for.
         self.aliased = 0
         self._aliased_characters = 0
         #: Keys repeat from object to object: each is resolved and stored once.
@@ -57,7 +64,7 @@ class Builder:
         self._written_before = self._written
         self._aliased_before = self.aliased
         self._deepest = 0
-        self._flow = 0
+        self._in_flow = 0
         value = self._value(self._next(), 0)
         #: The index in the text at which the document ends.
         self.end: int = self._next().end_mark.index
@@ -72,50 +79,58 @@ class Builder:
         except ValueError as error:
             raise self._events.error(event, str(error)) from None
 
-    def _node(self, event: Any, depth: int, resolve: Any) -> Any:
+    def _node(self, event: Any, depth: int, resolve: Callable[[str], Any]) -> Any:
+        """Build the node that starts with ``event``. ``resolve`` converts the text of a plain scalar."""
         self._written += 1
         if self._written > self._limits.nodes:
             raise self._events.error(event, f"document has too many nodes (the limit is {self._limits.nodes:,})")
         kind = type(event)
-        if kind is ScalarEvent:
-            value = event.value
-            self._characters += len(value)
-            if self._flow and not event.style and "?" in value:
-                raise self._events.error(
-                    event, "did not find expected ',' or ']': quote a value with '?' inside [] or {}"
-                )
-            if event.tag:
-                try:
-                    value = resolve_tagged(event.tag, value)
-                except ValueError as error:
-                    raise self._events.error(event, str(error)) from None
-            elif not event.style:
-                value = ((self._flow and self._dialect.in_flow) or resolve)(value)
-            elif event.style == ">" and self._dialect.folded:
-                value = self._dialect.folded(value)
-            if event.anchor:
-                self._anchors[event.anchor] = _Anchor(value, 1, len(event.value), 0)
-            return value
-        if kind is AliasEvent:
-            return self._alias(event, depth)
+        if kind is not ScalarEvent:
+            return self._alias(event, depth) if kind is AliasEvent else self._collection(event, depth)
+
+        value = event.value
+        self._characters += len(value)
+        is_plain = not event.style
+        if self._in_flow and is_plain and "?" in value:
+            raise self._events.error(event, "did not find expected ',' or ']': quote a value with '?' inside [] or {}")
+        if event.tag:
+            try:
+                value = resolve_tagged(event.tag, value)
+            except ValueError as error:
+                raise self._events.error(event, str(error)) from None
+        elif is_plain:
+            if self._in_flow and self._dialect.in_flow:
+                resolve = self._dialect.in_flow
+            value = resolve(value)
+        elif event.style == ">" and self._dialect.folded:
+            value = self._dialect.folded(value)
+        if event.anchor:
+            self._anchors[event.anchor] = _Anchor(value, nodes=1, characters=len(event.value), height=0)
+        return value
+
+    def _collection(self, event: Any, depth: int) -> Any:
+        """Build the mapping or sequence that starts with ``event``, and measure it if it has an anchor."""
         if depth >= MAX_DEPTH:
             raise self._events.error(event, TOO_DEEP)
         if event.anchor:
             self._anchors[event.anchor] = None
-            nodes = self._written + self.aliased - 1
-            characters = self._characters
-            deepest = self._deepest
+            nodes_before = self._written + self.aliased - 1
+            characters_before = self._characters
+            deepest_before = self._deepest
             self._deepest = 0
         self._deepest = max(self._deepest, depth + 1)
-        outer = self._flow
-        self._flow = event.flow_style
-        value = self._mapping(depth + 1) if kind is MappingStartEvent else self._sequence(depth + 1)
-        self._flow = outer
+
+        outer_in_flow = self._in_flow
+        self._in_flow = event.flow_style
+        value = self._mapping(depth + 1) if type(event) is MappingStartEvent else self._sequence(depth + 1)
+        self._in_flow = outer_in_flow
+
         if event.anchor:
             if self._anchors[event.anchor] is None:  # unless the name was given again inside
-                size = self._written + self.aliased - nodes, self._characters - characters
-                self._anchors[event.anchor] = _Anchor(value, *size, self._deepest - depth)
-            self._deepest = max(self._deepest, deepest)
+                nodes = self._written + self.aliased - nodes_before
+                characters = self._characters - characters_before
+                self._anchors[event.anchor] = _Anchor(value, nodes, characters, height=self._deepest - depth)
+            self._deepest = max(self._deepest, deepest_before)
         return value
 
     def _sequence(self, depth: int) -> list[Any]:
@@ -148,6 +163,7 @@ class Builder:
         return mapping
 
     def _merge(self, mapping: dict[str, Any], merged: set[str], depth: int) -> None:
+        """Apply the value of a ``<<`` key to ``mapping``. ``merged`` collects the keys that came by a merge."""
         event = self._next()
         value = self._value(event, depth)
         sources = value if isinstance(value, list) and type(event) is not AliasEvent else [value]
@@ -186,12 +202,16 @@ class Builder:
             return f"{self._limits.aliased_characters:,} characters"
         aliased = self.aliased - self._aliased_before
         nodes = aliased + self._written - self._written_before
-        share = 0.99 - 0.89 * min(max(nodes - _SMALL, 0) / (_LARGE - _SMALL), 1)
-        return f"{share:.0%} of it" if nodes > 1000 and aliased > share * nodes else ""
+        largeness = min(max(nodes - _SMALL_DOCUMENT, 0) / (_LARGE_DOCUMENT - _SMALL_DOCUMENT), 1)
+        share = _SMALL_SHARE - (_SMALL_SHARE - _LARGE_SHARE) * largeness
+        return f"{share:.0%} of it" if nodes > _TINY_DOCUMENT and aliased > share * nodes else ""
 
 
 def _is_merge(event: Any) -> bool:
-    return type(event) is ScalarEvent and (event.tag in _MERGE_TAGS if event.tag else not event.style)
+    """Return whether a key that reads ``<<`` is a merge key, and not quoted or tagged as a string."""
+    if type(event) is not ScalarEvent:
+        return False
+    return event.tag in _MERGE_TAGS if event.tag else not event.style
 
 
 def unshared(value: Any) -> Any:

@@ -14,7 +14,8 @@ from minik8s.componentbase.formats.reader.source import TOO_DEEP, ReadError
 MAX_TAG_DIRECTIVES = 100
 
 # go-yaml takes \' in double quotes and refuses \/, and ends no plain scalar at the colon of "[a:, b]". libyaml does the
-# opposite. Whether such a place is inside quotes is known only after scanning, so it is masked with a noncharacter first.
+# opposite. Whether such a place is inside quotes is known only after scanning, so it is masked with a
+# noncharacter first.
 _BACKSLASH = "\ufdd0"
 _COLON = "\ufdd1"
 _DIFFERS = re.compile(r"\\['/]|:[,\[\]{}]")
@@ -24,15 +25,20 @@ _CONTROL = "[^\t\n\r -~\x85\xa0-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]"
 
 
 def _hint(text: str, index: int) -> str:
-    """Return a hint if the failing line, or the one above, has a paste artifact: a Markdown fence or a no-break space."""
+    """Return a hint if an error at ``index`` may come from pasting: a Markdown fence, or a no-break space nearby."""
     if text.startswith("```", index):
         return " (remove the Markdown fence)"
-    start = text.rfind("\n", 0, max(text.rfind("\n", 0, index), 0)) + 1
-    return (
-        " (there is a no-break space, U+00A0, on this line or the one above)"
-        if "\xa0" in text[start : index + 1]
-        else ""
-    )
+    previous_line_end = max(text.rfind("\n", 0, index), 0)
+    previous_line_start = text.rfind("\n", 0, previous_line_end) + 1
+    if "\xa0" in text[previous_line_start : index + 1]:
+        return " (there is a no-break space, U+00A0, on this line or the one above)"
+    return ""
+
+
+def _mask(text: str) -> str:
+    """Replace the backslashes and colons on which go-yaml and libyaml differ."""
+    text = _ESCAPE.sub(lambda escape: _BACKSLASH if escape[0] == "\\" else escape[0], text)
+    return _FLOW_COLON.sub(_COLON, text)
 
 
 class Events:
@@ -48,7 +54,7 @@ class Events:
             raise ReadError(source, first_line, f"too many tag directives (the limit is {MAX_TAG_DIRECTIVES})")
         masked = bool(_DIFFERS.search(text)) and _BACKSLASH not in text and _COLON not in text
         if masked:
-            text = _FLOW_COLON.sub(_COLON, _ESCAPE.sub(lambda m: _BACKSLASH if len(m[0]) == 1 else m[0], text))
+            text = _mask(text)
         try:
             self._next: Callable[[], Any] = getattr(yaml, "CBaseLoader", yaml.BaseLoader)(text).get_event
         except yaml.YAMLError as error:
@@ -58,9 +64,10 @@ class Events:
     def _unmasked(self) -> Any:
         event = self._next()
         if type(event) is yaml.ScalarEvent:
-            if event.style == '"' and f"{_BACKSLASH}/" in event.value:
+            is_double_quoted = event.style == '"'
+            if is_double_quoted and f"{_BACKSLASH}/" in event.value:
                 raise self.error(event, "found unknown escape character: write / for \\/")
-            event.value = event.value.replace(_BACKSLASH, "" if event.style == '"' else "\\").replace(_COLON, ":")
+            event.value = event.value.replace(_BACKSLASH, "" if is_double_quoted else "\\").replace(_COLON, ":")
         return event
 
     def line(self, event: Any) -> int:
@@ -70,12 +77,13 @@ class Events:
         return ReadError(self.source, self.line(event), cause)
 
     def syntax_error(self, error: yaml.YAMLError) -> ReadError:
+        """Convert the parser's error to a ReadError that names the line which the user has to fix."""
         if not isinstance(error, yaml.MarkedYAMLError) or error.problem_mark is None:
-            found = re.search(_CONTROL, self.text)
-            if found is None:
+            control = re.search(_CONTROL, self.text)
+            if control is None:
                 return ReadError(self.source, self.first_line, str(error).splitlines()[0])
-            line = self.first_line + self.text.count("\n", 0, found.start())
-            return ReadError(self.source, line, f"control characters are not allowed (U+{ord(found[0]):04X})")
+            line = self.first_line + self.text.count("\n", 0, control.start())
+            return ReadError(self.source, line, f"control characters are not allowed (U+{ord(control[0]):04X})")
         mark = error.problem_mark
         cause = str(error.problem)
         if error.context_mark and cause in ("could not find expected ':'", "found unexpected end of stream"):
@@ -83,32 +91,47 @@ class Events:
         if cause == "exceeded maximum nesting depth":  # libyaml's scanner looks ahead and meets its own limit first
             cause = TOO_DEEP
         cause += _hint(self.text, mark.index)
-        at_end = mark.index >= len(self.text) and mark.column == 0 < mark.line
-        return ReadError(self.source, self.first_line + mark.line - at_end, cause)
+        line = self.first_line + mark.line
+        is_past_last_line = mark.index >= len(self.text) and mark.column == 0 and mark.line > 0
+        return ReadError(self.source, line - 1 if is_past_last_line else line, cause)
 
     def find(self, path: Sequence[str | int]) -> int:
         """Return the line of the deepest part of ``path`` that exists in the first document, which must be valid."""
-        self.next(), self.next()
+        self.next()  # the start of the stream
+        self.next()  # the start of the document
         node = self.next()
         line = self.line(node)
         for step in path:
-            if not isinstance(node, yaml.CollectionStartEvent):
+            child = self._find_child(node, step)
+            if child is None:
                 break
-            in_mapping = isinstance(node, yaml.MappingStartEvent)
-            index = 0
-            while not isinstance(head := self.next(), yaml.CollectionEndEvent):
-                node = self.next() if in_mapping else head
-                if getattr(head, "value", None) == str(step) if in_mapping else index == step:
-                    line = self.line(head)
-                    break
-                self._skip(node)
-                index += 1
-            else:
-                break
+            line, node = child
         return line
 
+    def _find_child(self, parent: Any, step: str | int) -> tuple[int, Any] | None:
+        """Advance to the key or index ``step`` of a collection. Return its line and its value's first event."""
+        if not isinstance(parent, yaml.CollectionStartEvent):
+            return None
+        index = 0
+        while not isinstance(event := self.next(), yaml.CollectionEndEvent):
+            if isinstance(parent, yaml.MappingStartEvent):
+                value = self.next()
+                matches = getattr(event, "value", None) == str(step)
+            else:
+                value = event
+                matches = index == step
+            if matches:
+                return self.line(event), value
+            self._skip(value)
+            index += 1
+        return None
+
     def _skip(self, node: Any) -> None:
-        depth = int(isinstance(node, yaml.CollectionStartEvent))
+        """Consume the remaining events of the node that starts with ``node``."""
+        depth = 1 if isinstance(node, yaml.CollectionStartEvent) else 0
         while depth:
             event = self.next()
-            depth += isinstance(event, yaml.CollectionStartEvent) - isinstance(event, yaml.CollectionEndEvent)
+            if isinstance(event, yaml.CollectionStartEvent):
+                depth += 1
+            elif isinstance(event, yaml.CollectionEndEvent):
+                depth -= 1

@@ -7,6 +7,11 @@ from typing import Any
 from minik8s.componentbase.formats.reader.scalars import json_number
 from minik8s.componentbase.formats.reader.source import MAX_DEPTH, TOO_DEEP, ReadError
 
+#: The integers that Go keeps exact, as int64 or uint64, and the longest text of one.
+_MIN_INTEGER = -(1 << 63)
+_MAX_INTEGER = (1 << 64) - 1
+_MAX_INTEGER_LENGTH = 20
+
 
 class _NotJSON(Exception):
     """Raised for ``NaN`` and ``Infinity``, which Python accepts but JSON does not."""
@@ -24,7 +29,9 @@ def _float(text: str) -> int | float:
 
 
 def _integer(text: str) -> int | float:
-    return int(text) if len(text) <= 20 and -(1 << 63) <= int(text) < 1 << 64 else _float(text)
+    if len(text) <= _MAX_INTEGER_LENGTH and _MIN_INTEGER <= int(text) <= _MAX_INTEGER:
+        return int(text)
+    return _float(text)
 
 
 _DECODER = json.JSONDecoder(parse_float=_float, parse_int=_integer, parse_constant=_constant)
@@ -45,16 +52,21 @@ def value_at(text: str, start: int, source: str, line: int) -> tuple[Any, int]:
         raise ReadError(source, line, TOO_DEEP) from None
     except ValueError as error:
         raise ReadError(source, line, str(error)) from None
-    if text.count("[", start, end) + text.count("{", start, end) > MAX_DEPTH and _too_deep(value):
+    brackets = text.count("[", start, end) + text.count("{", start, end)
+    if brackets > MAX_DEPTH and _too_deep(value):
         raise ReadError(source, line, TOO_DEEP)
-    if text.find("\\ud", start, end) >= 0 or text.find("\\uD", start, end) >= 0:
+    may_have_surrogates = text.find("\\ud", start, end) >= 0 or text.find("\\uD", start, end) >= 0
+    if may_have_surrogates:  # Go replaces unpaired ones
         value = json.loads(re.sub("[\ud800-\udfff]", "\ufffd", json.dumps(value, ensure_ascii=False)))
     return value, end
 
 
 def _too_deep(value: Any) -> bool:
+    """Return whether lists and dicts are nested deeper than MAX_DEPTH, without recursion."""
     level = [value] if isinstance(value, dict | list) else []
     for _ in range(MAX_DEPTH):
-        inner = (item for outer in level for item in (outer.values() if type(outer) is dict else outer))
-        level = [item for item in inner if type(item) is dict or type(item) is list]
+        children: list[Any] = []
+        for collection in level:
+            children += collection.values() if type(collection) is dict else collection
+        level = [child for child in children if type(child) is dict or type(child) is list]
     return bool(level)

@@ -11,10 +11,21 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 TAG = "tag:yaml.org,2002:"
+_MIN_INT64 = -(1 << 63)
+_MAX_INT64 = (1 << 63) - 1
+_MAX_UINT64 = (1 << 64) - 1
+#: Any number with this many digits fits an int64.
+_SAFE_DIGITS = 18
+#: A float64 holds every integer up to this one.
+_MAX_EXACT_FLOAT = 1 << 53
+#: Go's ``%g`` writes numbers with these exponents without one.
+_PLAIN_EXPONENTS = range(-4, 6)
+_FLOAT32_DIGITS = 9
 
 
 def _spellings(value: Any, *words: str) -> dict[str, Any]:
-    return {spelling: value for word in words for spelling in (word, word.title(), word.upper())}
+    """Map each word, in lower, title and upper case, to ``value``."""
+    return dict.fromkeys([*words, *map(str.title, words), *map(str.upper, words)], value)
 
 
 _NULLS = _spellings(None, "", "~", "null")
@@ -77,17 +88,21 @@ VERBATIM = Dialect(_verbatim, str)
 
 
 def _number(text: str) -> int | float | str:
-    if text.isdigit() and text.isascii() and len(text) < 19 and text[0] != "0":
+    """Return the number that a plain scalar spells, or else the text itself."""
+    is_decimal = text.isdigit() and text.isascii() and text[0] != "0"
+    if is_decimal and len(text) <= _SAFE_DIGITS:
         return int(text)
     digits = text.replace("_", "")
     if text[0] == ".":
         is_float = re.fullmatch(_FRACTION, text)
     else:
-        if re.fullmatch(r"0b[-+][01]+", digits):  # Go parses what follows the prefix as a signed number
-            digits = f"{digits[2]}0b{digits[3:]}"
+        if signed := re.fullmatch(r"0b([-+])([01]+)", digits):  # Go parses what follows the prefix as signed
+            digits = f"{signed[1]}0b{signed[2]}"
         if integer := re.fullmatch(_INTEGER, digits):
-            whole = int(digits, 8 if integer[1] else 0)
-            if -(1 << 63) <= whole < 1 << (63 if digits[0] == "+" else 64):
+            is_octal = integer[1]
+            whole = int(digits, 8 if is_octal else 0)
+            maximum = _MAX_INT64 if digits[0] == "+" else _MAX_UINT64
+            if _MIN_INT64 <= whole <= maximum:
                 return whole
         is_float = re.fullmatch(_FLOAT, digits)
     return float(digits) if is_float and math.isfinite(float(digits)) else text
@@ -109,11 +124,11 @@ def resolve_tagged(tag: str, text: str) -> Any:
     if name == "timestamp" and re.fullmatch(TIMESTAMP, text):
         return text
     value = resolve(text)
-    found = "null" if value is None else type(value).__name__
-    if (found, name) == ("int", "float"):
+    resolved_tag = "null" if value is None else type(value).__name__
+    if (resolved_tag, name) == ("int", "float"):
         return float(value)
-    if found != name:
-        raise ValueError(f"cannot decode !!{found} `{text[:80]}` as a !!{name}")
+    if resolved_tag != name:
+        raise ValueError(f"cannot decode !!{resolved_tag} `{text[:80]}` as a !!{name}")
     return value
 
 
@@ -121,9 +136,9 @@ def json_number(number: float) -> int | float:
     """Normalize a float as a round trip through Go's JSON would: ``1.0`` and ``1e3`` become integers."""
     if not math.isfinite(number):
         raise ValueError("JSON has no infinity and no NaN; put the value in quotes")
-    if not number.is_integer() or abs(number) >= 1 << 63:
+    if not number.is_integer() or abs(number) > _MAX_INT64:
         return number
-    if abs(number) <= 1 << 53:
+    if abs(number) <= _MAX_EXACT_FLOAT:
         return int(number)
     from decimal import Decimal
 
@@ -136,7 +151,7 @@ def json_key(key: Any) -> str:
         return "true" if key else "false"
     if isinstance(key, float):
         return _float32_text(key)
-    if isinstance(key, int) and key < 1 << 63:
+    if isinstance(key, int) and key <= _MAX_INT64:
         return str(key)
     if isinstance(key, dict | list):
         raise ValueError("invalid map key: a key cannot be a mapping or a list (is a {{ template }} left unrendered?)")
@@ -152,8 +167,9 @@ def _float32_text(number: float) -> str:
     single = array("f", [number])[0]
     if not math.isfinite(single):
         return {"inf": ".inf", "-inf": "-.inf", "nan": ".nan"}[str(single)]
-    candidates = (f"{single:.{precision}e}" for precision in range(9))
+    candidates = (f"{single:.{precision}e}" for precision in range(_FLOAT32_DIGITS))
     shortest = next(text for text in candidates if array("f", [float(text)])[0] == single)
-    if -4 <= int(shortest.partition("e")[2]) < 6:
+    _, _, exponent = shortest.partition("e")
+    if int(exponent) in _PLAIN_EXPONENTS:
         return repr(float(shortest)).removesuffix(".0")
     return shortest

@@ -2,6 +2,7 @@
 package raise.
 """
 
+import codecs
 import os
 from collections.abc import Callable
 from typing import IO, NamedTuple
@@ -14,6 +15,7 @@ TOO_DEEP = f"exceeded max depth of {MAX_DEPTH}"
 _ENTRY_MARKS = (",", "[", "{", "- ", ": ", "? ", "-\n", ":\n", "?\n")
 MAX_ENTRIES = 3_000_000
 MAX_DOCUMENTS = 100_000
+_CHUNK_BYTES = 1 << 16
 
 Warn = Callable[[str], None]
 
@@ -64,7 +66,7 @@ def read_stream(file: IO[bytes], source: str) -> bytes:
     """Read to the end, but stop with a ReadError after MAX_BYTES."""
     chunks = []
     size = 0
-    while chunk := file.read(1 << 16):
+    while chunk := file.read(_CHUNK_BYTES):
         chunks.append(chunk)
         size += len(chunk)
         check_size(size, source)
@@ -95,10 +97,11 @@ def decode(data: bytes | str, source: str, warn: Warn | None = None) -> str:
     check_size(len(data), source)
     if isinstance(data, str):
         data = data.encode(errors="surrogatepass")
-    if data.startswith((b"\xff\xfe\0\0", b"\0\0\xfe\xff")):
+    if data.startswith((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE)):
         raise ReadError(source, 1, "the file is encoded as UTF-32; save it as UTF-8")
-    encoding = "UTF-16" if data.startswith((b"\xff\xfe", b"\xfe\xff")) else "UTF-8"
-    if encoding == "UTF-8" and data[:4].count(0) == 2 and data[0] != data[1]:
+    encoding = "UTF-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "UTF-8"
+    has_alternating_nuls = data[:4].count(0) == 2 and data[0] != data[1]
+    if encoding == "UTF-8" and has_alternating_nuls:
         raise ReadError(source, 1, "the file looks like UTF-16 without a byte order mark; save it as UTF-8")
     try:
         text = data.decode(encoding)

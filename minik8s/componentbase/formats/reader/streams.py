@@ -57,10 +57,11 @@ def load_file(path: str | os.PathLike[str], dialect: Dialect = KUBECTL) -> Any:
 def load(data: bytes | str, source: str, dialect: Dialect = KUBECTL) -> Any:
     """Parse YAML or JSON and return the first document's value, or None. ``source`` names the input in errors."""
     text = _text(data, source)
-    if (bare := text.strip()).startswith(("{", "[")):
+    stripped = text.strip()
+    if stripped.startswith(("{", "[")):
         try:
-            value, end = value_at(bare, 0, source, 1)
-            if end == len(bare):
+            value, end = value_at(stripped, 0, source, 1)
+            if end == len(stripped):
                 return value
         except JSONDecodeError:
             pass
@@ -86,29 +87,31 @@ def manifest_stream(
     ``warn`` is called for whatever kubectl silently replaces or skips. Without it, invalid UTF-8 is an error.
     """
     text = _text(data, source, warn)
-    found: list[Document] = []
+    parsed: list[Document] = []
     position = 0
     line = 1
-    not_json = None
+    json_error = None
     if text.lstrip().startswith("{"):
         blanks = re.compile(r"[ \t\r\n]*")
         try:
             while (start := blanks.match(text, position).end()) < len(text):  # type: ignore[union-attr]
                 first_line = line + text.count("\n", position, start)
                 value, end = value_at(text, start, source, first_line)
-                found.append(Document(value, first_line, text[start:end]))
-                check_documents(len(found), source)
-                position, line = end, first_line + text.count("\n", start, end)
-            return [one for one in found if one.value is not None]
+                parsed.append(Document(value, first_line, text[start:end]))
+                check_documents(len(parsed), source)
+                position = end
+                line = first_line + text.count("\n", start, end)
+            return [item for item in parsed if item.value is not None]
         except JSONDecodeError as error:
-            not_json = ReadError(source, error.lineno, f"invalid JSON: {error.msg.removesuffix(' at').lower()}")
-            if len(found) > 1:  # only a stream's first two documents may turn out to be YAML
-                raise not_json from None
+            json_error = ReadError(source, error.lineno, f"invalid JSON: {error.msg.removesuffix(' at').lower()}")
+            if len(parsed) > 1:  # only a stream's first two documents may turn out to be YAML
+                raise json_error from None
     try:
-        return found + _parse(_split(text[position:], source, line), source, dialect, _FILE_LIMITS, warn=warn)
+        return parsed + _parse(_split(text[position:], source, line), source, dialect, _FILE_LIMITS, warn=warn)
     except ReadError:
-        if not_json and re.match(r'\s*\{\s*"', text[position:]) and "\n---" not in text:
-            raise not_json from None
+        is_meant_as_json = re.match(r'\s*\{\s*"', text[position:]) and "\n---" not in text
+        if json_error and is_meant_as_json:
+            raise json_error from None
         raise
 
 
@@ -120,8 +123,8 @@ def _text(data: bytes | str, source: str, warn: Warn | None = None) -> str:
 
 
 def _first(text: str, source: str, dialect: Dialect, limits: Limits) -> Document:
-    found = _parse([(text, 1)], source, dialect, limits)
-    return found[0] if found else Document(None)
+    parsed = _parse([(text, 1)], source, dialect, limits)
+    return parsed[0] if parsed else Document(None)
 
 
 def _split(text: str, source: str, line: int) -> Iterator[tuple[str, int]]:
@@ -161,7 +164,7 @@ def _parse(
     from minik8s.componentbase.formats.reader.events import Events
 
     builder = Builder(dialect, limits)
-    found = []
+    parsed = []
     for part, line in parts:
         text = part.removeprefix("\ufeff")
         events = Events(text, source, line)
@@ -172,17 +175,19 @@ def _parse(
                 if value is not None and every:
                     mark = start.start_mark
                     assert mark is not None, "the parser marks every event"
-                    own = text[mark.index - mark.column : builder.end]
-                    found.append(Document(value, events.line(start), own, duplicates))
+                    own_text = text[mark.index - mark.column : builder.end]
+                    parsed.append(Document(value, events.line(start), own_text, duplicates))
                 elif value is not None:
-                    found.append(Document(value, line, text, duplicates))
+                    parsed.append(Document(value, line, text, duplicates))
                 if not every:
-                    if warn and (ignored := _line_after_document(events)):
-                        warn(f"{source}: line {ignored}: {_ignored(text)}")
+                    if warn:
+                        _warn_of_ignored_content(events, warn)
                     break
         except yaml.YAMLError as error:
             raise events.syntax_error(error) from None
-    return [one._replace(value=unshared(one.value)) for one in found] if builder.aliased else found
+    if builder.aliased:
+        return [item._replace(value=unshared(item.value)) for item in parsed]
+    return parsed
 
 
 def _line_after_document(events: "Events") -> int:
@@ -196,6 +201,11 @@ def _line_after_document(events: "Events") -> int:
     return events.line(event) if type(event) is yaml.DocumentStartEvent else 0
 
 
-def _ignored(text: str) -> str:
-    remedy = "end lines with LF or CRLF, not CR" if "\r---" in text else "check the indentation, or add a --- line"
-    return f"the document has ended, and what follows is ignored (as by kubectl); {remedy}"
+def _warn_of_ignored_content(events: "Events", warn: Warn) -> None:
+    line = _line_after_document(events)
+    if not line:
+        return
+    remedy = "check the indentation, or add a --- line"
+    if "\r---" in events.text:
+        remedy = "end lines with LF or CRLF, not CR"
+    warn(f"{events.source}: line {line}: the document has ended, and what follows is ignored (as by kubectl); {remedy}")
