@@ -28,19 +28,20 @@ class InjectedFault(NamedTuple):
     what: str
 
     def __str__(self) -> str:
-        where = "/".join(filter(None, (self.namespace, self.name)))
-        text = f"{self.seconds:7.2f} s  {self.fault:8} {self.client}: {self.verb} {self.kind} {where}: {self.what}"
+        target = "/".join(filter(None, (self.namespace, self.name)))
+        text = f"{self.seconds:7.2f} s  {self.fault:8} {self.client}: {self.verb} {self.kind} {target}: {self.what}"
         return printable(text)  # the client chooses its User-Agent
 
 
 class FaultClient:
-    """Sends each call to all API servers of a cluster. Raises ClusterError if it was not started for fault injection."""
+    """Sends each call to all API servers of a cluster, which must have been started for fault injection."""
 
     def __init__(self, home: Home) -> None:
         spec = Spec.load(home)
         if not spec.settings.get("fault-injection"):
             raise ClusterError(
-                "this cluster was not started for fault injection: mark the test with @pytest.mark.cluster(faults=True), "
+                "this cluster was not started for fault injection: "
+                "mark the test with @pytest.mark.cluster(faults=True), "
                 "run pytest with --mk8s-faults, or create it as Cluster(faults=True)"
             )
         config = Config.from_kubeconfig(str(home.own_kubeconfig))
@@ -61,8 +62,11 @@ class FaultClient:
 
     async def log(self) -> list[InjectedFault]:
         """Return the faults injected since ``configure``, oldest first. A server keeps its last 2,000."""
-        entries = (entry for status in await self.call("GET") for entry in status["log"])
-        return sorted(InjectedFault(*(entry[key] for key in InjectedFault._fields)) for entry in entries)
+        faults = []
+        for status in await self.call("GET"):
+            for entry in status["log"]:
+                faults.append(InjectedFault._make(entry[key] for key in InjectedFault._fields))
+        return sorted(faults)
 
     async def call(self, method: str, paths: str | Sequence[str] = "", body: object = None) -> list[Any]:
         """Send a request to a subpath of ``/debug/faults`` on each API server, and return the responses. ``paths`` is
@@ -73,8 +77,8 @@ class FaultClient:
             async with Client(config, user_agent="mk8s-testing") as client:
                 return await client.json(method, f"/debug/faults{path}", body=body)
 
-        each = [paths] * len(self._configs) if isinstance(paths, str) else paths
-        return await asyncio.gather(*map(send, self._configs, each))
+        paths_by_server = [paths] * len(self._configs) if isinstance(paths, str) else paths
+        return await asyncio.gather(*map(send, self._configs, paths_by_server))
 
 
 def _summarize(faults: Sequence[InjectedFault], total: int, seed: int) -> str:

@@ -54,7 +54,7 @@ _INTERRUPTED = "interrupted"
 #: A service that stopped at most so long before admin is taken to have stopped with it.
 _TOGETHER_SECONDS = 30.0
 
-_NEXT = """
+_NEXT_STEPS = """
 The cluster is up, {nodes} Ready. Next, in another terminal:
   {use}
   kubectl get nodes
@@ -141,9 +141,11 @@ def _reject_unassigned_addresses(kubelet_flags: list[str]) -> None:
     from minik8s.componentbase.linux.rtnetlink import Rtnetlink
 
     with Rtnetlink() as netlink:
-        for flag, _, cidrs in (word.partition("=") for word in kubelet_flags):
-            for cidr in cidrs.split(",") if flag == "--cluster-cidr" else ():
-                edge.reject_unassigned(netlink, cidr)
+        for argument in kubelet_flags:
+            flag, _, cidrs = argument.partition("=")
+            if flag == "--cluster-cidr":
+                for cidr in cidrs.split(","):
+                    edge.reject_unassigned(netlink, cidr)
         uplinks = edge.uplinks(netlink, SERVICE_CIDR)
     for hook, link in itertools.product(("FORWARD", "OUTPUT"), uplinks):
         subprocess.run(["iptables", "-w", "-A", hook, "-o", link, "-d", SERVICE_CIDR, "-j", "REJECT"], check=True)
@@ -181,11 +183,11 @@ def write_kubeconfig(content: bytes, target: Path) -> None:
     """Write our entries into the kubeconfig, owned by the owner of its directory. Raises OSError, also if an unrelated
     file has that name.
     """
-    ours = orjson.loads(content)
+    kubeconfig = orjson.loads(content)
     names = [cluster["name"] for cluster in _read_kubeconfig(target).get("clusters") or []]
-    if os.path.lexists(target) and ours["current-context"] not in names:
+    if os.path.lexists(target) and kubeconfig["current-context"] not in names:
         raise FileExistsError(errno.EEXIST, "another file has that name")
-    update(target, ours)
+    update(target, kubeconfig)
     owner = target.parent.stat()
     os.chown(target, owner.st_uid, owner.st_gid, follow_symlinks=False)
 
@@ -230,12 +232,12 @@ async def _await_nodes(kubeconfig: Path, server: str, names: set[str], pods: Pat
             await asyncio.sleep(0.5)
 
 
-async def _add_ingress_class(client: "Client", done: Path) -> None:
-    """Create the default IngressClass in a cluster from before Compose had an ingress controller, unless it has a class.
+async def _add_ingress_class(client: "Client", marker: Path) -> None:
+    """Create the default IngressClass in a cluster that predates Compose's ingress controller and has no class.
 
-    The API server creates it only in a new cluster. The file ``done`` records this, so a deleted class stays deleted.
+    The API server creates it only in a new cluster. The file ``marker`` records this, so a deleted class stays deleted.
     """
-    if done.exists():
+    if marker.exists():
         return
     classes = client.resource("networking.k8s.io/v1", "ingressclasses")
     if not (await classes.list())["items"]:
@@ -246,7 +248,7 @@ async def _add_ingress_class(client: "Client", done: Path) -> None:
             "Ingresses are served now. For an older one without a class, set spec.ingressClassName: standard",
             flush=True,
         )
-    done.touch()
+    marker.touch()
 
 
 def _resume(interrupted: Path) -> None:
@@ -260,12 +262,7 @@ def _resume(interrupted: Path) -> None:
     refusals = []
     with _engine() as api:
         for entry in _services(api, api.inspect_container(socket.gethostname())):
-            details = api.inspect_container(entry["Id"])
-            state = details["State"]
-            host = details["HostConfig"]
-            stopped = state["Status"] == "exited" and datetime.fromisoformat(state["FinishedAt"]).timestamp() > since
-            restarts = host["RestartPolicy"]["Name"] == "unless-stopped"
-            if stopped and restarts and not host["NetworkMode"].startswith("container:"):
+            if _should_resume(api.inspect_container(entry["Id"]), since):
                 service = entry["Labels"][_SERVICE]
                 print(f"starting {service}, which the engine stopped", flush=True)
                 try:
@@ -275,6 +272,15 @@ def _resume(interrupted: Path) -> None:
     if refusals:
         sys.exit("\n".join([*refusals, "If this lasts, run: docker compose up -d --force-recreate"]))
     interrupted.unlink()
+
+
+def _should_resume(container: dict[str, Any], since: float) -> bool:
+    """Return whether a long-running container with a network of its own has exited after the Unix time ``since``."""
+    state = container["State"]
+    host_config = container["HostConfig"]
+    has_stopped = state["Status"] == "exited" and datetime.fromisoformat(state["FinishedAt"]).timestamp() > since
+    restarts = host_config["RestartPolicy"]["Name"] == "unless-stopped"
+    return has_stopped and restarts and not host_config["NetworkMode"].startswith("container:")
 
 
 def _clean_up(pods: Path, kubeconfig: Path, content: bytes) -> None:
@@ -310,31 +316,31 @@ def _remove_pods(nodes: list[Path], on_host: str) -> None:
                 print(f"error: {problem}", file=sys.stderr)
 
 
-def _end(*_: object) -> NoReturn:
+def _exit_on_signal(*_: object) -> NoReturn:
     raise SystemExit(0)
 
 
 def _admin(options: argparse.Namespace) -> None:
     content = options.kubeconfig.read_bytes()
-    beside = options.beside / "kubeconfig"
-    signal.signal(signal.SIGTERM, _end)
-    signal.signal(signal.SIGINT, _end)
+    exported = options.beside / "kubeconfig"
+    signal.signal(signal.SIGTERM, _exit_on_signal)
+    signal.signal(signal.SIGINT, _exit_on_signal)
     if (options.pods / _INTERRUPTED).exists():
         _resume(options.pods / _INTERRUPTED)  # if this fails, the engine restarts us
     try:
-        use = "export KUBECONFIG=$PWD/kubeconfig"
+        usage_hint = "export KUBECONFIG=$PWD/kubeconfig"
         try:
-            write_kubeconfig(content, beside)
+            write_kubeconfig(content, exported)
         except OSError as error:
             print(f"no kubeconfig beside the Compose file: {error.strerror}", flush=True)
-            use = f"docker compose exec -T admin cat {options.kubeconfig} > FILE && export KUBECONFIG=FILE"
+            usage_hint = f"docker compose exec -T admin cat {options.kubeconfig} > FILE && export KUBECONFIG=FILE"
         asyncio.run(_await_nodes(options.kubeconfig, options.server, set(options.nodes.split(",")), options.pods))
-        print(_NEXT.format(nodes=options.nodes.replace(",", ", "), use=use), flush=True)
+        print(_NEXT_STEPS.format(nodes=options.nodes.replace(",", ", "), use=usage_hint), flush=True)
         while True:
             signal.pause()
     finally:
         signal.signal(signal.SIGTERM, signal.SIG_IGN)
-        _clean_up(options.pods, beside, content)
+        _clean_up(options.pods, exported, content)
 
 
 def main(argv: list[str] | None = None) -> int:

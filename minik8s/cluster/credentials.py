@@ -54,8 +54,9 @@ def write(spec: Spec, home: Home, plan: Plan, *, durable: bool = True) -> list[s
 def sync(home: Home) -> None:
     """Flush the CAs and the signing key to disk. :func:`write` makes everything else again if it is damaged."""
     if not home.temporary:
-        pairs = [home.pki / f"{name}.{suffix}" for name in _AUTHORITIES for suffix in ("key", "crt")]
-        statefile.sync_all([*pairs, home.pki / "sa.key", home.pki, home.path])
+        keys = [home.pki / f"{name}.key" for name in _AUTHORITIES]
+        certificates = [key.with_suffix(".crt") for key in keys]
+        statefile.sync_all([*keys, *certificates, home.pki / "sa.key", home.pki, home.path])
 
 
 def renewal_task(home: Home, say: Callable[[str], None]) -> Callable[[], float]:
@@ -64,29 +65,30 @@ def renewal_task(home: Home, say: Callable[[str], None]) -> Callable[[], float]:
     The function logs through ``say`` and returns the seconds until its next call. Its first call renews nothing,
     because ``up`` has just done so.
     """
-    turns = itertools.count()
+    calls = itertools.count()
 
-    def look() -> float:
+    def check_certificates() -> float:
         import subprocess
 
         try:
-            pause = min(Spec.load(home).validity / _CHECKS_PER_LIFETIME, _MAX_INTERVAL)
+            interval = min(Spec.load(home).validity / _CHECKS_PER_LIFETIME, _MAX_INTERVAL)
         except ClusterError:
             return 1.0  # ``up`` has not written cluster.json yet
-        if next(turns):
+        is_first_call = next(calls) == 0
+        if not is_first_call:
             command = [sys.executable, "-P", "-m", "minik8s.cluster.credentials", str(home.path)]
             try:
-                done = subprocess.run(
+                process = subprocess.run(
                     command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=_TIMEOUT, check=False
                 )
             except (OSError, subprocess.TimeoutExpired) as error:
                 say(f"the certificate check failed: {error}")
             else:
-                if text := (done.stdout + done.stderr).strip():
-                    say(text)
-        return pause
+                if output := (process.stdout + process.stderr).strip():
+                    say(output)
+        return interval
 
-    return look
+    return check_certificates
 
 
 def main(folder: str) -> int:
@@ -97,9 +99,9 @@ def main(folder: str) -> int:
     if missing := [f"{name}.key" for name in _AUTHORITIES if not (home.pki / f"{name}.key").exists()]:
         print(f"certificates are not renewed: {', '.join(missing)} is not in {home.pki}")
         return 1
-    if made := write(spec, home, full_plan(spec, home)):
+    if renewed := write(spec, home, full_plan(spec, home)):
         remote_access.kubeconfig(home, spec)
-        print(f"renewed {', '.join(made)}")
+        print(f"renewed {', '.join(renewed)}")
     return 0
 
 

@@ -34,7 +34,7 @@ def resolve(name: str, known: list[str]) -> str:
     """Return the component among ``known`` that ``name`` refers to. A prefix such as ``apiserver`` is accepted if it is
     unique.
     """
-    matches = [name] if name in known else [each for each in known if each.startswith(f"{name}-")]
+    matches = [name] if name in known else [component for component in known if component.startswith(f"{name}-")]
     if len(matches) == 1:
         return matches[0]
     if matches:
@@ -65,12 +65,18 @@ def resume(home: Home, component: str) -> bool:
 
 def paused(home: Home) -> list[str]:
     """Return the names of the paused components; none for a cluster that is not running."""
-    return [name for name in components(home) if (record := _record(home, name)) and system.is_stopped(record.pid)]
+    records = {name: pidfile.running(home, name) for name in components(home)}
+    return [name for name, record in records.items() if record and system.is_stopped(record.pid)]
 
 
 def resume_all(home: Home) -> list[str]:
     """Resume every paused component, and return their names; none for a cluster that is not running."""
-    return [name for name in paused(home) if (record := _record(home, name)) and record.kill(signal.SIGCONT)]
+    resumed = []
+    for name in paused(home):
+        record = pidfile.running(home, name)
+        if record and record.kill(signal.SIGCONT):
+            resumed.append(name)
+    return resumed
 
 
 def partition(home: Home, node: str) -> bool:
@@ -91,15 +97,19 @@ def partitioned(home: Home) -> list[str]:
     from minik8s.cluster.networking import network
     from minik8s.cluster.spec import Spec
 
-    if not is_running(home) or not (spec := Spec.load(home)).bridged:
+    if not is_running(home):
+        return []
+    spec = Spec.load(home)
+    if not spec.bridged:
         return []
     links = _in_host_network(home, spec, network.all_links)
-    return [node for node in spec.node_names if (link := links.get(spec.link(node))) and "UP" not in link["flags"]]
+    down = {name for name, link in links.items() if "UP" not in link["flags"]}
+    return [node for node in spec.node_names if spec.link(node) in down]
 
 
 def is_running(home: Home) -> bool:
     """Return whether any process of the cluster is alive."""
-    return any(_record(home, name) for name in home.processes_recorded())
+    return any(pidfile.running(home, name) for name in home.processes_recorded())
 
 
 def require_running(home: Home) -> None:
@@ -110,15 +120,11 @@ def require_running(home: Home) -> None:
         raise ClusterError(f"cluster {home.name} is not running; start it with: mk8s up --name {home.name}")
 
 
-def _record(home: Home, name: str) -> pidfile.Record | None:
-    record = pidfile.load(home.run / f"{name}.pid")
-    return record if record and record.alive else None
-
-
 def _running(home: Home, component: str) -> pidfile.Record:
     require_running(home)
     name = resolve(component, components(home))
-    if (record := _record(home, name)) is None:
+    record = pidfile.running(home, name)
+    if record is None:
         raise ClusterError(f"{name} is down; mk8s status shows when it restarts")
     return record
 
@@ -133,6 +139,7 @@ def _signal(name: str, record: pidfile.Record, number: signal.Signals, has_effec
 
 
 def _set_link(home: Home, node: str, *, up: bool) -> bool:
+    """Take a node's link to the bridge up or down. Return whether that changed it."""
     from minik8s.cluster.networking import network
     from minik8s.cluster.spec import Spec
 
@@ -154,7 +161,10 @@ def _set_link(home: Home, node: str, *, up: bool) -> bool:
         with network.configuring() as netlink:
             if (link := netlink.link(spec.link(node))) is None:
                 raise ClusterError(f"the network link of {node} is gone: mk8s up creates it again")
-            (netlink.set_up if up else netlink.set_down)(link.index)
+            if up:
+                netlink.set_up(link.index)
+            else:
+                netlink.set_down(link.index)
             return link.up != up
 
     return _in_host_network(home, spec, change)

@@ -22,7 +22,8 @@ def add_to_plan(plan: Plan, spec: Spec, home: Home) -> None:
     if not (home.path / MARKER).exists():
         return
     # The API server's port is unique on the machine, so this loopback address is too, and no port need be reserved.
-    address = "127.99.{}.{}".format(*divmod(spec.port(spec.api_names[0]), 256))
+    high_byte, low_byte = divmod(spec.port(spec.api_names[0]), 256)
+    address = f"127.99.{high_byte}.{low_byte}"
     port = _HEALTH_PORT
     if "federation" in spec.ports:  # the system has only one loopback address
         address = "127.0.0.1"

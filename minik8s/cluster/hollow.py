@@ -16,6 +16,7 @@ _USER = "minik8s:hollow-kubelet"
 LEASE_SECONDS = 40
 #: Upstream's period would have 5,000 nodes write 500 Leases a second, which is most of what one API server can do.
 _MAX_RENEWALS_PER_SECOND = 200
+_RENEWALS_PER_LEASE = 4
 
 
 def merged(stored: Mapping[str, str], given: Mapping[str, str], nodes: int | None) -> dict[str, str]:
@@ -25,10 +26,12 @@ def merged(stored: Mapping[str, str], given: Mapping[str, str], nodes: int | Non
     """
     if nodes is not None and not 0 <= nodes <= MAX_NODES:
         raise ClusterError(f"--hollow-nodes {nodes}: use 0 to {MAX_NODES}")
-    found = {**stored, **given, **({} if nodes is None else {"nodes": str(nodes)})}
-    if "nodes" not in found:
+    flags = {**stored, **given}
+    if nodes is not None:
+        flags["nodes"] = str(nodes)
+    if "nodes" not in flags:
         raise ClusterError("the cluster has no hollow nodes to apply that to: add --hollow-nodes N")
-    return {name: value for name, value in found.items() if value}
+    return {name: value for name, value in flags.items() if value}
 
 
 def is_tainted(spec: Spec) -> bool:
@@ -37,13 +40,13 @@ def is_tainted(spec: Spec) -> bool:
 
 
 def lease_seconds(spec: Spec) -> int:
-    """Return the duration of the hollow nodes' Leases. By default it is upstream's up to 2,000 nodes, and then grows with them."""
-    default = max(LEASE_SECONDS, 4 * math.ceil(spec.hollow_nodes / _MAX_RENEWALS_PER_SECOND))
+    """Return the duration of the hollow nodes' Leases. The default is upstream's up to 2,000 nodes, and then grows."""
+    default = max(LEASE_SECONDS, _RENEWALS_PER_LEASE * math.ceil(spec.hollow_nodes / _MAX_RENEWALS_PER_SECOND))
     return int(spec.settings["hollow"].get("node-lease-duration-seconds", default))
 
 
 def add_processes(plan: Plan, spec: Spec, home: Home) -> None:
-    """Add the processes of the hollow nodes, with their credentials, to the plan, and let the node controller wait for their Leases."""
+    """Add the hollow nodes' processes and credentials to the plan. The node controller waits for their Leases."""
     for index, process in enumerate(plan.processes):
         if process.name == "controllers" and lease_seconds(spec) > LEASE_SECONDS:
             grace = f"--node-monitor-grace-period={lease_seconds(spec)}s"

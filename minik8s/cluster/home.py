@@ -110,19 +110,17 @@ class Home:
 
     def processes_recorded(self) -> list[str]:
         """List the names of the processes that have a pid file, running or not."""
-        return sorted(p.stem for p in self.run.glob("*.pid")) if self.run.is_dir() else []
+        return sorted(file.stem for file in self.run.glob("*.pid")) if self.run.is_dir() else []
 
     @contextmanager
-    def locked(self, tell: Callable[[], None]) -> Iterator[None]:
-        """Hold the cluster's lock, which serializes ``up`` and ``down``. Calls ``tell`` before waiting for another
-        holder.
-        """
+    def locked(self, on_wait: Callable[[], None]) -> Iterator[None]:
+        """Hold the cluster's lock, which serializes ``up`` and ``down``. Calls ``on_wait`` if another holds it."""
         try:
             self.path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         except OSError as error:
             raise _unusable(error) from None
         # Beside the folder, not in it: `down --purge` removes the folder while others wait for the lock.
-        with flock(self.path.parent / f".{self.name}.lock", tell):
+        with flock(self.path.parent / f".{self.name}.lock", on_wait):
             yield
 
 
@@ -137,12 +135,11 @@ def clusters() -> list[Home]:
     folder = root()
     if not folder.is_dir():
         return []
-    return [
-        Home(p.parent.name, folder) for p in sorted(folder.glob("*/cluster.json")) if _NAME.fullmatch(p.parent.name)
-    ]
+    names = [file.parent.name for file in sorted(folder.glob("*/cluster.json"))]
+    return [Home(name, folder) for name in names if _NAME.fullmatch(name)]
 
 
-def _network() -> int:
+def _network_namespace() -> int:
     """Return the inode number that identifies our network namespace.
 
     Port reservations record it, because several namespaces may share a reservation file but ports conflict only
@@ -156,25 +153,27 @@ def _reserved(descriptor: int) -> list[tuple[int, int, list[int]]]:
 
     Another user's file counts only for that user's own processes.
     """
-    found = []
+    entries = []
     owner = os.fstat(descriptor).st_uid
     for line in os.pread(descriptor, _MAX_FILE_BYTES, 0).decode(errors="replace").splitlines():
         with contextlib.suppress(ValueError, OSError):
             pid, network, *ports = map(int, line.split())
             if system.start_time(pid) and owner in (os.geteuid(), system.owner(pid)):
-                found.append((pid, network, ports))
-    return found
+                entries.append((pid, network, ports))
+    return entries
 
 
 def _reserved_by_others() -> Iterator[tuple[int, int, list[int]]]:
+    """Yield the entries of every reservation file on this machine that we may read."""
     # A plain user's cluster has a /run of its own, with links to the machine's (cluster.rootless).
-    for path in (path for folder in ("/run", "/run/.host", "/tmp") for path in Path(folder).glob("mk8s-*.lock")):
-        with contextlib.suppress(OSError):
-            descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW | os.O_NONBLOCK)
-            try:
-                yield from _reserved(descriptor)
-            finally:
-                os.close(descriptor)
+    for folder in ("/run", "/run/.host", "/tmp"):
+        for path in Path(folder).glob("mk8s-*.lock"):
+            with contextlib.suppress(OSError):
+                descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW | os.O_NONBLOCK)
+                try:
+                    yield from _reserved(descriptor)
+                finally:
+                    os.close(descriptor)
 
 
 class Reservations:
@@ -195,13 +194,18 @@ class Reservations:
 
         Other users' reservations are included if their files are readable.
         """
-        entries = [*self._entries, *_reserved_by_others()]
-        ours = _network()
-        return {port for pid, network, ports in entries if pid != supervisor and network == ours for port in ports}
+        our_namespace = _network_namespace()
+        reserved: set[int] = set()
+        for pid, namespace, ports in [*self._entries, *_reserved_by_others()]:
+            if pid != supervisor and namespace == our_namespace:
+                reserved.update(ports)
+        return reserved
 
     def add(self, supervisor: int, ports: set[int]) -> None:
-        lines = [entry for entry in self._entries if entry[0] != supervisor] + [(supervisor, _network(), sorted(ports))]
-        text = "".join(f"{pid} {network} {' '.join(map(str, p))}\n" for pid, network, p in lines)
+        """Replace the reservations of the supervisor with this pid."""
+        entries = [(pid, namespace, reserved) for pid, namespace, reserved in self._entries if pid != supervisor]
+        entries.append((supervisor, _network_namespace(), sorted(ports)))
+        text = "".join(f"{pid} {namespace} {' '.join(map(str, reserved))}\n" for pid, namespace, reserved in entries)
         os.ftruncate(self._descriptor, 0)
         os.pwrite(self._descriptor, text.encode(), 0)
 
@@ -216,13 +220,14 @@ def machine_lock() -> Iterator[Reservations]:
 
 
 @contextmanager
-def flock(path: Path, tell: Callable[[], None]) -> Iterator[int]:
+def flock(path: Path, on_wait: Callable[[], None]) -> Iterator[int]:
+    """Hold an exclusive lock on a file, and yield its descriptor. Calls ``on_wait`` first if another holds it."""
     descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
     try:
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            tell()
+            on_wait()
             fcntl.flock(descriptor, fcntl.LOCK_EX)
         yield descriptor
     finally:

@@ -1,6 +1,7 @@
 """Generates credentials for a cluster that is started by other means: Compose, systemd or by hand.
 
-    python -m minik8s.cluster.pki --folder /pki --member etcd-0 --apiserver apiserver-0=10.98.0.20 --node node-1=10.98.0.31
+    python -m minik8s.cluster.pki --folder /pki --member etcd-0 \\
+        --apiserver apiserver-0=10.98.0.20 --node node-1=10.98.0.31
 
 The CA keys stay in that folder. Each component gets a directory under ``components/`` with only the files that
 kubeadm would give it, to be copied or mounted where it runs. File names match those of ``mk8s up``. Running it again
@@ -41,24 +42,27 @@ class Component:
 
 
 def components(options: argparse.Namespace) -> list[Component]:
+    """List the components that the command line asks for. Clients are spread over the API servers."""
     urls = [f"https://{name}:6443" for name, _ in options.apiserver]
-    found = [_member(name) for name in options.member]
-    found += [_api_server(name, address) for name, address in options.apiserver]
+    wanted = [_member(name) for name in options.member]
+    wanted += [_api_server(name, address) for name, address in options.apiserver]
     for number in range(options.replicas):
         url = urls[number % len(urls)]
-        found += [_scheduler(f"scheduler-{number}", url), _controllers(f"controllers-{number}", url)]
+        wanted += [_scheduler(f"scheduler-{number}", url), _controllers(f"controllers-{number}", url)]
     for number, (name, address) in enumerate(options.node):
         url = urls[number % len(urls)]
-        found += [_kubelet(name, address, url), _proxy(name, url)]
-    found += [_addon(name, urls[0]) for name in getattr(options, "addon", ())]
+        wanted += [_kubelet(name, address, url), _proxy(name, url)]
+    wanted += [_addon(name, urls[0]) for name in getattr(options, "addon", ())]
     admin = Request("admin", "kubernetes-admin", ("system:masters",), client=True)
-    return [*found, Component("admin", (admin,), ("ca.crt",), "admin", options.admin_server)]
+    return [*wanted, Component("admin", (admin,), ("ca.crt",), "admin", options.admin_server)]
 
 
 def _member(name: str) -> Component:
     sans = (name, *_LOCAL)
-    store = "etcd/ca"
-    requests = [Request(f"etcd/{use}", name, (), sans, True, True, store) for use in ("server", "peer")]
+    requests = [
+        Request(f"etcd/{use}", name, sans=sans, server=True, client=True, authority="etcd/ca")
+        for use in ("server", "peer")
+    ]
     return Component(name, tuple(requests), ("etcd/ca.crt",))
 
 
@@ -149,11 +153,11 @@ def main(argv: list[str] | None = None) -> int:
     if len({component.name for component in wanted}) < len(wanted):
         parser.error("duplicate component name: each needs its own directory")
     try:
-        made = _write_all(options.folder, options.name, wanted)
+        created = _write_all(options.folder, options.name, wanted)
     except (ClusterError, OSError) as error:
         print(f"error: {disk.explain(error)}", file=sys.stderr)
         return 1
-    print(f"{options.folder}: {len(made)} keys and certificates made" if made else f"{options.folder}: all good")
+    print(f"{options.folder}: {len(created)} keys and certificates made" if created else f"{options.folder}: all good")
     return 0
 
 
@@ -172,18 +176,18 @@ def _write_all(folder: Path, cluster: str, wanted: list[Component]) -> list[str]
 
 
 def _write(component: Component, pki: Pki, cluster: str) -> None:
-    own = pki.below(f"components/{component.name}")
+    component_pki = pki.below(f"components/{component.name}")
     for file in component.shared:
-        target = own.folder / file
+        target = component_pki.folder / file
         content = (pki.folder / file).read_bytes()
         target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         if not target.exists() or target.read_bytes() != content:
             write(target, content, 0o600 if target.suffix == ".key" else 0o644)
     for request in component.requests:
-        own.ensure(request)
+        component_pki.ensure(request)
     if component.user:
         access = Access(cluster, component.server, component.user, component.requests[0].name)
-        save(own.folder / "kubeconfig", render(access, own))
+        save(component_pki.folder / "kubeconfig", render(access, component_pki))
 
 
 if __name__ == "__main__":

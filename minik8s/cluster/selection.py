@@ -20,20 +20,20 @@ def cluster(named: str | None, flag: str = "--name", *, also_stopped: bool = Fal
         return named
     folder = os.path.abspath(os.path.expanduser(os.environ.get("MK8S_HOME") or "~/.mk8s"))
     try:
-        found = sorted(name for name in os.listdir(folder) if os.path.exists(f"{folder}/{name}/cluster.json"))
+        names = sorted(name for name in os.listdir(folder) if os.path.exists(f"{folder}/{name}/cluster.json"))
     except OSError:
-        found = []
-    if len(found) > 1 and not also_stopped:
-        found = [name for name in found if _runs(f"{folder}/{name}")] or found
-    if DEFAULT in found or not found:
+        names = []
+    if len(names) > 1 and not also_stopped:
+        names = [name for name in names if _is_running(f"{folder}/{name}")] or names
+    if DEFAULT in names or not names:
         return DEFAULT
-    if len(found) == 1:
-        return found[0]
-    choices = "".join(f"\n  {flag} {name}" for name in found)
+    if len(names) == 1:
+        return names[0]
+    choices = "".join(f"\n  {flag} {name}" for name in names)
     raise ClusterError(f"there are several clusters; say which one you mean:{choices}")
 
 
-def _runs(folder: str) -> bool:
+def _is_running(folder: str) -> bool:
     from pathlib import Path
 
     from minik8s.cluster.processes import pidfile

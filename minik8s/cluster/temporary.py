@@ -84,13 +84,13 @@ def start(
     """
     from minik8s.cluster.lifecycle.up import up
 
-    kept = create_home()
+    temporary_home = create_home()
     try:
-        result = (begin or up)(replace(options, name=NAME, parent=kept.folder), progress)
+        result = (begin or up)(replace(options, name=NAME, parent=temporary_home.folder), progress)
     except BaseException:
-        kept.end()
+        temporary_home.end()
         raise
-    return Temporary(result.home, result.spec, kept)
+    return Temporary(result.home, result.spec, temporary_home)
 
 
 def create_home() -> TemporaryHome:
@@ -172,7 +172,8 @@ def _remove_orphans(parent: Path) -> None:
 
 
 def main(folder: Path) -> None:
-    # systemd signals the terminal's whole scope when it closes. The cluster is in another scope, and only we can take it down.
+    # systemd signals the terminal's whole scope when it closes. The cluster is in another scope, and only we can
+    # take it down.
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda *_: None)
     _remove_orphans(folder.parent)

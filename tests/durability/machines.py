@@ -22,7 +22,7 @@ class Result(NamedTuple):
 
 
 class Machine:
-    """Runs ``mk8s`` commands. In a command or a path, ``{disk}``, ``{home}`` and the keys of ``words`` are filled in."""
+    """Runs ``mk8s`` commands. In commands and paths, ``{disk}``, ``{home}`` and the keys of ``words`` are filled in."""
 
     def __init__(self, disk: ScratchDisk, **words) -> None:
         self.disk = disk

@@ -179,17 +179,17 @@ def lan():
 @contextlib.contextmanager
 def host(lan, name, place, **words):
     with contextlib.closing(ScratchDisk(place, 300, lan.on(name))) as disk:
-        made = Server(disk, lan.on(name), address=lan.addresses[name], **words)
+        machine_on_host = Server(disk, lan.on(name), address=lan.addresses[name], **words)
         try:
-            yield made
+            yield machine_on_host
         finally:
-            made.run("down --purge")
+            machine_on_host.run("down --purge")
 
 
 @pytest.fixture(scope="module")
 def first(lan, tmp_path_factory, inputs):
-    with host(lan, "first", tmp_path_factory.mktemp("first"), **inputs) as made:
-        yield made
+    with host(lan, "first", tmp_path_factory.mktemp("first"), **inputs) as machine_on_host:
+        yield machine_on_host
 
 
 @pytest.fixture
@@ -203,8 +203,8 @@ def server(first):
 @pytest.fixture
 def joiner(lan, server, tmp_path):
     join = server.run("token create --print-join-command").removeprefix("mk8s ").strip()
-    with host(lan, "second", tmp_path, join=f"{join} --node-name=joiner", first=server.home.path) as made:
-        yield made
+    with host(lan, "second", tmp_path, join=f"{join} --node-name=joiner", first=server.home.path) as machine_on_host:
+        yield machine_on_host
 
 
 @pytest.fixture(scope="module")

@@ -38,12 +38,14 @@ def preflight(spec: Spec, home: Home) -> None:
         if problem := _file_problem(program) or _cluster_problem(spec, home, name):
             raise ClusterError(_message(name, program, problem))
     # The ports of a new cluster have not been chosen yet.
-    planned = full_plan(replace(spec, ports=defaultdict(int, spec.preferred_ports() | spec.ports)), home).processes
+    ports = defaultdict(int, spec.preferred_ports() | spec.ports)
     identified: set[tuple[str, str]] = set()
-    for process in (process for process in planned if process.program):
-        pair = (selection.component_of(process.name), process.program)
-        problem = "" if pair in identified else _identity_problem(*pair)
-        identified.add(pair)
+    for process in full_plan(replace(spec, ports=ports), home).processes:
+        if not process.program:
+            continue
+        component = selection.component_of(process.name)
+        problem = "" if (component, process.program) in identified else _identity_problem(component, process.program)
+        identified.add((component, process.program))
         if problem := problem or _flag_problem(process):
             raise ClusterError(_message(process.name, process.program, problem))
 
@@ -89,30 +91,33 @@ def _runtime_problem(home: Home, node: str) -> str:
 def _run(*command: str) -> tuple[int, str]:
     """Return a command's exit code and output, or 1 and the reason why it did not run."""
     try:
-        done = subprocess.run(
+        process = subprocess.run(
             command, stdin=subprocess.DEVNULL, capture_output=True, errors="replace", timeout=_TIMEOUT, check=False
         )
     except OSError as error:
         return 1, error.strerror or str(error)
     except subprocess.TimeoutExpired:
         return 1, f"no answer within {_TIMEOUT:g} s"
-    return done.returncode, (done.stdout + done.stderr).strip()
+    return process.returncode, (process.stdout + process.stderr).strip()
 
 
 def _identity_problem(component: str, program: str) -> str:
+    """Return why ``program`` is not upstream's binary for ``component``; empty if it is."""
     code, output = _run(program, "--version")
     if code or "Kubernetes v" not in output:
         first_line = output.partition("\n")[0]
         return f"it is no Kubernetes component: --version gives {first_line!r}"
     wanted = selection.BINARIES[component]
-    usage = _USAGE.search(_run(program, "--help")[1])
-    if usage and usage[1] != wanted and usage[1] in selection.BINARIES.values():
-        return f"it is {usage[1]}, not {wanted}"
+    _, help_text = _run(program, "--help")
+    usage = _USAGE.search(help_text)
+    actual = usage[1] if usage else wanted
+    if actual != wanted and actual in selection.BINARIES.values():
+        return f"it is {actual}, not {wanted}"
     return ""
 
 
 def _flag_problem(process: Process) -> str:
-    """Have the binary parse its flags: with ``--version`` it does no more."""
+    """Return why the binary cannot run with its flags; empty if it can. With ``--version`` it only parses them."""
     for flag in process.flags:
         if field := _FIELDS.get(flag.removeprefix("--").partition("=")[0]):
             return f"only minik8s's kubelet supports {field} in the cluster file"

@@ -39,25 +39,26 @@ def apply(plan: Plan, spec: Spec, home: Home) -> None:
             processes.append(process)
     plan.processes = processes
     # client-go reloads a renewed certificate from its file, but reads a kubeconfig only once.
-    plan.identities = [replace(each, embedded=each.file not in programs) for each in plan.identities]
+    plan.identities = [replace(identity, embedded=identity.file not in programs) for identity in plan.identities]
 
 
 def _replacements(ours: Process, program: str, spec: Spec, home: Home) -> list[Process]:
+    """Return the processes that take the place of one of ours: upstream's binary, and those that complete it."""
     component, _, node = ours.name.partition("-")
-    theirs = replace(ours, module="", program=program, flags=_without(ours.flags, *_ONLY_OURS.get(component, ())))
+    upstream = replace(ours, module="", program=program, flags=_without(ours.flags, *_ONLY_OURS.get(component, ())))
     configured = spec.settings.get("flags", {})
-    theirs = _with_defaults(theirs, (*configured.get("upstream", ()), *configured.get(f"upstream-{component}", ())))
+    upstream = _with_defaults(upstream, (*configured.get("upstream", ()), *configured.get(f"upstream-{component}", ())))
     if component == "apiserver":
-        return [_with_defaults(theirs, _api_server_flags(spec) + _external_ip_flags(theirs))]
+        return [_with_defaults(upstream, _api_server_flags(spec) + _external_ip_flags(upstream))]
     if component == "scheduler":
-        return [_with_healthz(_with_defaults(theirs, _delegated_auth_flags(ours, home)))]
+        return [_with_healthz(_with_defaults(upstream, _delegated_auth_flags(ours, home)))]
     if component == "controllers":
         flags = _delegated_auth_flags(ours, home) + flags_of(flex_volume_plugin_dir=home.path / "flexvolume")
-        return [_with_healthz(_with_defaults(theirs, flags)), _provisioner(spec, home)]
+        return [_with_healthz(_with_defaults(upstream, flags)), _provisioner(spec, home)]
     if component == "proxy":
         # The size of the connection table belongs to the machine: a network namespace cannot set it.
-        return [_with_healthz(_with_defaults(theirs, flags_of(conntrack_max_per_core=0))), _dns(ours, node, spec)]
-    return [_containerd(node, spec, home), _agent(node, spec, home), _kubelet(theirs, node, home)]
+        return [_with_healthz(_with_defaults(upstream, flags_of(conntrack_max_per_core=0))), _dns(ours, node, spec)]
+    return [_containerd(node, spec, home), _agent(node, spec, home), _kubelet(upstream, node, home)]
 
 
 def _name(flag: str) -> str:
@@ -131,9 +132,9 @@ def _provisioner(spec: Spec, home: Home) -> Process:
 
 def _dns(proxy: Process, node: str, spec: Spec) -> Process:
     """Return our proxy without Services: it still serves cluster DNS and enforces NetworkPolicies."""
-    kept = ("kubeconfig", "hostname-override", "cluster-cidr", *_ONLY_OURS["proxy"])
+    kept_flags = ("kubeconfig", "hostname-override", "cluster-cidr", *_ONLY_OURS["proxy"])
     health = f"{spec.node_address(node)}:{_DNS_HEALTH_PORT}"
-    flags = tuple(flag for flag in proxy.flags if _name(flag) in kept) + flags_of(
+    flags = tuple(flag for flag in proxy.flags if _name(flag) in kept_flags) + flags_of(
         proxy_mode="none", healthz_bind_address=health, metrics_bind_address=f"127.0.0.1:{_DNS_METRICS_PORT}"
     )
     return replace(proxy, name=f"dns-{node}", flags=flags, readyz=f"http://{health}/readyz")
@@ -148,6 +149,7 @@ def _containerd(node: str, spec: Spec, home: Home) -> Process:
 
 
 def _agent(node: str, spec: Spec, home: Home) -> Process:
+    """Return the process that sets up the pod network for upstream's kubelet."""
     address = spec.node_address(node)
     flags = flags_of(
         kubeconfig=home.kubeconfigs / f"kubelet-{node}",
@@ -161,7 +163,7 @@ def _agent(node: str, spec: Spec, home: Home) -> Process:
     return Process(f"cni-{node}", "minik8s.kubelet._upstream.agent", flags, REST, ready, spec.namespace(node))
 
 
-def _kubelet(theirs: Process, node: str, home: Home) -> Process:
+def _kubelet(upstream: Process, node: str, home: Home) -> Process:
     root = selection.runtime_home(home, node) / "kubelet"
     defaults = flags_of(
         root_dir=root,
@@ -177,6 +179,9 @@ def _kubelet(theirs: Process, node: str, home: Home) -> Process:
         image_gc_high_threshold=100,
         eviction_hard="memory.available<100Mi,nodefs.available<3%,nodefs.inodesFree<1%,pid.available<3%",
     )
-    given = _without(theirs.flags, "root-dir", "container-runtime-endpoint")
-    flags = (*_without(defaults, *map(_name, given)), *given)  # or a second --eviction-hard would add to the first
-    return _with_healthz(replace(theirs, module="minik8s.kubelet._upstream", flags=flags))
+    configured_flags = _without(upstream.flags, "root-dir", "container-runtime-endpoint")
+    flags = (
+        *_without(defaults, *map(_name, configured_flags)),
+        *configured_flags,
+    )  # or a second --eviction-hard would add to the first
+    return _with_healthz(replace(upstream, module="minik8s.kubelet._upstream", flags=flags))

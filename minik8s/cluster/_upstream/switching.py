@@ -70,8 +70,8 @@ def _delete_nftables_tables(namespace: str) -> None:
 
 def _remove_processes(home: Home, names: list[str]) -> None:
     """Have the supervisor stop the processes. Asked even for none, to find one that would ignore the setting."""
-    for answer in control.ask(home, {"do": "remove", "names": names}):
-        if "error" in answer:
+    for reply in control.ask(home, {"do": "remove", "names": names}):
+        if "error" in reply:
             raise ClusterError(
                 f"cluster {home.name} runs a version without --upstream: first run mk8s upgrade --name {home.name}"
             )

@@ -58,6 +58,7 @@ class Pki:
         return self.folder / f"{name}.key"
 
     def authority(self, name: str, common_name: str) -> Authority:
+        """Return the CA ``name``, after loading, renewing or creating it."""
         if name not in self._authorities:
             self._authorities[name] = self._load_authority(name, common_name) or self._make_authority(name, common_name)
         return self._authorities[name]
@@ -67,6 +68,7 @@ class Pki:
         return Pki(self.folder / folder, self.made, self._authorities, self.validity)
 
     def ensure(self, request: Request) -> None:
+        """Issue a certificate unless a usable one exists. Its CA must have been loaded by :meth:`authority`."""
         authority = self._authorities[request.authority]
         if not self._is_reusable(request, authority):
             self._issue(request, authority)
@@ -81,8 +83,8 @@ class Pki:
             self._require_absent(name, public_file)
             key = ec.generate_private_key(ec.SECP256R1())
             self._write_key(name, key)
-        form = serialization.PublicFormat.SubjectPublicKeyInfo
-        write(public_file, key.public_key().public_bytes(serialization.Encoding.PEM, form))
+        key_format = serialization.PublicFormat.SubjectPublicKeyInfo
+        write(public_file, key.public_key().public_bytes(serialization.Encoding.PEM, key_format))
         self.made.append(name)
 
     def _load_authority(self, name: str, common_name: str) -> Authority | None:
@@ -150,8 +152,8 @@ class Pki:
         except Exception:  # any failure means that this CA did not sign it: reissue
             return False
         same_subject = certificate.subject == name_of(request.common_name, request.organizations)
-        rest = (certificate.not_valid_after_utc - certificate.not_valid_before_utc) / _RENEW_DIVISOR
-        return same_subject and _is_current(certificate, rest) and _sans(certificate) == set(request.sans)
+        min_remaining = (certificate.not_valid_after_utc - certificate.not_valid_before_utc) / _RENEW_DIVISOR
+        return same_subject and _is_current(certificate, min_remaining) and _sans(certificate) == set(request.sans)
 
     def _issue(self, request: Request, authority: Authority) -> None:
         key = ec.generate_private_key(ec.SECP256R1())
@@ -180,8 +182,8 @@ class Pki:
         path = self.key(name)
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         # SEC 1, not PKCS#8: some clients, such as fabric8 for Java, read EC keys in no other format.
-        form = serialization.PrivateFormat.TraditionalOpenSSL
-        encoded = key.private_bytes(serialization.Encoding.PEM, form, serialization.NoEncryption())
+        key_format = serialization.PrivateFormat.TraditionalOpenSSL
+        encoded = key.private_bytes(serialization.Encoding.PEM, key_format, serialization.NoEncryption())
         write(path, encoded)
 
 
@@ -189,12 +191,12 @@ def _now() -> datetime.datetime:
     return datetime.datetime.now(datetime.UTC)
 
 
-def _is_current(certificate: x509.Certificate, rest: datetime.timedelta) -> bool:
-    """Return whether a certificate is valid now and stays valid for at least the duration ``rest``.
+def _is_current(certificate: x509.Certificate, min_remaining: datetime.timedelta) -> bool:
+    """Return whether a certificate is valid now and stays valid for at least ``min_remaining``.
 
     A certificate whose validity starts in the future, as happens after the clock is set back, is not current.
     """
-    return certificate.not_valid_before_utc <= _now() < certificate.not_valid_after_utc - rest
+    return certificate.not_valid_before_utc <= _now() < certificate.not_valid_after_utc - min_remaining
 
 
 def _builder(
@@ -228,7 +230,7 @@ def _key_usage(*, authority: bool) -> x509.KeyUsage:
 
 
 def name_of(common_name: str, organizations: tuple[str, ...]) -> x509.Name:
-    attributes = [x509.NameAttribute(NameOID.ORGANIZATION_NAME, o) for o in organizations]
+    attributes = [x509.NameAttribute(NameOID.ORGANIZATION_NAME, organization) for organization in organizations]
     return x509.Name([*attributes, x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
 
 

@@ -70,8 +70,10 @@ def lost_keys_error(folder: Path, name: str) -> ClusterError:
     """
     lost = [other for other in dict.fromkeys([name, *AUTHORITIES, "sa"]) if other == name or _is_lost(folder, other)]
     keys = ", ".join(str(folder / f"{other}.key") for other in lost)
-    files = [folder / f"{other}.{suffix}" for other in lost for suffix in ("key", "crt", "pub")]
-    removal = shlex.join(["rm", *(str(file) for file in files if file.exists())])
+    files = []
+    for other in lost:
+        files += _existing_files(folder, other)
+    removal = shlex.join(["rm", *map(str, files)])
     return ClusterError(
         f"{keys}: missing, damaged, or not the certificate's ECDSA key. Nothing was replaced.\n"
         "Copy the files from a backup. Or have new keys made: stop the cluster, run this, and start it again:\n"
@@ -81,5 +83,9 @@ def lost_keys_error(folder: Path, name: str) -> ClusterError:
 
 
 def _is_lost(folder: Path, name: str) -> bool:
-    exists = any((folder / f"{name}.{suffix}").exists() for suffix in ("key", "crt", "pub"))
-    return exists and read_key(folder / f"{name}.key") is None
+    return bool(_existing_files(folder, name)) and read_key(folder / f"{name}.key") is None
+
+
+def _existing_files(folder: Path, name: str) -> list[Path]:
+    files = [folder / f"{name}.{suffix}" for suffix in ("key", "crt", "pub")]
+    return [file for file in files if file.exists()]

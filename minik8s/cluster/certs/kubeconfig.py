@@ -122,12 +122,12 @@ def _with_entries(document: dict[str, Any], content: dict[str, Any]) -> dict[str
     updated["current-context"] = document.get("current-context") or content["current-context"]
     for section in ("clusters", "users", "contexts"):
         entries = {entry["name"]: entry for entry in document.get(section) or []}
-        for ours in content[section]:
-            existing = entries.setdefault(ours["name"], ours)
+        for entry_to_set in content[section]:
+            existing = entries.setdefault(entry_to_set["name"], entry_to_set)
             if section in _SUPERSEDED:
                 key, superseded = _SUPERSEDED[section]
-                kept = {field: value for field, value in existing[key].items() if field not in superseded}
-                entries[ours["name"]] = {**existing, key: kept | ours[key]}
+                other_fields = {field: value for field, value in existing[key].items() if field not in superseded}
+                entries[entry_to_set["name"]] = {**existing, key: other_fields | entry_to_set[key]}
         updated[section] = list(entries.values())
     return updated
 
@@ -165,8 +165,11 @@ def renew(home: Home, content: dict[str, Any]) -> None:
     previous_name = _own_cluster(home).get("name", "")
     update(home.kubeconfig, content, "" if previous_name == content["current-context"] else previous_name)
     save(home.kubeconfigs / OWN_KUBECONFIG, content)
-    changed = [pair for pair in zip(before, _credentials(_encode(content)), strict=False) if len(set(pair)) > 1]
-    for file in _user_files() if changed else ():
+    after = _credentials(_encode(content))
+    changed = [(old, new) for old, new in zip(before, after, strict=False) if old != new]
+    if not changed:
+        return
+    for file in _user_files():
         text = file.read_bytes()
         renewed = text
         for old, new in changed:
@@ -197,11 +200,13 @@ def _own_cluster(home: Home) -> dict[str, Any]:
 
 def forget(home: Home) -> None:
     """Remove a purged cluster's entries from the user's kubeconfig files, undoing ``--merge-kubeconfig``."""
-    ours = _own_cluster(home)
-    for file in _user_files() if ours else ():
+    entry = _own_cluster(home)
+    if not entry:
+        return
+    for file in _user_files():
         is_purged_too = file.resolve().is_relative_to(home.path.resolve())
-        if not is_purged_too and ours["name"] in file.read_text(errors="replace"):
-            unmerge(file, ours)
+        if not is_purged_too and entry["name"] in file.read_text(errors="replace"):
+            unmerge(file, entry)
 
 
 def unmerge(target: Path, ours: dict[str, Any]) -> None:
@@ -211,7 +216,8 @@ def unmerge(target: Path, ours: dict[str, Any]) -> None:
     """
     document = _read(target)
     for entry in document.get("clusters") or []:
-        if entry["name"] == ours["name"] and entry["cluster"] | ours["cluster"] == entry["cluster"]:
+        has_our_fields = ours["cluster"].items() <= entry["cluster"].items()
+        if entry["name"] == ours["name"] and has_our_fields:
             _write_yaml(target, _without_entries(document, ours["name"]))
 
 

@@ -18,13 +18,14 @@ from minik8s.componentbase.options import outgoing_address
 
 
 def names(given: Iterable[str]) -> list[str]:
-    """Validate and deduplicate ``--listen`` names and IPv4 addresses. ``0.0.0.0`` becomes this host's outgoing address."""
-    found = []
+    """Validate and deduplicate ``--listen`` names and addresses. ``0.0.0.0`` becomes this host's outgoing address."""
+    hosts = []
     for text in given:
-        if not ipv4(text) and (text.replace(".", "").isdecimal() or naming.dns1123_subdomain(text)):
+        is_name = not text.replace(".", "").isdecimal() and not naming.dns1123_subdomain(text)
+        if not is_name and not ipv4(text):
             raise ClusterError(f"{text!r} is neither a name nor an IPv4 address by which other machines know this one")
-        found.append(outgoing_address() if text == "0.0.0.0" else text)
-    return list(dict.fromkeys(found))
+        hosts.append(outgoing_address() if text == "0.0.0.0" else text)
+    return list(dict.fromkeys(hosts))
 
 
 def kubeconfig(home: Home, spec: Spec) -> Path | None:

@@ -26,7 +26,9 @@ def of_cluster(pki: Path, name: str) -> str:
     """Return the cause and remedy if a certificate in a cluster's ``pki`` folder is not valid now, else ``""``."""
     files = [pki / file for file in _CLUSTER_FILES]
     cause = _first_invalid({str(file): file.read_bytes() for file in files if file.exists()})
-    return cause and f"{cause}; if the clock is wrong, set it; otherwise renew the certificates: mk8s up --name {name}"
+    if not cause:
+        return ""
+    return f"{cause}; if the clock is wrong, set it; otherwise renew the certificates: mk8s up --name {name}"
 
 
 def of_connection(error: BaseException, authority: bytes, client: bytes) -> str:
@@ -38,9 +40,9 @@ def of_connection(error: BaseException, authority: bytes, client: bytes) -> str:
     reason = error.__cause__
     if not cause and isinstance(reason, ssl.SSLCertVerificationError) and reason.verify_code in _CLOCK_ERRORS:
         cause = f"the server's certificate is not valid now, and {clock()}"
-    return (
-        cause and f"{cause}; if the clock is wrong, set it; otherwise 'mk8s up' renews a minik8s cluster's certificates"
-    )
+    if not cause:
+        return ""
+    return f"{cause}; if the clock is wrong, set it; otherwise 'mk8s up' renews a minik8s cluster's certificates"
 
 
 def _first_invalid(bundles: Mapping[str, bytes]) -> str:
@@ -51,7 +53,9 @@ def _first_invalid(bundles: Mapping[str, bytes]) -> str:
             certificates = x509.load_pem_x509_certificates(pem)
         except ValueError:
             continue  # absent or damaged, which has nothing to do with the clock
-        if not any(one.not_valid_before_utc <= now <= one.not_valid_after_utc for one in certificates):
+        if not any(
+            certificate.not_valid_before_utc <= now <= certificate.not_valid_after_utc for certificate in certificates
+        ):
             state = "is not yet valid" if now < certificates[0].not_valid_before_utc else "has expired"
             return f"{name} {state}: it is {period(certificates[0])}, and {clock()}"
     return ""

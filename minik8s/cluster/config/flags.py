@@ -11,74 +11,100 @@ from minik8s.cluster.config.schema import Cluster, Component, Node
 from minik8s.cluster.processes import control
 
 _NAME = re.compile(r"^  (?:-\w+(?: \S+)?, )?--([a-z][a-z0-9-]*)", re.MULTILINE)
-_UNSUPPORTED = re.compile(r"flags\.(?P<component>\w+): argument --(?P<name>[\w-]+): (?P<why>not supported: .*)")
+#: What a component prints for one of upstream's flags that it knows but does not implement.
+_UNSUPPORTED = re.compile(r"argument --(?P<name>[\w-]+): (?P<why>not supported: .*)")
+
+#: The flags of a component, for the whole cluster or for one node.
+_FlagSets = list[tuple[Component, dict[str, str]]]
+
+
+class _InvalidFlags(ClusterError):
+    """A component refused its flags. ``reason`` is the error that it printed."""
+
+    def __init__(self, component: str, reason: str) -> None:
+        super().__init__(f"flags.{component}: {reason}")
+        self.component = component
+        self.reason = reason
 
 
 def check(config: Cluster, notes: list[str], upstream: dict[str, str] | None = None) -> None:
     """Raise ClusterError if the configuration passes a component a flag that it does not have.
 
-    An unknown or unsupported flag that came from a kubeadm patch is instead removed from ``config``, with a message added to
-    ``notes``. Upstream's binaries, named in ``config`` or by ``upstream`` (``--upstream``), check their own flags later.
+    An unknown or unsupported flag that came from a kubeadm patch is instead removed from ``config``, with a message
+    added to ``notes``. Upstream's binaries, named in ``config`` or by ``upstream`` (``--upstream``), check their own
+    flags later.
     """
-    given = _flags_of_ours(config, upstream or {})
+    flag_sets = _flags_of_ours(config, upstream or {})
+    known = _drop_unsupported(flag_sets, config.foreign, notes)
+    for component, flags in flag_sets:
+        unknown = [name for name in flags if name not in known[component]]
+        for name in unknown:
+            if name not in config.foreign:
+                raise _unknown_flag(component, name, known[component])
+            del flags[name]
+            notes.append(f"--{name} of {component} has no effect: it has no such flag here")
+
+
+def _unknown_flag(component: str, name: str, known: set[str]) -> ClusterError:
+    similar = get_close_matches(name, known, n=1)
+    hint = f"; did you mean {similar[0]}?" if similar else ""
+    return ClusterError(f"flags.{component}: it has no flag --{name}{hint} (python -m {MODULES[component]} --help)")
+
+
+def _drop_unsupported(flag_sets: _FlagSets, droppable: set[str], notes: list[str]) -> dict[str, set[str]]:
+    """Remove the ``droppable`` flags that a component refuses as unsupported. Return each component's flag names."""
     while True:
         try:
-            known = _known(given)
-            break
-        except ClusterError as error:
-            unsupported = _UNSUPPORTED.fullmatch(str(error))
-            if unsupported is None or unsupported["name"] not in config.foreign:
+            return _known_flags(flag_sets)
+        except _InvalidFlags as error:
+            unsupported = _UNSUPPORTED.fullmatch(error.reason)
+            if unsupported is None or unsupported["name"] not in droppable:
                 raise
-            for flags in (flags for component, flags in given if component == unsupported["component"]):
-                flags.pop(unsupported["name"], None)
-            notes.append("--{name} of {component} has no effect: {why}".format_map(unsupported.groupdict()))
-    for component, flags in given:
-        for name in [name for name in flags if name not in known[component]]:
-            if name in config.foreign:
-                del flags[name]
-                notes.append(f"--{name} of {component} has no effect: it has no such flag here")
-                continue
-            near = get_close_matches(name, known[component], 1, 0.6)
-            meant = f"; did you mean {near[0]}?" if near else ""
-            raise ClusterError(
-                f"flags.{component}: it has no flag --{name}{meant} (python -m {MODULES[component]} --help)"
-            )
+            for component, flags in flag_sets:
+                if component == error.component:
+                    flags.pop(unsupported["name"], None)
+            notes.append(f"--{unsupported['name']} of {error.component} has no effect: {unsupported['why']}")
 
 
-def _flags_of_ours(config: Cluster, upstream: dict[str, str]) -> list[tuple[Component, dict[str, str]]]:
+def _flags_of_ours(config: Cluster, upstream: dict[str, str]) -> _FlagSets:
     """List the configuration's sets of flags, except those that only upstream's binaries get."""
 
     def is_ours(component: str, node: Node) -> bool:
-        chosen = dict[str, str]([*config.upstream.items(), *node.upstream.items(), *upstream.items()])
-        return not upstream.get(f"{component}-{node.name}", chosen.get(component))
+        binaries = dict[str, str]([*config.upstream.items(), *node.upstream.items(), *upstream.items()])
+        return not upstream.get(f"{component}-{node.name}", binaries.get(component))
 
     nodes = config.nodes or [Node()]
-    given = [(name, flags) for name, flags in config.flags.items() if any(is_ours(name, node) for node in nodes)]
-    return given + [(name, flags) for node in nodes for name, flags in node.flags.items() if is_ours(name, node)]
+    flag_sets = [(name, flags) for name, flags in config.flags.items() if any(is_ours(name, node) for node in nodes)]
+    for node in nodes:
+        flag_sets += [(name, flags) for name, flags in node.flags.items() if is_ours(name, node)]
+    return flag_sets
 
 
-def _known(given: list[tuple[Component, dict[str, str]]]) -> dict[str, set[str]]:
-    """Return each component's flag names, from running all of them with ``--help`` in parallel. That also validates the
-    given values.
+def _known_flags(flag_sets: _FlagSets) -> dict[str, set[str]]:
+    """Return each component's flag names, from running all of them with their flags and ``--help`` in parallel.
+
+    Raises _InvalidFlags if one refuses a value.
     """
-    words: dict[str, list[str]] = {}
-    for component, flags in given:
-        words.setdefault(component, []).extend(f"--{name}={value}" for name, value in flags.items())
-    running = {
-        component: subprocess.Popen(
-            [sys.executable, "-P", "-m", MODULES[component], *flags, "--help"],
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,
-            text=True,
-            env=control.environment() | {"COLUMNS": "200"},
-        )
-        for component, flags in words.items()
-        if flags
-    }
-    found: dict[str, set[str]] = {}
-    for name, process in running.items():
-        said, complaint = process.communicate()
+    arguments: dict[str, list[str]] = {}
+    for component, flags in flag_sets:
+        arguments.setdefault(component, []).extend(f"--{name}={value}" for name, value in flags.items())
+    processes = {name: _start_help(name, words) for name, words in arguments.items() if words}
+
+    known = {}
+    for name, process in processes.items():
+        help_text, errors = process.communicate()
         if process.returncode:
-            raise ClusterError(f"flags.{name}: {complaint.strip().splitlines()[-1].partition('error: ')[2]}")
-        found[name] = set(_NAME.findall(said))
-    return found
+            last_line = errors.strip().splitlines()[-1]
+            raise _InvalidFlags(name, last_line.partition("error: ")[2])
+        known[name] = set(_NAME.findall(help_text))
+    return known
+
+
+def _start_help(component: str, arguments: list[str]) -> "subprocess.Popen[str]":
+    return subprocess.Popen(
+        [sys.executable, "-P", "-m", MODULES[component], *arguments, "--help"],
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        text=True,
+        env=control.environment() | {"COLUMNS": "200"},
+    )

@@ -15,90 +15,103 @@ _FILTER = re.compile(
     r"(?P<group>server|agent|loadbalancer|all)s?(?::(?P<subset>\*|\d*-\d*|\d+(?:,\d+)*,?))?(?::(?:proxy|direct))?"
 )
 _MAX_NODES = 100
+_HIGHEST_PORT = 65535
 #: Each published port takes a socket of one process. This covers all NodePorts.
 _MAX_PORTS = 3000
-_KNOWN = {"apiVersion", "kind", "metadata", "servers", "agents", "ports", "kubeAPI", "options"}
+_KNOWN = {"apiVersion", "kind", "metadata", "name", "servers", "agents", "ports", "kubeAPI", "options"}
 
 
-def is_k3d_config(found: dict[str, Any]) -> bool:
-    return str(found.get("apiVersion", "")).startswith("k3d.io/")
+def is_k3d_config(document: dict[str, Any]) -> bool:
+    return str(document.get("apiVersion", "")).startswith("k3d.io/")
 
 
-def translated(found: dict[str, Any], file: str) -> tuple[dict[str, Any], list[str]]:
+def translated(document: dict[str, Any], file: str) -> tuple[dict[str, Any], list[str]]:
     """Translate a parsed k3d configuration to our schema. Return the result, and a message for each field that was
     ignored.
     """
     try:
-        return _translated(found)
+        return _translated(document)
     except (AttributeError, TypeError, LookupError, ValueError) as error:
         raise ClusterError(f"{file} is not a valid k3d configuration: {error}") from None
 
 
-def _translated(found: dict[str, Any]) -> tuple[dict[str, Any], list[str]]:
-    name = (found.get("metadata") or {}).get("name") or found.get("name") or ""
-    of = f"k3d-{name or 'default'}"
-    servers = _integer(found.get("servers", 1), "servers", 1, _MAX_NODES)
-    agents = _integer(found.get("agents", 0), "agents", 0, _MAX_NODES - servers)
-    nodes: list[_Node] = [
-        {"name": f"{of}-{role}-{number}", "labels": {}, "extraPortMappings": []}
-        for role, count in (("server", servers), ("agent", agents))
-        for number in range(count)
-    ]
-    notes = [note for port in found.get("ports") or [] for note in _publish(port, nodes, servers)]
-    options = found.get("options") or {}
-    for label in (options.get("k3s") or {}).get("nodeLabels") or []:
-        key, _, value = label["label"].partition("=")
-        selected = _filter_nodes(nodes, servers, label.get("nodeFilters") or ["all"])
-        for node in selected:
-            node["labels"][key] = value
-        if not selected:
-            notes.append(f"node label {label['label']} has no effect: its filters select no node")
-    api = found.get("kubeAPI") or {}
-    result: dict[str, Any] = {
-        "name": name,
-        "nodes": nodes,
-        "networking": {"apiServerPort": _integer(api.get("hostPort") or 0, "kubeAPI.hostPort", 0, 65535)},
-    }
+def _translated(document: dict[str, Any]) -> tuple[dict[str, Any], list[str]]:
+    name = (document.get("metadata") or {}).get("name") or document.get("name") or ""
+    servers = _integer(document.get("servers", 1), "servers", 1, _MAX_NODES)
+    agents = _integer(document.get("agents", 0), "agents", 0, _MAX_NODES - servers)
+    nodes = _new_nodes(name, "server", servers) + _new_nodes(name, "agent", agents)
+
+    notes = []
+    for port in document.get("ports") or []:
+        notes += _publish(port, nodes, servers)
+    for label in _k3s_options(document).get("nodeLabels") or []:
+        notes += _label(label, nodes, servers)
+
+    api = document.get("kubeAPI") or {}
+    api_port = _integer(api.get("hostPort") or 0, "kubeAPI.hostPort", 0, _HIGHEST_PORT)
+    config: dict[str, Any] = {"name": name, "nodes": nodes, "networking": {"apiServerPort": api_port}}
     if api.get("host"):
-        result["listen"] = [api["host"]]
-    notes += _nested_field_notes(found)
-    others = sorted(found.keys() - _KNOWN - {"name"})
-    others += [f"options.{key}" for key in sorted(options.keys() - {"k3s"})]
-    others += [f"options.k3s.{key}" for key in sorted((options.get("k3s") or {}).keys() - {"nodeLabels"})]
-    return result, notes + [f"{key} has no effect: it applies only to k3d's containers or to k3s" for key in others]
+        config["listen"] = [api["host"]]
+    return config, notes + _nested_field_notes(document) + _ignored_field_notes(document)
 
 
-def _nested_field_notes(found: dict[str, Any]) -> list[str]:
-    """Return a note for each field that is not read in a section that is, such as a misspelt ``nodeFilters``."""
-    labels = ((found.get("options") or {}).get("k3s") or {}).get("nodeLabels")
+def _new_nodes(cluster: str, role: str, count: int) -> list[_Node]:
+    prefix = f"k3d-{cluster or 'default'}-{role}"
+    return [{"name": f"{prefix}-{number}", "labels": {}, "extraPortMappings": []} for number in range(count)]
+
+
+def _k3s_options(document: dict[str, Any]) -> dict[str, Any]:
+    return (document.get("options") or {}).get("k3s") or {}
+
+
+def _label(entry: dict[str, Any], nodes: list[_Node], servers: int) -> list[str]:
+    """Add an entry of ``nodeLabels`` to the nodes that it selects. Return a note if there are none."""
+    key, _, value = entry["label"].partition("=")
+    selected = _filter_nodes(nodes, servers, entry.get("nodeFilters") or ["all"])
+    for node in selected:
+        node["labels"][key] = value
+    return [] if selected else [f"node label {entry['label']} has no effect: its filters select no node"]
+
+
+def _ignored_field_notes(document: dict[str, Any]) -> list[str]:
+    options = document.get("options") or {}
+    ignored = sorted(document.keys() - _KNOWN)
+    ignored += [f"options.{key}" for key in sorted(options.keys() - {"k3s"})]
+    ignored += [f"options.k3s.{key}" for key in sorted(_k3s_options(document).keys() - {"nodeLabels"})]
+    return [f"{field} has no effect: it applies only to k3d's containers or to k3s" for field in ignored]
+
+
+def _nested_field_notes(document: dict[str, Any]) -> list[str]:
+    """Return a note for each unknown field in the sections that we translate, such as a misspelt ``nodeFilters``."""
     sections = (
-        ("metadata", [found.get("metadata") or {}], ["name"]),
-        ("kubeAPI", [found.get("kubeAPI") or {}], ["host", "hostPort"]),
-        ("ports[]", found.get("ports") or [], ["port", "nodeFilters"]),
-        ("options.k3s.nodeLabels[]", labels or [], ["label", "nodeFilters"]),
+        ("metadata", [document.get("metadata") or {}], ["name"]),
+        ("kubeAPI", [document.get("kubeAPI") or {}], ["host", "hostPort"]),
+        ("ports[]", document.get("ports") or [], ["port", "nodeFilters"]),
+        ("options.k3s.nodeLabels[]", _k3s_options(document).get("nodeLabels") or [], ["label", "nodeFilters"]),
     )
-    return [
-        f"{path}.{field} has no effect: the fields that are read are {', '.join(known)}"
-        for path, entries, known in sections
-        for field in sorted({field for entry in entries for field in entry if field not in known})
-    ]
+    notes = []
+    for path, entries, known in sections:
+        unknown = set().union(*entries).difference(known)
+        for field in sorted(unknown):
+            notes.append(f"{path}.{field} has no effect: the fields that are read are {', '.join(known)}")
+    return notes
 
 
-def _integer(value: Any, field: str, least: int, most: int) -> int:
+def _integer(value: Any, field: str, minimum: int, maximum: int) -> int:
     """Return a field's whole number, which may be written as a string. Raises ValueError, naming the field."""
-    if not re.fullmatch(r"\d{1,9}", str(value)) or not least <= int(value) <= most:
-        raise ValueError(f"{field} must be a whole number from {least} to {most}, not {value!r}")
+    if not re.fullmatch(r"\d{1,9}", str(value)) or not minimum <= int(value) <= maximum:
+        raise ValueError(f"{field} must be a whole number from {minimum} to {maximum}, not {value!r}")
     return int(value)
 
 
 def _publish(port: dict[str, Any], nodes: list[_Node], servers: int) -> list[str]:
     """Add an entry of ``ports`` to the first node that it selects. Return a note if k3d would use others too."""
     text = port["port"]
-    filters = [str(one) for one in port.get("nodeFilters") or []]
+    filters = [str(node_filter) for node_filter in port.get("nodeFilters") or []]
     selected = _filter_nodes(nodes, servers, filters) if filters else nodes[:1]
     if not selected:
         raise ValueError(f"port {text}: the node filters {', '.join(filters)} select no node")
-    if len(selected) > 1 and any(one.endswith(":direct") for one in filters):
+    if len(selected) > 1 and any(node_filter.endswith(":direct") for node_filter in filters):
         raise ValueError(f"port {text}: a direct mapping takes one node, and its filters select {len(selected)}")
     selected[0]["extraPortMappings"] += _mappings(text)
     if len(selected) == 1:
@@ -123,8 +136,9 @@ def _mappings(text: Any) -> list[dict[str, Any]]:
 
 def _port_range(ports: str, text: str) -> range:
     first, _, last = ports.partition("-")
-    start = _integer(first, f"each port of {text}", 1, 65535)
-    return range(start, _integer(last or first, f"the end of a range in {text}", start, 65535) + 1)
+    start = _integer(first, f"each port of {text}", 1, _HIGHEST_PORT)
+    end = _integer(last or first, f"the end of a range in {text}", start, _HIGHEST_PORT)
+    return range(start, end + 1)
 
 
 def _filter_nodes(nodes: list[_Node], servers: int, filters: list[Any]) -> list[_Node]:
@@ -134,7 +148,7 @@ def _filter_nodes(nodes: list[_Node], servers: int, filters: list[Any]) -> list[
     has no load balancer container.
     """
     groups = {"server": nodes[:servers], "agent": nodes[servers:], "loadbalancer": nodes[:1], "all": nodes}
-    found: dict[str, _Node] = {}
+    selected: dict[str, _Node] = {}
     for text in filters:
         match = _FILTER.fullmatch(str(text))
         if match is None or (match["group"] in ("server", "agent") and not match["subset"]):
@@ -143,12 +157,12 @@ def _filter_nodes(nodes: list[_Node], servers: int, filters: list[Any]) -> list[
         for index in _indexes(match["subset"] or "*", len(group)):
             if index >= len(group):
                 raise ValueError(f"node filter {text!r}: there is no {match['group']} {index}")
-            found[group[index]["name"]] = group[index]
-    return list(found.values())
+            selected[group[index]["name"]] = group[index]
+    return list(selected.values())
 
 
 def _indexes(subset: str, count: int) -> Iterable[int]:
-    """Return the indexes that ``*``, ``0,2`` or ``1-3`` stands for in a group of ``count``. A range's ends are optional."""
+    """Return the indexes that ``*``, ``0,2`` or ``1-3`` selects in a group of ``count``. A range may omit its ends."""
     if subset == "*":
         return range(count)
     if "-" not in subset:

@@ -24,12 +24,18 @@ def difference(node: dict[str, Any], wanted: dict[str, Any]) -> dict[str, Any]:
     """Return the merge patch that gives a Node the wanted labels and taints; empty if it has them."""
     patch: dict[str, Any] = {}
     labels = node["metadata"].get("labels") or {}
-    if new := {key: value for key, value in (wanted.get("labels") or {}).items() if labels.get(key) != value}:
-        patch["metadata"] = {"labels": new}
-    has = node["spec"].get("taints") or []
-    asked = [{k: v for k, v in taint.items() if v} for taint in wanted.get("taints") or []]
-    places = [(taint["key"], taint["effect"]) for taint in asked]
-    if any(taint not in has for taint in asked):
-        others = [taint for taint in has if (taint["key"], taint["effect"]) not in places]
-        patch["spec"] = {"taints": [*others, *asked]}
+    wanted_labels = wanted.get("labels") or {}
+    if missing_labels := {key: value for key, value in wanted_labels.items() if labels.get(key) != value}:
+        patch["metadata"] = {"labels": missing_labels}
+
+    taints = node["spec"].get("taints") or []
+    wanted_taints = [_without_empty_fields(taint) for taint in wanted.get("taints") or []]
+    if any(taint not in taints for taint in wanted_taints):
+        replaced = {(taint["key"], taint["effect"]) for taint in wanted_taints}
+        others = [taint for taint in taints if (taint["key"], taint["effect"]) not in replaced]
+        patch["spec"] = {"taints": [*others, *wanted_taints]}
     return patch
+
+
+def _without_empty_fields(taint: dict[str, str]) -> dict[str, str]:
+    return {field: value for field, value in taint.items() if value}

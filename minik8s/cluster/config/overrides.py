@@ -35,8 +35,9 @@ def apply(plan: Plan, spec: Spec, home: Home) -> None:
             flags[_COMPONENTS[module]] = [*needed, *flags.get(_COMPONENTS[module], [])]
         flags["apiserver"] += _external_serving_flags(plan, hosts, home)
     for number, process in enumerate(plan.processes):
-        more = [*flags.get(_COMPONENTS.get(process.module, ""), []), *flags.get(process.name, [])]
-        plan.processes[number] = replace(process, flags=(*process.flags, *more))
+        component_flags = flags.get(_COMPONENTS.get(process.module, ""), [])
+        process_flags = flags.get(process.name, [])
+        plan.processes[number] = replace(process, flags=(*process.flags, *component_flags, *process_flags))
     if published := spec.settings.get("published"):
         plan.processes.append(_publisher(spec, published))
     if spec.settings.get("machines"):
@@ -62,24 +63,24 @@ def _external_serving_flags(plan: Plan, hosts: list[str], home: Home) -> list[st
 
     The file name includes a hash of the names, so changing them restarts the API server.
     """
-    [usual] = [request for request in plan.certificates if request.name == "apiserver"]
-    name = f"apiserver-{hashlib.sha256(','.join(hosts).encode()).hexdigest()[:8]}"
-    plan.certificates.append(replace(usual, name=name, sans=tuple(dict.fromkeys((*usual.sans, *hosts)))))
+    [default] = [request for request in plan.certificates if request.name == "apiserver"]
+    digest = hashlib.sha256(",".join(hosts).encode()).hexdigest()
+    name = f"apiserver-{digest[:8]}"
+    plan.certificates.append(replace(default, name=name, sans=tuple(dict.fromkeys((*default.sans, *hosts)))))
     files = [f"--tls-cert-file={home.pki / name}.crt", f"--tls-private-key-file={home.pki / name}.key"]
     return ["--bind-address=0.0.0.0", *files]
 
 
 def _publisher(spec: Spec, published: list[list[Any]]) -> Process:
     """Return the process that forwards all published host ports to nodes."""
-    health = spec.port("published")
-    ways = [
-        f"{protocol}:{address}:{port}:"
-        + "|".join([f"{spec.node_address(node)}:{target}", *_ingress(spec, protocol, target)])
-        for protocol, address, port, node, target in published
-        if spec.bridged or port != target  # otherwise the node's port already is the host's
-    ]
-    flags = (f"--publish={','.join(ways)}", f"--secure-port={health}")
-    return Process("published", "minik8s.proxy.published", flags, REST, f"http://127.0.0.1:{health}/readyz")
+    forwards = []
+    for protocol, address, port, node, target in published:
+        if spec.bridged or port != target:  # otherwise the node's port already is the host's
+            backends = [f"{spec.node_address(node)}:{target}", *_ingress(spec, protocol, target)]
+            forwards.append(f"{protocol}:{address}:{port}:{'|'.join(backends)}")
+    health_port = spec.port("published")
+    flags = (f"--publish={','.join(forwards)}", f"--secure-port={health_port}")
+    return Process("published", "minik8s.proxy.published", flags, REST, f"http://127.0.0.1:{health_port}/readyz")
 
 
 def _ingress(spec: Spec, protocol: str, port: int) -> list[str]:

@@ -27,31 +27,35 @@ _FLAG = re.compile(r"[a-z][a-z0-9-]*")
 _MIN_MEMORY = 1 << 20
 _MAX_MEMORY = 1 << 50
 
+_NO_KUBEADM = "no kubeadm is used; flags are set below flags:"
+_NO_CONTAINERD = "no containerd is used; mirrors of registries are set in /etc/containerd/certs.d"
 #: kind's fields that have no effect here, each with the explanation shown to the user.
 IGNORED_FIELDS = {
     "featureGates": "they have no feature gates (see docs/reference/compatibility.md); upstream's get them",
     "runtimeConfig": "all implemented APIs are always served; upstream's API server gets it",
-    "kubeadmConfigPatchesJSON6902": "no kubeadm is used; flags are set below flags:",
-    "containerdConfigPatches": "no containerd is used; mirrors of registries are set in /etc/containerd/certs.d",
-    "containerdConfigPatchesJSON6902": "no containerd is used; mirrors of registries are set in /etc/containerd/certs.d",
+    "kubeadmConfigPatchesJSON6902": _NO_KUBEADM,
+    "containerdConfigPatches": _NO_CONTAINERD,
+    "containerdConfigPatchesJSON6902": _NO_CONTAINERD,
     "networking.podSubnet": "each cluster gets a subnet of its own, 10.64.0.0/16 or a later one",
     "networking.serviceSubnet": "Services have 10.96.0.0/16",
-    "networking.disableDefaultCNI": "nodes connect their pods themselves, unless the kubelets have the flag cni-conf-dir",
+    "networking.disableDefaultCNI": (
+        "nodes connect their pods themselves, unless the kubelets have the flag cni-conf-dir"
+    ),
     "networking.dnsSearch": "pods have the search list of this machine",
     "nodes[].image": "nodes are not containers, and run minik8s's own version",
     "nodes[].gpus": "pods get no GPUs",
-    "nodes[].kubeadmConfigPatchesJSON6902": "no kubeadm is used; flags are set below flags:",
+    "nodes[].kubeadmConfigPatchesJSON6902": _NO_KUBEADM,
     "nodes[].extraMounts[].selinuxRelabel": "files keep their labels",
     "nodes[].extraMounts[].propagation": "hostPath volumes use the directory itself, with their own mountPropagation",
 }
 
 
-def _text(value: Any) -> Any:
+def _flag_value(value: Any) -> Any:
     """Format a YAML value as a command-line flag value."""
     if isinstance(value, bool):
         return str(value).lower()
     if isinstance(value, list):
-        return ",".join(str(_text(one)) for one in value)
+        return ",".join(str(_flag_value(item)) for item in value)
     return str(value) if isinstance(value, int | float) else value
 
 
@@ -63,15 +67,17 @@ def _flag_name(name: str) -> str:
 
 
 def _checked(check: Any) -> AfterValidator:
+    """Make a validator from one of :mod:`apimachinery.names`' checks, which return a list of errors."""
+
     def validate(text: str) -> str:
-        if wrong := check(text):
-            raise ValueError(f"{text!r}: {wrong[0]}")
+        if errors := check(text):
+            raise ValueError(f"{text!r}: {errors[0]}")
         return text
 
     return AfterValidator(validate)
 
 
-def _amount(text: str) -> str:
+def _memory_amount(text: str) -> str:
     size = quantity.value(text)
     if size <= 0:
         raise ValueError(f"{text!r} is not an amount of memory")
@@ -93,7 +99,7 @@ Value = Annotated[str, _checked(names.label_value)]
 _Integer = Annotated[int, BeforeValidator(_not_boolean)]
 Port = Annotated[_Integer, Field(ge=1, le=65535)]
 Validity = Annotated[float, BeforeValidator(lambda text: duration(str(text))), Field(ge=10)]
-Flags = dict[Annotated[str, AfterValidator(_flag_name)], Annotated[str, BeforeValidator(_text)]]
+Flags = dict[Annotated[str, AfterValidator(_flag_name)], Annotated[str, BeforeValidator(_flag_value)]]
 
 
 class _Model(BaseModel):
@@ -141,7 +147,7 @@ class Node(_Model):
     zone: Value = ""
     region: Value = ""
     cpu: Annotated[_Integer, Field(ge=1, le=1_000_000)] | None = None
-    memory: Annotated[str, AfterValidator(_amount)] = ""
+    memory: Annotated[str, AfterValidator(_memory_amount)] = ""
     extraPortMappings: list[PortMapping] = []
     extraMounts: list[Mount] = []
     flags: dict[Literal["kubelet", "proxy"], Flags] = {}
@@ -166,7 +172,7 @@ class Networking(_Model):
 
 
 class Ingress(_Model):
-    """The built-in ingress controller. With ``standIn``, it serves the classes nginx and traefik while they do not exist."""
+    """The built-in ingress controller. With ``standIn``, it also serves the classes nginx and traefik if absent."""
 
     standIn: bool = True
 
@@ -181,6 +187,8 @@ class Addons(_Model):
 
 
 def _parsed_by(parse: Any) -> AfterValidator:
+    """Make a validator that accepts a text, unchanged, if ``parse`` does."""
+
     def validate(text: str) -> str:
         parse(text)
         return text
@@ -189,13 +197,13 @@ def _parsed_by(parse: Any) -> AfterValidator:
 
 
 class Hollow(_Model):
-    """The hollow nodes: their number and size, and how their containers behave. An unset field has the hollow kubelet's default."""
+    """The hollow nodes' number and size, and how their containers behave. Defaults are the hollow kubelet's."""
 
     nodes: Annotated[_Integer, Field(ge=0, le=hollow.MAX_NODES)]
     zones: Annotated[_Integer, Field(ge=1, le=hollow.MAX_NODES)] | None = None
     taint: bool | None = None
     cpu: Annotated[_Integer, Field(ge=1, le=1_000_000)] | None = None
-    memory: Annotated[str, AfterValidator(_amount)] = ""
+    memory: Annotated[str, AfterValidator(_memory_amount)] = ""
     maxPods: Annotated[_Integer, Field(ge=1, le=hollow.MAX_PODS)] | None = None
     startTime: Annotated[str, _parsed_by(hollowbehavior.parse_start_time)] = ""
     crashRate: Annotated[str, _parsed_by(hollowbehavior.parse_crash_rate)] = ""
@@ -206,10 +214,11 @@ class Hollow(_Model):
 
     def flags(self) -> dict[str, str]:
         """Return every field by the name of its flag; an unset one is empty."""
-        values = self.model_dump().items()
-        return {
-            re.sub("([A-Z])", r"-\1", name).lower(): "" if value is None else _text(value) for name, value in values
-        }
+        flags = {}
+        for field, value in self.model_dump().items():
+            kebab_case = re.sub("([A-Z])", r"-\1", field).lower()
+            flags[kebab_case] = "" if value is None else _flag_value(value)
+        return flags
 
 
 class Cluster(_Model):

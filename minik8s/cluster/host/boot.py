@@ -42,9 +42,9 @@ ExecStop={command} down --name {name} --keep-boot
 [Install]
 WantedBy={target}
 """
-_KEPT = ("HOME", "MK8S_HOME", "PATH", "PYTHONPATH", "DOCKER_HOST", "SSL_CERT_FILE", "SSL_CERT_DIR")
+_INHERITED_VARIABLES = ("HOME", "MK8S_HOME", "PATH", "PYTHONPATH", "DOCKER_HOST", "SSL_CERT_FILE", "SSL_CERT_DIR")
 #: These may contain a password, and every user can read a unit: they go into a private file. Lower case counts too.
-_PROXIES = ("HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY", "NO_PROXY")
+_PROXY_VARIABLES = ("HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY", "NO_PROXY")
 
 
 def unit(home: Home) -> Path:
@@ -62,12 +62,15 @@ def possible() -> None:
 def text(home: Home) -> str:
     """Render the cluster's systemd unit file."""
     environment = control.environment() | {"MK8S_HOME": str(home.path.parent)}
-    lines = [f"Environment={_quoted(f'{name}={environment[name]}')}" for name in _KEPT if environment.get(name)]
+    assignments = [f"{name}={environment[name]}" for name in _INHERITED_VARIABLES if environment.get(name)]
+    lines = [f"Environment={_quoted(assignment)}" for assignment in assignments]
+    # systemd expands wildcards and specifiers in this path.
     pattern = re.sub(r"[\\*?[]", r"\\\g<0>", str(_proxy_file(home))).replace("%", "%%")
     lines.append(f"EnvironmentFile=-{pattern}")
+
     command = " ".join(_quoted(word).replace("$", "$$") for word in (sys.executable, "-P", "-m", "minik8s"))
     target = "multi-user.target" if os.geteuid() == 0 else "default.target"
-    # Ordered after the cluster's scope, so that at shutdown ExecStop runs before systemd signals the processes in there.
+    # Ordered after the cluster's scope, so that at shutdown ExecStop runs before systemd signals the scope.
     own_scope = f"{scope.unit_stem(home)}.scope"
     return _UNIT.format(name=home.name, environment="\n".join(lines), command=command, target=target, scope=own_scope)
 
@@ -77,11 +80,14 @@ def _proxy_file(home: Home) -> Path:
 
 
 def _save_proxies(home: Home) -> None:
-    given = {
-        name: re.sub(r'["\\$`]', r"\\\g<0>", value) for name, value in os.environ.items() if name.upper() in _PROXIES
-    }
-    if given and home.path.is_dir():
-        statefile.write(_proxy_file(home), os.fsencode("".join(f'{name}="{value}"\n' for name, value in given.items())))
+    """Write this process's proxy variables to the unit's environment file, or remove it if there are none."""
+    content = ""
+    for name, value in os.environ.items():
+        if name.upper() in _PROXY_VARIABLES:
+            escaped = re.sub(r'["\\$`]', r"\\\g<0>", value)
+            content += f'{name}="{escaped}"\n'
+    if content and home.path.is_dir():
+        statefile.write(_proxy_file(home), os.fsencode(content))
     else:
         _proxy_file(home).unlink(missing_ok=True)
 
@@ -112,7 +118,10 @@ def enable(home: Home) -> str:
 
 
 def start(home: Home) -> None:
-    """Activate the unit of a running cluster, so that the next shutdown runs its ``ExecStop``. The cluster's lock must be free."""
+    """Activate the unit of a running cluster, so that the next shutdown runs its ``ExecStop``.
+
+    The cluster's lock must be free.
+    """
     _systemctl("start", unit(home).name)
 
 
@@ -143,8 +152,8 @@ def disable(home: Home) -> bool:
 def _systemctl(*words: str) -> None:
     command = ["systemctl", *([] if os.geteuid() == 0 else ["--user"]), *words]
     try:
-        done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=control.TIMEOUT)
+        process = subprocess.run(command, capture_output=True, text=True, check=False, timeout=control.TIMEOUT)
     except (FileNotFoundError, subprocess.TimeoutExpired) as error:
         raise ClusterError(f"{' '.join(command)}: {error}") from None
-    if done.returncode:
-        raise ClusterError(f"{' '.join(command)}: {done.stderr.strip() or f'exit {done.returncode}'}")
+    if process.returncode:
+        raise ClusterError(f"{' '.join(command)}: {process.stderr.strip() or f'exit {process.returncode}'}")

@@ -1,6 +1,7 @@
-"""Find the Docker engine that the ``docker`` command would use (docker/cli, ``cli/command/cli.go`` and ``cli/context/store``).
+"""Finds the Docker engine that the ``docker`` command would use, and checks that it can run pods.
 
-The order is ``DOCKER_HOST``, ``DOCKER_CONTEXT``, ``currentContext`` in ``$DOCKER_CONFIG/config.json``, the default socket.
+The order is ``DOCKER_HOST``, ``DOCKER_CONTEXT``, ``currentContext`` in ``$DOCKER_CONFIG/config.json``, the default
+socket. Upstream: docker/cli's ``cli/command/cli.go`` and ``cli/context/store``.
 """
 
 import hashlib
@@ -21,6 +22,7 @@ _USE_PODMAN = (
     "sudo systemctl start podman.socket && sudo DOCKER_HOST=unix:///run/podman/podman.sock mk8s up --runtime docker"
 )
 _TIMEOUT_SECONDS = 60.0
+_MAX_RESPONSE_BYTES = 1 << 20
 
 
 def configured() -> tuple[str, str]:
@@ -53,27 +55,28 @@ def _field(file: Path, *path: str) -> str:
 def resolve(explicit: str = "") -> str:
     """Return a new cluster's ``Spec.endpoint``, which is empty for the default socket.
 
-    ``explicit`` is ``--container-runtime-endpoint``. Raises :class:`ClusterError` unless a local engine accepts a connection.
+    ``explicit`` is ``--container-runtime-endpoint``. Raises ClusterError unless a local engine accepts a connection.
     """
     endpoint, source = (explicit, "--container-runtime-endpoint") if explicit else configured()
     where = f"{endpoint} (from {source})" if source else endpoint
     if not endpoint.startswith("unix:///"):
         raise ClusterError(
-            f"the Docker engine at {where} cannot run pods: they mount this machine's files, so it must be a local engine on a "
-            f"unix socket. For the default one: DOCKER_HOST={DEFAULT} mk8s up --runtime docker"
+            f"the Docker engine at {where} cannot run pods: they mount this machine's files, so it must be a local "
+            f"engine on a unix socket. For the default one: DOCKER_HOST={DEFAULT} mk8s up --runtime docker"
         )
     with socket.socket(socket.AF_UNIX) as probe:
         try:
             probe.connect(endpoint.removeprefix("unix://"))
         except PermissionError:
             raise ClusterError(
-                f"permission denied on the Docker engine at {where}: use sudo, or run `sudo usermod -aG docker $USER` and log in again"
+                f"permission denied on the Docker engine at {where}: "
+                "use sudo, or run `sudo usermod -aG docker $USER` and log in again"
             ) from None
         except OSError as error:
             podman = f". For Podman: {_USE_PODMAN}" if shutil.which("podman") else ""
             raise ClusterError(
-                f"no Docker engine answers at {where} ({error.strerror or error}): start it, set DOCKER_HOST, or leave out "
-                f"--runtime docker{podman}"
+                f"no Docker engine answers at {where} ({error.strerror or error}): start it, set DOCKER_HOST, "
+                f"or leave out --runtime docker{podman}"
             ) from None
     return "" if endpoint == DEFAULT else endpoint
 
@@ -81,30 +84,33 @@ def resolve(explicit: str = "") -> str:
 def check(explicit: str = "") -> None:
     """Like :func:`resolve`, and also ask the engine what it is. Raises :class:`ClusterError` unless it can run pods."""
     endpoint = resolve(explicit) or DEFAULT
-    about = _get(endpoint, "/version")
-    if not any(part.get("Name") == "Podman Engine" for part in about.get("Components") or ()):
+    version_info = _get(endpoint, "/version")
+    if not any(component.get("Name") == "Podman Engine" for component in version_info.get("Components") or ()):
         return
-    version = str(about.get("Version"))
-    if tuple(map(int, re.findall(r"\d{1,9}", version)[:2])) < _OLDEST_PODMAN:
+    version = str(version_info.get("Version"))
+    major_minor = tuple(map(int, re.findall(r"\d{1,9}", version)[:2]))
+    if major_minor < _OLDEST_PODMAN:
         oldest = ".".join(map(str, _OLDEST_PODMAN))
         raise ClusterError(
             f"Podman {version} at {endpoint} is not supported: install {oldest} or newer, or leave out --runtime docker"
         )
     if _get(endpoint, "/info").get("Rootless"):
         raise ClusterError(
-            f"the rootless Podman at {endpoint} is not supported, because the kubelet cannot reach its containers: leave "
-            f"out --runtime docker, which needs neither root nor an engine, or use the machine's Podman: {_USE_PODMAN}"
+            f"the rootless Podman at {endpoint} is not supported, because the kubelet cannot reach its containers: "
+            "leave out --runtime docker, which needs neither root nor an engine, "
+            f"or use the machine's Podman: {_USE_PODMAN}"
         )
 
 
 def _get(endpoint: str, path: str) -> dict[str, Any]:
+    """Send a GET to the engine's API, and return the JSON object of its response."""
     try:
         with socket.socket(socket.AF_UNIX) as connection:
             connection.settimeout(_TIMEOUT_SECONDS)
             connection.connect(endpoint.removeprefix("unix://"))
             connection.sendall(f"GET {path} HTTP/1.0\r\n\r\n".encode())  # 1.0, so that the body is not chunked
             with connection.makefile("rb") as response:
-                head, _, body = response.read(1 << 20).partition(b"\r\n\r\n")
+                head, _, body = response.read(_MAX_RESPONSE_BYTES).partition(b"\r\n\r\n")
         if head.split()[1:2] != [b"200"]:
             raise ValueError(f"GET {path} failed")
         return dict(orjson.loads(body))

@@ -72,14 +72,17 @@ def _user_namespaces(host: Host) -> Finding | None:
     cause, fix = remedies.user_namespaces()
     if not remedies.apparmor_restricts():
         return Finding(f"user namespaces are not allowed ({cause or error})", lost, fix)
-    others = [
+    fixes = [
+        fix,
         "or, for this Python only: mk8s doctor --apparmor-profile | sudo tee /etc/apparmor.d/minik8s"
         " && sudo apparmor_parser -r /etc/apparmor.d/minik8s",
         'or run as root: sudo env "PATH=$PATH" COMMAND',
-        *(["or use Docker: --runtime docker"] if os.access("/var/run/docker.sock", os.W_OK) else []),
-        *([] if host.accept_less else ["or go without: --nodes 0 (API only), --runtime native (plain processes)"]),
     ]
-    return Finding(cause, lost, "\n       ".join([fix, *others]), fatal=not host.accept_less)
+    if os.access("/var/run/docker.sock", os.W_OK):
+        fixes.append("or use Docker: --runtime docker")
+    if not host.accept_less:
+        fixes.append("or go without: --nodes 0 (API only), --runtime native (plain processes)")
+    return Finding(cause, lost, "\n       ".join(fixes), fatal=not host.accept_less)
 
 
 def _unshare_error() -> str:
@@ -98,15 +101,19 @@ def _node_network(host: Host) -> Finding | None:
     lost = host.spec.limitations + ("; two pods cannot listen on one port" if host.native else "")
     if not host.why_not:
         return Finding("this cluster was created without node networks", lost, "mk8s down --purge && mk8s up")
+    condition, _, _ = host.why_not.partition("; fix: ")
+    return Finding(condition, lost, f"{_node_network_fix(host)}, after mk8s down --purge if the cluster exists")
+
+
+def _node_network_fix(host: Host) -> str:
     if has_root():
-        fix = remedies.install("iptables")
-    elif os.geteuid() == 0:
-        fix = "start this container with --privileged"
-    elif host.spec.runtime == "native" and remedies.user_namespaces()[0]:
-        fix = remedies.user_namespaces()[1]
-    else:
-        fix = "sudo mk8s up" if host.native else f"sudo mk8s up --runtime {host.spec.runtime}"
-    return Finding(host.why_not.partition("; fix: ")[0], lost, f"{fix}, after mk8s down --purge if the cluster exists")
+        return remedies.install("iptables")
+    if os.geteuid() == 0:
+        return "start this container with --privileged"
+    if host.spec.runtime != "native":
+        return f"sudo mk8s up --runtime {host.spec.runtime}"
+    cause, fix = remedies.user_namespaces()
+    return fix if cause else "sudo mk8s up"
 
 
 def _root(host: Host) -> Finding | None:
@@ -119,8 +126,8 @@ def _iptables(host: Host) -> Finding | None:
         return None
     if network.has_iptables():
         return Finding("this cluster started without iptables", lost, "mk8s down && mk8s up")
-    if found := shutil.which("iptables-restore", path="/usr/sbin:/sbin"):
-        return Finding("iptables is not on PATH", lost, f'export PATH="$PATH:{Path(found).parent}", {_RESTART}')
+    if program := shutil.which("iptables-restore", path="/usr/sbin:/sbin"):
+        return Finding("iptables is not on PATH", lost, f'export PATH="$PATH:{Path(program).parent}", {_RESTART}')
     return Finding("iptables is missing", lost, f"{remedies.install('iptables')}, {_RESTART}")
 
 
@@ -149,7 +156,7 @@ def _lost_limits(missing: list[str]) -> str:
 
 
 def _controllers(host: Host) -> Finding | None:
-    if not (missing := cgroups.missing_controllers(True)):
+    if not (missing := cgroups.missing_controllers(root=True)):
         return None
     if why_not := cgroups.writable(cgroups.mounted()).why_not:
         return Finding(why_not, _lost_limits(missing), "sudo mount -t cgroup2 none /sys/fs/cgroup")
@@ -159,15 +166,15 @@ def _controllers(host: Host) -> Finding | None:
 
 
 def _delegation(host: Host) -> Finding | None:
-    if not (missing := cgroups.missing_controllers(False)):
+    if not (missing := cgroups.missing_controllers(root=False)):
         return None
     lost = _lost_limits(missing)
-    found = cgroups.mounted()
-    if found.version != 2:
+    hierarchies = cgroups.mounted()
+    if hierarchies.version != 2:
         return Finding("without root, limits need cgroup v2", lost, "sudo mk8s up")
     if not Path("/run/systemd/system").is_dir():
         return Finding("without root, limits need systemd", lost, "sudo mk8s up")
-    if absent := found.missing():
+    if absent := hierarchies.missing():
         return Finding(f"no cgroup controller for {', '.join(absent)}", lost, remedies.controllers(absent))
     if not Path(f"/run/user/{outer_user()}/systemd").is_dir():
         return Finding("you have no systemd user manager", lost, f'sudo loginctl enable-linger "$USER", {_RESTART}')
@@ -209,15 +216,21 @@ def _package(module: str) -> Finding | None:
 
 
 def _engine(host: Host) -> Finding | None:
-    spec = host.spec
-    if spec.runtime == "docker":
-        from minik8s.cluster.host import dockerhost
+    return _docker(host) if host.spec.runtime == "docker" else _containerd(host)
 
-        try:
-            dockerhost.check(spec.endpoint)
-        except ClusterError as error:  # it names the remedy
-            return Finding(str(error), fatal=True)
-        return None
+
+def _docker(host: Host) -> Finding | None:
+    from minik8s.cluster.host import dockerhost
+
+    try:
+        dockerhost.check(host.spec.endpoint)
+    except ClusterError as error:  # it names the remedy
+        return Finding(str(error), fatal=True)
+    return None
+
+
+def _containerd(host: Host) -> Finding | None:
+    spec = host.spec
     if not has_root():
         if spec.endpoint or not spec.rootless:
             cause = (
@@ -275,9 +288,9 @@ def preflight(spec: Spec, why_not: str, progress: Progress, *, accept_less: bool
 
     :class:`Host` explains ``why_not`` and ``accept_less``.
     """
-    found = findings(Host(spec, why_not, accept_less))
-    if fatal := [line for finding in found if finding.fatal for line in finding.lines()]:
+    failures = findings(Host(spec, why_not, accept_less))
+    if fatal := ["\n".join(finding.lines()) for finding in failures if finding.fatal]:
         raise ClusterError("\n".join(fatal))
-    for finding in found:
+    for finding in failures:
         for line in finding.lines():
             progress.note(line)

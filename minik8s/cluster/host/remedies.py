@@ -20,7 +20,8 @@ _MANAGERS: dict[str, tuple[str, dict[str, str]]] = {
 _APPARMOR = "kernel.apparmor_restrict_unprivileged_userns"
 #: Settings that forbid a plain user's namespaces when 0, and a value that allows them.
 _SWITCHES = {"kernel.unprivileged_userns_clone": 1, "user.max_user_namespaces": 15000, "user.max_net_namespaces": 15000}
-_IDS = 65536
+_SUBORDINATE_IDS = 65536
+_FIRST_SUBORDINATE_ID = 100_000
 
 DELEGATE = (
     "sudo mkdir -p /etc/systemd/system/user@.service.d && printf '[Service]\\nDelegate=cpu cpuset io memory pids\\n'"
@@ -30,8 +31,10 @@ DELEGATE = (
 
 def install(package: str) -> str:
     """Return the command that installs a package, given its name in Debian."""
-    command, names = _MANAGERS[next(filter(shutil.which, _MANAGERS), "apt-get")]
-    return f"{'sudo ' if outer_user() else ''}{command} {names.get(package, package)}"
+    manager = next(filter(shutil.which, _MANAGERS), "apt-get")
+    command, names = _MANAGERS[manager]
+    sudo = "sudo " if outer_user() else ""
+    return f"{sudo}{command} {names.get(package, package)}"
 
 
 def pip_install(distribution: str) -> str:
@@ -65,7 +68,9 @@ def user_namespaces() -> tuple[str, str]:
 
 def apparmor_profile() -> str:
     """Return a profile that lets this Python, and what it starts, use user namespaces, and confines nothing."""
-    path = "".join(f"\\{c}" if c in '\\"*?[]{}^@' else c for c in os.path.realpath(sys.executable))
+    path = "".join(
+        f"\\{character}" if character in '\\"*?[]{}^@' else character for character in os.path.realpath(sys.executable)
+    )
     return (
         "# Every program that this Python runs may create user namespaces.\n"
         "abi <abi/4.0>,\n"
@@ -78,14 +83,15 @@ def apparmor_profile() -> str:
 
 def add_subordinate_ids() -> str:
     """Return the command that assigns the user an unused range of subordinate ids."""
-    first = 100_000
+    first = _FIRST_SUBORDINATE_ID
     for file in ("/etc/subuid", "/etc/subgid"):
         with contextlib.suppress(OSError):
             for line in Path(file).read_text(errors="replace").splitlines():
                 numbers = line.split(":")[1:]
                 if len(numbers) == 2 and all(map(str.isdecimal, numbers)):
-                    first = max(first, sum(map(int, numbers)))
-    ids = f"{first}-{first + _IDS - 1}"
+                    start, count = map(int, numbers)
+                    first = max(first, start + count)
+    ids = f"{first}-{first + _SUBORDINATE_IDS - 1}"
     return f'sudo usermod --add-subuids {ids} --add-subgids {ids} "$USER"'
 
 

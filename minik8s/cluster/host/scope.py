@@ -8,6 +8,7 @@ user namespace.
 """
 
 import contextlib
+import itertools
 import os
 import pwd
 import subprocess
@@ -26,6 +27,7 @@ VARIABLE = "MK8S_SYSTEMD_SCOPE"
 _LINGER = Path("/var/lib/systemd/linger")
 _MANAGER = ("org.freedesktop.systemd1", "/org/freedesktop/systemd1", "org.freedesktop.systemd1.Manager")
 _TIMEOUT = 120
+_UNLIMITED = 2**64 - 1
 
 
 def unit_stem(home: Home) -> str:
@@ -44,12 +46,15 @@ def cgroup_of(pid: int) -> list[str]:
         lines = Path(f"/proc/{pid}/cgroup").read_text().splitlines()
     except OSError:
         return []
-    paths = {controllers: path for _, controllers, path in (line.split(":", 2) for line in lines)}
+    paths = {}
+    for line in lines:
+        _, controllers, path = line.split(":", 2)
+        paths[controllers] = path
     return paths.get("name=systemd", paths.get("", "")).split("/")[1:]
 
 
 def _own_unit(home: Home, pid: int) -> tuple[str, str] | None:
-    """Return the cluster's scope or boot service that contains the process, and the path of its cgroup inside that unit."""
+    """Return the cluster's scope or boot service that contains the process, and its cgroup's path in that unit."""
     path = cgroup_of(pid)
     stem = unit_stem(home)
     for depth, name in enumerate(path):
@@ -80,10 +85,10 @@ class Move:
         self._pid = pid
         self._user = outer_user()
         self._scope = f"{unit_stem(home)}.scope"
-        self._wanted = os.environ.get(VARIABLE) != "no" and _systemd_manages_us() and not _own_unit(home, pid)
+        self._is_needed = os.environ.get(VARIABLE) != "no" and _systemd_manages_us() and not _own_unit(home, pid)
         self._error = ""
         self._pending: subprocess.Popen[str] | None = None
-        if self._wanted:
+        if self._is_needed:
             # A supervisor that takes over running processes joins their unit, where their pods' cgroups are.
             records = (pidfile.load(home.run / f"{name}.pid") for name in home.processes_recorded())
             units = (_own_unit(home, record.pid) for record in records if record and record.alive)
@@ -91,8 +96,8 @@ class Move:
             self._pending = self._attach(*existing) if existing else self._create()
 
     def finish(self) -> str:
-        """Wait for the move. Return a note for the user if the cluster may still end with their session, else an empty string."""
-        if not self._wanted:
+        """Wait for the move. Return a note if the cluster may still end with the user's session, or else ``""``."""
+        if not self._is_needed:
             return ""
         if not (self._moved(self._pending) or self._retry()):
             return self._failure_note()
@@ -126,10 +131,10 @@ class Move:
             ("Description", "s", f"minik8s cluster {self._home.name}"),
             ("PIDs", "au", "1", str(self._pid)),
             ("Delegate", "b", "true"),
-            ("TasksMax", "t", str(2**64 - 1)),
+            ("TasksMax", "t", str(_UNLIMITED)),
             ("CollectMode", "s", "inactive-or-failed"),
         ]
-        words = [str(len(properties)), *(word for each in properties for word in each)]
+        words = [str(len(properties)), *itertools.chain.from_iterable(properties)]
         return self._call("StartTransientUnit", "ssa(sv)a(sa(sv))", self._scope, "fail", *words, "0")
 
     def _attach(self, unit: str, subgroup: str) -> "subprocess.Popen[str] | None":
@@ -150,7 +155,8 @@ class Move:
         """Wait for a ``busctl`` call and the job that it queued. Return whether the supervisor is now in its unit."""
         if call is None:
             return False
-        self._error = call.communicate()[1].strip()
+        _, errors = call.communicate()
+        self._error = errors.strip()
         if call.returncode:
             return False
         deadline = time.monotonic() + _TIMEOUT
@@ -165,17 +171,21 @@ class Move:
         """Return whether the scope failed to start, judged by systemd having removed its unit. Always False in the
         first second.
         """
-        if time.monotonic() < deadline - _TIMEOUT + 1:
+        started_at = deadline - _TIMEOUT
+        if time.monotonic() < started_at + 1:
             return False
         call = self._call("GetUnit", "s", self._scope)
-        return call is None or (bool(call.communicate()[1]) and call.returncode != 0)
+        if call is None:
+            return True
+        _, errors = call.communicate()
+        return bool(errors) and call.returncode != 0
 
     def _failure_note(self) -> str:
-        lost = "the cluster may stop when this terminal or session ends"
+        consequence = "the cluster may stop when this terminal or session ends"
         remedy = "install dbus"
         if self._user:
             remedy = f"install dbus-user-session and run: sudo loginctl enable-linger {self._user_name()}"
-        return f"{lost}: it got no systemd scope ({self._error}); {remedy}"
+        return f"{consequence}: it got no systemd scope ({self._error}); {remedy}"
 
     def _user_name(self) -> str:
         with contextlib.suppress(KeyError):
@@ -186,8 +196,9 @@ class Move:
 def _hold_session(home: Home) -> None:
     """Leave one idle process in the caller's login session.
 
-    Without lingering, logind stops a user's manager, and so the cluster's scope, once their last session is empty. A process that
-    remains in an ssh or console session keeps it running after logout, unless logind has ``KillUserProcesses=yes``.
+    Without lingering, logind stops a user's manager, and so the cluster's scope, once their last session is empty. A
+    process that remains in an ssh or console session keeps it running after logout, unless logind has
+    ``KillUserProcesses=yes``.
     """
     if not any(name.startswith("session-") for name in cgroup_of(os.getpid())):
         return

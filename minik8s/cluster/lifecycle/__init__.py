@@ -1,1 +1,4 @@
-"""The operations behind ``mk8s up``, ``down``, ``status``, ``upgrade``, ``node``, ``snapshot`` and ``image``. Start at :mod:`.up`."""
+"""The operations behind ``mk8s up``, ``down``, ``status``, ``upgrade``, ``node``, ``snapshot`` and ``image``.
+
+Start at :mod:`.up`.
+"""

@@ -41,7 +41,7 @@ def _is_structure(name: str) -> bool:
 
 
 def add(archive: tarfile.TarFile, path: Path, name: str) -> None:
-    """Add one entry. Sockets and devices, which only their program can make, are left out; overlayfs' whiteouts are not."""
+    """Add one entry. Sockets and devices, which only their program can make, are left out, except whiteouts."""
     if _is_structure(name):
         path = path.resolve()
     entry = archive.gettarinfo(path, name)
@@ -56,6 +56,7 @@ def add(archive: tarfile.TarFile, path: Path, name: str) -> None:
 
 
 def _is_whiteout(entry: tarfile.TarInfo) -> bool:
+    """Return whether the entry is the device by which overlayfs marks a deleted file."""
     return entry.ischr() and (entry.devmajor, entry.devminor) == (0, 0)
 
 
@@ -72,7 +73,10 @@ def _attributes(path: Path) -> list[tuple[str, bytes]]:
 
 
 class Extraction:
-    """Extracts entries into the empty directory ``root``. ``incomplete`` names those that lost an owner or attribute."""
+    """Extracts entries into the empty directory ``root``.
+
+    ``incomplete`` names the entries whose owner or extended attributes could not be set.
+    """
 
     def __init__(self, archive: tarfile.TarFile, root: Path) -> None:
         self.incomplete: list[str] = []
@@ -100,7 +104,9 @@ class Extraction:
 
     def _check(self, entry: tarfile.TarInfo) -> None:
         parent, separator, base = entry.name.rpartition("/")
-        if base in ("", ".", "..") or "\0" in entry.name or (separator and parent not in self._directories):
+        has_valid_name = base not in ("", ".", "..") and "\0" not in entry.name
+        has_known_parent = not separator or parent in self._directories
+        if not has_valid_name or not has_known_parent:
             raise InvalidArchive(f"{entry.name!r} is not in one of its directories")
         if os.path.lexists(self._root / entry.name):
             raise InvalidArchive(f"duplicate entry {entry.name!r}")

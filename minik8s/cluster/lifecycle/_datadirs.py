@@ -79,9 +79,9 @@ def peer_urls(spec: Spec) -> dict[str, str]:
 
 def read(home: Home, source: Path) -> Contents:
     """Read a data directory that is not in use, or a snapshot file. Raises DamagedStore."""
-    answer = orjson.loads(_run(home, "read", source))
-    values = {_decode_key(key): b64decode(value) for key, value in answer["keys"].items()}
-    return Contents(source, values, tuple(answer["position"]), answer["peers"], answer["log_damage"])
+    output = orjson.loads(_run(home, "read", source))
+    values = {_decode_key(key): b64decode(value) for key, value in output["keys"].items()}
+    return Contents(source, values, tuple(output["position"]), output["peers"], output["log_damage"])
 
 
 def export(home: Home, source: Path, target: Path) -> None:
@@ -151,23 +151,28 @@ def put_aside(directory: Path, parent: Path) -> Path:
 
 
 def _run(home: Home, verb: str, source: Path | None, *arguments: str, request: Any = None) -> bytes:
+    """Run ``minik8s.etcd_raft offline VERB``, and return its output. Raises DamagedStore, or else ClusterError."""
     import tempfile
 
     command = [sys.executable, "-P", "-m", "minik8s.etcd_raft", "offline", verb, str(source or ""), *arguments]
     with tempfile.TemporaryDirectory(prefix=".store.", dir=home.path) as scratch:
         environment = control.environment() | {"TMPDIR": scratch}
-        done = subprocess.run(command, input=orjson.dumps(request), capture_output=True, env=environment, check=False)
+        process = subprocess.run(
+            command, input=orjson.dumps(request), capture_output=True, env=environment, check=False
+        )
         full_disk = disk.problem(home)
-    if not done.returncode:
-        return done.stdout
-    reason = done.stderr.decode(errors="replace").strip().rpartition("\n")[2]
+    if not process.returncode:
+        return process.stdout
+    reason = process.stderr.decode(errors="replace").strip().rpartition("\n")[2]
     if full_disk or "No space left" in reason:
         raise ClusterError(full_disk or f"no space left in {home.path} for a copy of the store: free some")
-    if done.returncode in _CRASHES:
-        raise DamagedStore(f"{source}: the database is damaged ({signal.Signals(-done.returncode).name} on reading it)")
-    if done.returncode == _DAMAGED:
+    if process.returncode in _CRASHES:
+        raise DamagedStore(
+            f"{source}: the database is damaged ({signal.Signals(-process.returncode).name} on reading it)"
+        )
+    if process.returncode == _DAMAGED:
         raise DamagedStore(reason if str(source) in reason else f"{source}: the data is damaged ({reason})")
-    raise ClusterError(f"cannot {verb} the store's data: {reason or f'exit code {done.returncode}'}")
+    raise ClusterError(f"cannot {verb} the store's data: {reason or f'exit code {process.returncode}'}")
 
 
 def _decode_key(encoded: str) -> str:

@@ -30,16 +30,16 @@ def desired_spec(name: str, options: UpOptions, stored: Spec | None, netns_error
     return spec
 
 
-def _merge_upstream(spec: Spec, given: dict[str, str]) -> None:
+def _merge_upstream(spec: Spec, requested: dict[str, str]) -> None:
     """Apply ``--upstream`` to the spec, which has the setting only while a component is upstream's."""
-    chosen = spec.settings.pop("upstream", {})
-    if given:
+    binaries = spec.settings.pop("upstream", {})
+    if requested:
         from minik8s.cluster._upstream import checks, selection
 
-        checks.check_names(spec, list(given))
-        chosen = selection.merged(chosen, given)
-    if chosen:
-        spec.settings["upstream"] = chosen
+        checks.check_names(spec, list(requested))
+        binaries = selection.merged(binaries, requested)
+    if binaries:
+        spec.settings["upstream"] = binaries
 
 
 def _merge_hollow_settings(options: UpOptions, stored: Spec | None) -> None:

@@ -1,4 +1,4 @@
-"""Computes how stored objects must change when their cluster has another directory or subnet than when they were saved."""
+"""Computes how stored objects must change when their cluster's directory or subnet has changed."""
 
 import os
 import re
@@ -21,7 +21,7 @@ _ADDRESSES_IN_STATUS = (
     "/registry/gateway.networking.k8s.io/gateways/",
 )
 _POD_CIDR = re.compile(rb'"podCIDR":"10\.(\d+)\.')
-_PROVISIONED = re.compile(r"(.*)/nodes/([^/]+)/local-volumes/[^/]+")
+_PROVISIONED = re.compile(r"(?P<directory>.*)/nodes/(?P<node>[^/]+)/local-volumes/[^/]+")
 _FIRST_SUBNET = 64
 
 
@@ -52,6 +52,8 @@ def _stored_subnet(values: Mapping[str, bytes]) -> int | None:
 
 
 def _renumbered(key: str, value: bytes, old: int, new: int) -> bytes:
+    """Return a stored object with the addresses of subnet number ``old`` moved to subnet number ``new``."""
+
     def renumber(text: bytes) -> bytes:
         return re.sub(rb'("10\.|"fd00:10:)%d([.:])' % old, rb"\g<1>%d\g<2>" % new, text)
 
@@ -65,13 +67,14 @@ def _renumbered(key: str, value: bytes, old: int, new: int) -> bytes:
 
 
 def _moved_volume(value: bytes, spec: Spec, directory: str, former: str) -> bytes:
+    """Return a PersistentVolume with its path moved from the cluster's ``former`` directory to ``directory``."""
     volume: dict[str, Any] = orjson.loads(value)
     source = volume["spec"].get("local") or volume["spec"]["hostPath"]
     path = source["path"]
     provisioner = volume["metadata"].get("annotations", {}).get("pv.kubernetes.io/provisioned-by")
     provisioned = _PROVISIONED.fullmatch(path) if provisioner == "minik8s.io/local" else None
-    if provisioned and provisioned[2] in spec.all_node_names:
-        former = provisioned[1]
+    if provisioned and provisioned["node"] in spec.all_node_names:
+        former = provisioned["directory"]
     if not former or former == directory or not path.startswith(f"{former}/"):
         return value
     source["path"] = directory + path.removeprefix(former)

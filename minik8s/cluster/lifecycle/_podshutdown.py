@@ -62,7 +62,7 @@ class _Shutdown:
         if self._seen:
             self._progress.done(f"stopped {_count(self._seen)}")
         if self._killed:
-            self._progress.note(f"killed {_count(self._killed)} that did not exit in time: {_some(self._killed)}")
+            self._progress.note(f"killed {_count(self._killed)} that did not exit in time: {_abbreviate(self._killed)}")
 
     async def _follow(self, node: str, connection: socket.socket) -> None:
         try:
@@ -86,14 +86,15 @@ class _Shutdown:
         raise ConnectionResetError
 
     def _show_remaining(self) -> None:
-        if remaining := {pod for pods in self._running.values() for pod in pods}:
+        remaining = set[str]().union(*self._running.values())
+        if remaining:
             limit = f"up to {self._grace:g} s; Ctrl-C kills them"
-            self._progress.update(f"waiting for {_count(remaining)} to stop ({limit}): {_some(remaining)}")
+            self._progress.update(f"waiting for {_count(remaining)} to stop ({limit}): {_abbreviate(remaining)}")
 
 
 def _count(pods: set[str]) -> str:
     return f"{len(pods)} pod{'' if len(pods) == 1 else 's'}"
 
 
-def _some(pods: set[str]) -> str:
+def _abbreviate(pods: set[str]) -> str:
     return ", ".join(sorted(pods)[:_NAMES_SHOWN]) + (", ..." if len(pods) > _NAMES_SHOWN else "")

@@ -30,16 +30,16 @@ async def new_identity(home: Home, client_url: str, peer_url: str) -> dict[str, 
             for member in (await client.json("POST", "/v3/cluster/member/list", body={}))["members"]:
                 if member["peerURLs"] == [peer_url]:
                     await client.json("POST", "/v3/cluster/member/remove", body={"ID": member["ID"]})
-            answer = await _add(client, peer_url)
+            response = await _add(client, peer_url)
     except (ApiError, TransportError) as error:
         raise ClusterError(
             f"cannot replace the member through {client_url}: {error}; that must be the client URL of a running "
             "member, and a majority of the members must be up"
         ) from None
     return {
-        "member": int(answer["member"]["ID"]),
-        "cluster": int(answer["header"]["cluster_id"]),
-        "peers": {member["ID"]: member["peerURLs"] for member in answer["members"]},
+        "member": int(response["member"]["ID"]),
+        "cluster": int(response["header"]["cluster_id"]),
+        "peers": {member["ID"]: member["peerURLs"] for member in response["members"]},
     }
 
 

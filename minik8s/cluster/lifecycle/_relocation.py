@@ -105,7 +105,7 @@ def _adopt_unrecorded(home: Home, spec: Spec) -> None:
     spec.name = home.name
     is_stopped = not home.processes_recorded()
     if is_stopped and "joined" not in spec.settings and any(home.path.glob("nodes/*/local-volumes/*")):
-        begin(home)  # the volumes' paths tell
+        begin(home)  # the volumes' stored paths show whether it was moved
 
 
 def _refuse_shared_state(home: Home, spec: Spec, original: str) -> None:
@@ -160,12 +160,12 @@ def _is_local(address: str) -> bool:
 def _republish(spec: Spec, progress: Progress) -> None:
     """Move the published ports, which the original needs."""
     published = spec.settings.get("published", [])
-    taken = {mapping[2] for mapping in published}
-    for mapping in published:
-        _, _, port, node, target = mapping
-        mapping[2] = ports.choose(port, taken)
-        taken.add(mapping[2])
-        progress.note(f"host port {port} is the original's: port {target} of {node} is published on {mapping[2]}")
+    taken = {port for _, _, port, _, _ in published}
+    for index, (protocol, address, port, node, target) in enumerate(published):
+        new_port = ports.choose(port, taken)
+        taken.add(new_port)
+        published[index] = [protocol, address, new_port, node, target]
+        progress.note(f"host port {port} is the original's: port {target} of {node} is published on {new_port}")
 
 
 def _suspend_federation(home: Home, progress: Progress) -> None:

@@ -27,7 +27,10 @@ class StoreWatch:
         self._unexamined = set(spec.members)
 
     async def is_dispensable(self, process: str) -> bool:
-        """Return whether a process that keeps crashing is a damaged member. Raises ClusterError if too few others are left."""
+        """Return whether a process that keeps crashing is a damaged member, without which the start can go on.
+
+        Raises ClusterError if the other members are no quorum.
+        """
         if process in self._unexamined:
             self._unexamined.remove(process)
             await self._examine(process)
@@ -39,7 +42,8 @@ class StoreWatch:
         reason = await asyncio.to_thread(repair.damage_of, self._home, member)
         if not reason:
             return
-        if len(self.damaged) + 1 > (len(self._spec.members) - 1) // 2:
+        tolerated_failures = (len(self._spec.members) - 1) // 2
+        if len(self.damaged) >= tolerated_failures:
             report = await asyncio.to_thread(repair.examine, self._home, self._spec)
             raise _Diagnosis("\n".join(repair.problems(self._home, report)))
         self._progress.note(repair.describe_damage(self._home, member, reason))

@@ -8,11 +8,12 @@ STALL_TIMEOUT = 120.0
 
 
 class Deadline:
-    """Expires ``timeout`` seconds from now if that is given, otherwise after ``STALL_TIMEOUT`` seconds without progress."""
+    """Expires after ``timeout`` seconds or, without one, after ``STALL_TIMEOUT`` seconds without progress."""
 
     def __init__(self, timeout: float | None = None) -> None:
         self.timeout = timeout
-        self._began = self._progressed = time.monotonic()
+        self._began = time.monotonic()
+        self._progressed = self._began
         self._seen: set[Hashable] = set()
 
     def extend(self) -> None:

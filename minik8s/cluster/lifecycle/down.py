@@ -1,4 +1,4 @@
-"""``mk8s down``: stops a cluster and removes everything but its data from the host; ``--purge`` removes the data too."""
+"""``mk8s down``: stops a cluster and removes all but its data from the host. ``--purge`` removes the data too."""
 
 import contextlib
 import fcntl
@@ -70,24 +70,7 @@ def _take_down(home: Home, spec: Spec | None, progress: Progress, grace_period: 
 
             stack.enter_context(pods_stopped(home, spec.node_names, grace_period, progress))
         stopped = _stop_processes(home, progress, at_once=purge)
-    problems = []
-    if spec:
-        removing = start_removing_pods(spec, home, spec.node_names)
-        if spec.bridged and not spec.rootless:  # concurrently: both mostly wait for other programs
-            problems += network.remove(spec, str(home.path))
-        problems += wait_for_pod_removal(removing)
-        if "joined" in spec.settings:
-            from minik8s.cluster.machines import joined
-
-            problems += joined.clean_up(spec, home)
-        elif "machines" in spec.settings and not network.is_taken(spec, str(home.path)):
-            from minik8s.cluster.machines import routing
-
-            routing.remove(spec, joined=False)
-        unmount(home.path)  # the pods' tmpfs volumes
-        for node in spec.node_names:
-            problems += remove_secret_volumes(home.node(node))
-            home.shutdown_socket(node).unlink(missing_ok=True)
+    problems = _clean_up_host(home, spec) if spec else []
     if problems:
         raise ClusterError("not everything could be removed: " + "; ".join(problems))
     if purge and home.path.exists():
@@ -100,8 +83,32 @@ def _take_down(home: Home, spec: Spec | None, progress: Progress, grace_period: 
     return bool(stopped) or purge
 
 
+def _clean_up_host(home: Home, spec: Spec) -> list[str]:
+    """Remove a stopped cluster's containers, network, mounts and secret volumes. Return what could not be removed."""
+    problems = []
+    removing = start_removing_pods(spec, home, spec.node_names)
+    if spec.bridged and not spec.rootless:  # concurrently: both mostly wait for other programs
+        problems += network.remove(spec, str(home.path))
+    problems += wait_for_pod_removal(removing)
+
+    if "joined" in spec.settings:
+        from minik8s.cluster.machines import joined
+
+        problems += joined.clean_up(spec, home)
+    elif "machines" in spec.settings and not network.is_taken(spec, str(home.path)):
+        from minik8s.cluster.machines import routing
+
+        routing.remove(spec, joined=False)
+
+    unmount(home.path)  # the pods' tmpfs volumes
+    for node in spec.node_names:
+        problems += remove_secret_volumes(home.node(node))
+        home.shutdown_socket(node).unlink(missing_ok=True)
+    return problems
+
+
 def _remove_copy(home: Home, spec: Spec | None) -> bool:
-    """Delete a copy that never ran. It has only files: every process, link and context that it names is the original's."""
+    """Delete a copy that never ran. It has only files: the processes, links and contexts are the original's."""
     if spec and spec.rootless:
         from minik8s.cluster.networking import rootless
 
@@ -133,17 +140,17 @@ def _stop_processes(home: Home, progress: Progress, *, at_once: bool) -> list[st
     supervisor = control.supervisor_alive(home)
     stopped = _stop_through_supervisor(home, supervisor, at_once=at_once) if supervisor else []
     # Any survivor has no supervisor, or an unresponsive one.
-    left = _kill_recorded(home)
+    killed = _kill_recorded(home)
     control.reap(home)
     scope.release_session(home)
-    if left:
-        progress.note(f"killed {', '.join(left)}, which had no supervisor to stop them")
+    if killed:
+        progress.note(f"killed {', '.join(killed)}, which had no supervisor to stop them")
     for file in home.run.glob("*.pid"):
         file.unlink(missing_ok=True)
     (home.run / "supervisor.sock").unlink(missing_ok=True)
-    if stopped or left:
-        progress.done(f"stopped {len(stopped) + len(left)} processes")
-    return stopped + left
+    if stopped or killed:
+        progress.done(f"stopped {len(stopped) + len(killed)} processes")
+    return stopped + killed
 
 
 def _stop_through_supervisor(home: Home, supervisor: pidfile.Record, *, at_once: bool) -> list[str]:
@@ -183,7 +190,7 @@ def _kill_recorded(home: Home) -> list[str]:
 
 
 def _kill(name: str, record: pidfile.Record, number: int) -> bool:
-    """Signal a process like ``Record.kill``. The guard is a shell, so its whole group is signalled: it may be in ``sleep``."""
+    """Signal a process like ``Record.kill``; for the guard, a shell that may be in ``sleep``, its whole group."""
     if name == "guard" and record.alive:
         with contextlib.suppress(ProcessLookupError, PermissionError):  # macOS refuses a group of zombies
             os.killpg(record.pid, number)
@@ -223,12 +230,12 @@ def start_removing_pods(
     Return the running processes by node name, for :func:`wait_for_pod_removal`.
     """
     module = f"minik8s.kubelet.cri.{spec.runtime}"
-    where = []
+    flags = []
     if spec.runtime == "containerd":
-        where = [f"--endpoint={spec.endpoint}" if spec.endpoint else f"--home={home.containerd}"]
+        flags = [f"--endpoint={spec.endpoint}" if spec.endpoint else f"--home={home.containerd}"]
     elif spec.runtime == "docker":
-        where = [f"--endpoint={spec.runtime_endpoint(home)}"]
-    runtimes = {node: [module, *where] for node in nodes}
+        flags = [f"--endpoint={spec.runtime_endpoint(home)}"]
+    runtimes = {node: [module, *flags] for node in nodes}
     if "upstream" in spec.settings:
         from minik8s.cluster._upstream import selection
 
@@ -260,7 +267,8 @@ def wait_for_pod_removal(removing: "dict[str, subprocess.Popen[str]]") -> list[s
             problems.append(f"removing the pods of {node} took too long")
             continue
         if process.returncode:
-            problems.append(f"the pods of {node}: {errors.strip().splitlines()[-1] if errors.strip() else 'failed'}")
+            lines = errors.strip().splitlines() or ["failed"]
+            problems.append(f"the pods of {node}: {lines[-1]}")
     return problems
 
 
@@ -292,9 +300,9 @@ def remove_folder(folder: Path) -> None:
     mount.
     """
     unmount(folder)
-    left = mounts_below(folder)
-    if left:
-        raise ClusterError(f"{left[0]} is still mounted; {folder} was not removed")
+    mounts = mounts_below(folder)
+    if mounts:
+        raise ClusterError(f"{mounts[0]} is still mounted; {folder} was not removed")
     shutil.rmtree(folder)
 
 

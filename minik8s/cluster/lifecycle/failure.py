@@ -7,6 +7,8 @@ from contextlib import contextmanager
 from minik8s.cluster import ClusterError, disk
 from minik8s.cluster.home import Home
 
+_TRACEBACK_PREFIXES = ("  ", "Traceback (most recent call")
+
 
 @contextmanager
 def explained(home: Home) -> Iterator[None]:
@@ -35,5 +37,6 @@ def log_tail(home: Home, process: str, lines: int = 8) -> str:
         text = home.log(process).read_text(errors="replace")
     except OSError:
         text = ""
-    kept = [line for line in text.splitlines() if line and not line.startswith(("  ", "Traceback (most recent call"))]
-    return "\n".join(f"  {line}" for line in list(dict.fromkeys(kept[-lines:])) or ["(nothing)"])
+    messages = [line for line in text.splitlines() if line and not line.startswith(_TRACEBACK_PREFIXES)]
+    distinct = list(dict.fromkeys(messages[-lines:]))
+    return "\n".join(f"  {line}" for line in distinct or ["(nothing)"])

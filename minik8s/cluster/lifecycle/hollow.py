@@ -37,26 +37,40 @@ async def await_nodes(
     if removed:
         progress.done(f"removed {removed} hollow node{'s' if removed > 1 else ''}")
     if total:
-        progress.done("the hollow node is Ready" if total == 1 else f"{total} hollow nodes are Ready")
-    if total and (seconds := lease_seconds(spec)) > LEASE_SECONDS:
+        _report_ready(spec, progress)
+
+
+def _report_ready(spec: Spec, progress: Progress) -> None:
+    total = spec.hollow_nodes
+    progress.done("the hollow node is Ready" if total == 1 else f"{total} hollow nodes are Ready")
+    seconds = lease_seconds(spec)
+    if seconds > LEASE_SECONDS:
         progress.note(
             f"they renew their Leases every {seconds / 4:g} s, and any node is NotReady after {seconds} s of silence"
         )
-    if total and is_tainted(spec):
+    if is_tainted(spec):
         progress.note(f"pods run there only if they tolerate the taint {hollow.LABEL} (or: --hollow-taint=false)")
 
 
 def _started(answer: str, nodes: int) -> int:
-    """Return how many of a process's ``nodes`` have started, by the answer of its readiness check."""
-    count = answer.partition(" of ")[0]
-    return nodes if answer == "ok" else int(count) if count.isdecimal() else 0
+    """Return how many of a process's ``nodes`` have started. Its readiness check answers ``ok`` or ``N of M ...``."""
+    if answer == "ok":
+        return nodes
+    count, _, _ = answer.partition(" of ")
+    return int(count) if count.isdecimal() else 0
+
+
+def _is_surplus(name: str, total: int) -> bool:
+    number = name.removeprefix("hollow-")
+    return number.isdecimal() and int(number) > total
 
 
 async def _delete_surplus(client: Client, total: int, deadline: Deadline) -> int:
-    """Delete the hollow Nodes with numbers above ``total``, and return how many. The pod garbage collector deletes their pods."""
+    """Delete the hollow Nodes numbered above ``total``, and return how many. Their pods are garbage collected."""
     nodes = client.resource("v1", "nodes", metadata_only=True)
-    names = [node["metadata"]["name"] for node in (await nodes.list(label_selector=hollow.LABEL))["items"]]
-    surplus = [name for name in names if (number := name.removeprefix("hollow-")).isdecimal() and int(number) > total]
+    node_list = await nodes.list(label_selector=hollow.LABEL)
+    names = [node["metadata"]["name"] for node in node_list["items"]]
+    surplus = [name for name in names if _is_surplus(name, total)]
     for name in surplus:
         try:
             await nodes.delete(name)

@@ -33,18 +33,19 @@ def run(home: Home, *arguments: str, stdin: int | None = None) -> int:
 
     There is one store, and one more for each node with upstream's kubelet.
     """
-    own = store_flags(home)
+    default_store = store_flags(home)
     spec = Spec.load(home)
     if "upstream" not in spec.settings:
-        return _run_on(home, own, arguments, stdin)
+        return _run_on(home, default_store, arguments, stdin)
     from minik8s.cluster._upstream import selection
 
     nodes = selection.nodes_with(spec, "kubelet")
     stores = {f"on {node}:": [f"--engine={selection.runtime_endpoint(home, node)}"] for node in nodes}
     if not nodes or nodes != spec.node_names:
-        stores["on the other nodes:"] = own
+        stores["on the other nodes:"] = default_store
     if len(stores) == 1:
-        return _run_on(home, stores.popitem()[1], arguments, stdin)
+        [store] = stores.values()
+        return _run_on(home, store, arguments, stdin)
     with tempfile.NamedTemporaryFile(dir=home.path, prefix=".image.") as copy:
         if arguments[-1] == "/dev/stdin":  # it can be read only once
             with open(0 if stdin is None else stdin, "rb", closefd=False) as source:
@@ -72,47 +73,48 @@ def _run_on(home: Home, store: list[str], arguments: tuple[str, ...], stdin: int
     return rootless.inside(home, work)
 
 
-def can_only_be_a_file(what: str) -> bool:
+def can_only_be_a_file(source: str) -> bool:
     """Return whether the argument looks like a file path and cannot be an image name."""
-    return what.startswith(("-", ".", "/")) or what.endswith((".tar", ".gz", ".tgz", ".zst"))
+    return source.startswith(("-", ".", "/")) or source.endswith((".tar", ".gz", ".tgz", ".zst"))
 
 
-def load(home: Home, what: str, tag: str = "") -> int:
+def load(home: Home, source: str, tag: str = "") -> int:
     """Load an image into the cluster and return an exit code.
 
-    ``what`` is an archive, an OCI layout directory, ``-`` for standard input, or an image name in Docker or Podman.
+    ``source`` is an archive, an OCI layout directory, ``-`` for standard input, or an image name in Docker or Podman.
     """
-    tagged = [f"--tag={tag}"] if tag else []
-    if what == "-":
-        return run(home, "load", *tagged, "--", "/dev/stdin")
-    if os.path.exists(what):
-        return run(home, "load", *tagged, "--", os.path.abspath(what))
-    if can_only_be_a_file(what):
-        raise ClusterError(f"{what}: there is no such file")
-    engine = _engine_with(what)
+    tag_flags = [f"--tag={tag}"] if tag else []
+    if source == "-":
+        return run(home, "load", *tag_flags, "--", "/dev/stdin")
+    if os.path.exists(source):
+        return run(home, "load", *tag_flags, "--", os.path.abspath(source))
+    if can_only_be_a_file(source):
+        raise ClusterError(f"{source}: there is no such file")
+    engine = _engine_with(source)
     spec = Spec.load(home)
     if engine == spec.runtime and not tag and "upstream" not in spec.settings:
-        print(f"{what}: the cluster's nodes use this engine and have it already")
+        print(f"{source}: the cluster's nodes use this engine and have it already")
         return 0
-    with subprocess.Popen([engine, "save", what], stdout=subprocess.PIPE) as saving:
+    with subprocess.Popen([engine, "save", source], stdout=subprocess.PIPE) as saving:
         assert saving.stdout is not None
-        code = run(home, "load", *tagged, "--", "/dev/stdin", stdin=saving.stdout.fileno())
+        code = run(home, "load", *tag_flags, "--", "/dev/stdin", stdin=saving.stdout.fileno())
         saving.stdout.close()  # or it would block forever on a reader that has exited
         return code or saving.wait()
 
 
 def _engine_with(name: str) -> str:
     """Return the first local container engine that has the image. Raises ClusterError if none does."""
-    said = []
+    refusals = []
     for engine in ENGINES:
         if shutil.which(engine) is None:
             continue
-        asked = subprocess.run([engine, "image", "inspect", name], capture_output=True, text=True, check=False)
-        if asked.returncode == 0:
+        inspection = subprocess.run([engine, "image", "inspect", name], capture_output=True, text=True, check=False)
+        if inspection.returncode == 0:
             return engine
-        said.append(f"{engine} says: {(asked.stderr.strip().splitlines() or ['nothing'])[-1]}")
-    if not said:
+        errors = inspection.stderr.strip().splitlines() or ["nothing"]
+        refusals.append(f"{engine} says: {errors[-1]}")
+    if not refusals:
         raise ClusterError(
             f"{name}: there is no such file, and neither docker nor podman is installed to look for an image"
         )
-    raise ClusterError(f"{name}: there is no such file or image; {'; '.join(said)}")
+    raise ClusterError(f"{name}: there is no such file or image; {'; '.join(refusals)}")

@@ -12,6 +12,8 @@ from minik8s.cluster.processes import control, pidfile
 from minik8s.cluster.spec import Settings, Spec
 
 T = TypeVar("T")
+#: The position of the node's name in an entry of the setting ``published``.
+_PUBLISHED_NODE = 3
 
 
 def _in_host_network(home: Home, spec: Spec, work: Callable[[], T]) -> T:
@@ -38,7 +40,8 @@ def running(home: Home) -> Spec:
     """Load and return a cluster's spec. Raises ClusterError if it is not running, or if this host only joined it."""
     if not home.exists():
         raise ClusterError(f"there is no cluster {home.name}")
-    if "joined" in (spec := Spec.load(home)).settings:
+    spec = Spec.load(home)
+    if "joined" in spec.settings:
         raise ClusterError("this machine joined the cluster: run this command on the first machine")
     if not control.supervisor_alive(home):
         raise ClusterError(f"cluster {home.name} does not run: mk8s up --name {home.name}")
@@ -54,12 +57,13 @@ async def is_unreachable_remote(home: Home, node: str) -> bool:
     from minik8s.kubeclient import Client, Config
 
     async with Client(Config.load(str(home.own_kubeconfig)), user_agent="mk8s-node") as client:
-        nodes = {found["metadata"]["name"]: found for found in (await client.resource("v1", "nodes").list())["items"]}
+        node_list = await client.resource("v1", "nodes").list()
+    nodes = {meta.name(obj): obj for obj in node_list["items"]}
     if node in nodes and hollow.LABEL in meta.labels(nodes[node]):
         raise ClusterError(
             f"{node} is a hollow node: set their number with mk8s up --name {home.name} --hollow-nodes N"
         )
-    nodes = {name: found for name, found in nodes.items() if hollow.LABEL not in meta.labels(found)}
+    nodes = {name: obj for name, obj in nodes.items() if hollow.LABEL not in meta.labels(obj)}
     if node not in nodes:
         raise ClusterError(f"cluster {home.name} has no node {node}, but {', '.join(sorted(nodes)) or 'none at all'}")
     if node in Spec.load(home).node_names:
@@ -80,8 +84,11 @@ async def volumes(home: Home, node: str) -> list[str]:
 
 def _is_pinned_to(volume: dict[str, Any], node: str) -> bool:
     required = (volume["spec"].get("nodeAffinity") or {}).get("required") or {}
-    wanted = [e for term in required.get("nodeSelectorTerms") or () for e in term.get("matchExpressions") or ()]
-    return any(e["key"] == "kubernetes.io/hostname" and e.get("values") == [node] for e in wanted)
+    for term in required.get("nodeSelectorTerms") or ():
+        for expression in term.get("matchExpressions") or ():
+            if expression["key"] == "kubernetes.io/hostname" and expression.get("values") == [node]:
+                return True
+    return False
 
 
 def _claim(volume: dict[str, Any]) -> str:
@@ -101,7 +108,9 @@ def _remove(home: Home, spec: Spec, node: str) -> None:
 
     spec.settings["removed"] = [name for name in spec.all_node_names if name not in spec.node_names or name == node]
     if "published" in spec.settings:
-        spec.settings["published"] = [way for way in spec.settings["published"] if way[3] != node]
+        spec.settings["published"] = [
+            mapping for mapping in spec.settings["published"] if mapping[_PUBLISHED_NODE] != node
+        ]
     spec.save(home)
     control.ask_once(home, {"do": "reload"})
     problems = down.wait_for_pod_removal(down.start_removing_pods(spec, home, [node]))
@@ -118,7 +127,7 @@ def _remove(home: Home, spec: Spec, node: str) -> None:
 
 
 def reboot(home: Home, node: str) -> None:
-    """Simulate a power cycle of a node: kill its processes and containers, and let the supervisor restart its kubelet."""
+    """Simulate a node's power cycle: kill its processes and containers, and let the supervisor restart them."""
     from minik8s.cluster.lifecycle import down
 
     spec = running(home)
@@ -154,6 +163,6 @@ async def delete_node(home: Home, node: str) -> None:
         except ApiError as error:
             if not error.not_found:
                 raise
-        left = (await nodes.list())["items"]
+        remaining = (await nodes.list())["items"]
     if spec.bridged:
-        _in_host_network(home, spec, lambda: network.sync_routes(spec, left))
+        _in_host_network(home, spec, lambda: network.sync_routes(spec, remaining))

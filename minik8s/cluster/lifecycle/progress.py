@@ -9,6 +9,9 @@ from typing import TextIO
 _FRAMES = "⠋⠙⠹⠸⠼⠴⠦⠧⠇⠏"
 #: Minimum seconds between status lines when the output is not a terminal.
 _LOG_INTERVAL = 5.0
+#: The columns that the check mark and the elapsed time take before a step's text.
+_MARK_WIDTH = 2
+_TIME_WIDTH = 10
 
 
 class Progress:
@@ -23,7 +26,8 @@ class Progress:
         self._stream = sys.stdout if stream is None else stream
         self._terminal = self._stream.isatty()
         self._quiet = quiet
-        self._began = self._updated = time.monotonic()
+        self._began = time.monotonic()
+        self._updated = self._began
         self._status = ""
         self._logged = ""
 
@@ -33,14 +37,15 @@ class Progress:
                 print(text, end=end, file=self._stream, flush=True)
 
     def done(self, text: str) -> None:
-        since = time.monotonic() - self._began
+        elapsed = time.monotonic() - self._began
         self._clear()
         mark = "\033[32m✓\033[0m " if self._terminal else ""
-        self._print(f"{mark}{since:5.2f} s  {text}")
+        self._print(f"{mark}{elapsed:5.2f} s  {text}")
 
     def note(self, text: str) -> None:
         self._clear()
-        self._print(f"          {text}" if not self._terminal else f"            {text}")
+        indent = _TIME_WIDTH + (_MARK_WIDTH if self._terminal else 0)
+        self._print(" " * indent + text)
 
     def update(self, text: str, *, log: bool = True) -> None:
         """Replace the spinner's text.
@@ -48,9 +53,12 @@ class Progress:
         If the output is not a terminal and ``log`` is set, print the text as a line instead, when it has changed and
         at most every few seconds.
         """
-        self._status, now = text, time.monotonic()
-        due = not self._logged or now - self._updated >= _LOG_INTERVAL
-        if log and not self._terminal and text != self._logged and due:
+        self._status = text
+        if self._terminal or not log:
+            return
+        now = time.monotonic()
+        is_due = not self._logged or now - self._updated >= _LOG_INTERVAL
+        if is_due and text != self._logged:
             self._logged = text
             self._updated = now
             self.note(text)

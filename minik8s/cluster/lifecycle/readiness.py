@@ -35,18 +35,21 @@ def await_usable(
     processes that were already running. Raises ClusterError after ``timeout`` seconds or, if that is None, when
     progress stalls.
     """
-    asyncio.run(_usable(spec, home, plan_, began, alive, Deadline(timeout), progress))
+    asyncio.run(_await_usable(spec, home, plan_, began, alive, Deadline(timeout), progress))
 
 
-async def _usable(
+async def _await_usable(
     spec: Spec, home: Home, plan_: Plan, began: float, alive: set[str], deadline: Deadline, progress: Progress
 ) -> None:
+    """Run the stages of the wait, together with the tasks that end it early with a diagnosis."""
     from minik8s.kubeclient import Client, Config
 
     async with Client(Config.load(str(home.own_kubeconfig)), user_agent="mk8s-up") as client:
         store = StoreWatch(spec, home, progress)
         tasks = [
-            asyncio.create_task(_stages(spec, home, plan_, began, alive, client, deadline, progress, store.damaged)),
+            asyncio.create_task(
+                _await_stages(spec, home, plan_, began, alive, client, deadline, progress, store.damaged)
+            ),
             asyncio.create_task(store.fail_on_corrupt_object(deadline)),
             asyncio.create_task(_fail_on_crash_loop(home, plan_, store)),
             asyncio.create_task(_fail_on_deadline(spec, home, plan_, deadline)),
@@ -62,7 +65,7 @@ async def _usable(
             await asyncio.gather(*tasks, return_exceptions=True)
 
 
-async def _stages(
+async def _await_stages(
     spec: Spec,
     home: Home,
     plan_: Plan,
@@ -95,7 +98,7 @@ async def _stages(
         await all_healthy(home, plan_.processes, deadline, excused)
 
 
-def _pause(began: float, shortest: float) -> float:
+def _poll_interval(began: float, shortest: float) -> float:
     """Return a poll interval that grows with the elapsed time, because polls take CPU from a slow start-up."""
     return min(max(shortest, (time.monotonic() - began) / 50), 5.0)
 
@@ -109,7 +112,7 @@ async def _api_ready(client: "Client") -> None:
             await client.request("GET", "/readyz", timeout=_REQUEST_TIMEOUT)
             return
         except (ApiError, TransportError):
-            await asyncio.sleep(_pause(began, 0.02))
+            await asyncio.sleep(_poll_interval(began, 0.02))
 
 
 async def _nodes_ready(
@@ -122,9 +125,9 @@ async def _nodes_ready(
     nodes = informers.informer("v1", "nodes", label_selector=f"!{LABEL}")  # hollow nodes have a stage of their own
     leases = informers.informer("coordination.k8s.io/v1", "leases", namespace="kube-node-lease")
     accounts = informers.informer("v1", "serviceaccounts", namespace="default")
-    news = asyncio.Event()
+    changed = asyncio.Event()
     for informer in (nodes, leases, accounts):
-        informer.on_any(lambda _: news.set())
+        informer.on_any(lambda _: changed.set())
 
     def ready(name: str) -> bool:
         node = nodes.get(name)
@@ -132,14 +135,14 @@ async def _nodes_ready(
             return False
         # After a resume the stored Node is still Ready, so check that its Lease is fresh.
         lease = leases.get(f"kube-node-lease/{name}")
-        renewed = _seconds((lease or {}).get("spec", {}).get("renewTime", ""))
+        renewed = _unix_time((lease or {}).get("spec", {}).get("renewTime", ""))
         return f"kubelet-{name}" in alive or renewed >= began
 
     running = asyncio.create_task(informers.run())
     try:
         while not (accounts.get("default/default") and all(ready(name) for name in spec.node_names)):
-            await news.wait()
-            news.clear()
+            await changed.wait()
+            changed.clear()
             deadline.observe(*filter(ready, spec.node_names))
         return nodes.list()
     finally:
@@ -149,10 +152,10 @@ async def _nodes_ready(
 
 def is_ready(node: dict[str, Any]) -> bool:
     conditions = node.get("status", {}).get("conditions") or []
-    return any(c["type"] == "Ready" and c["status"] == "True" for c in conditions)
+    return any(condition["type"] == "Ready" and condition["status"] == "True" for condition in conditions)
 
 
-def _seconds(micro_time: str) -> float:
+def _unix_time(micro_time: str) -> float:
     from datetime import datetime
 
     return datetime.fromisoformat(micro_time).timestamp() if micro_time else 0.0
@@ -171,13 +174,17 @@ async def all_healthy(
     waiting = processes
     began = time.monotonic()
     while True:
-        answers = await asyncio.gather(*(health.ask(p, _REQUEST_TIMEOUT) for p in waiting))
-        waiting = [p for p, answer in zip(waiting, answers, strict=True) if answer != "ok" and p.name not in excused]
+        answers = await asyncio.gather(*(health.ask(process, _REQUEST_TIMEOUT) for process in waiting))
+        waiting = [
+            process
+            for process, answer in zip(waiting, answers, strict=True)
+            if answer != "ok" and process.name not in excused
+        ]
         if deadline:
             deadline.observe(len(waiting))
         if not waiting:
             return
-        await asyncio.sleep(_pause(began, 0.05))
+        await asyncio.sleep(_poll_interval(began, 0.05))
 
 
 async def _fail_on_crash_loop(home: Home, plan_: Plan, store: StoreWatch) -> None:
@@ -202,8 +209,8 @@ async def _fail_on_crash_loop(home: Home, plan_: Plan, store: StoreWatch) -> Non
                 )
         if not control.guard_alive(home) and not control.supervisor_alive(home):
             raise ClusterError(f"the supervisor has ended; its log ends with:\n{failure.log_tail(home, 'supervisor')}")
-        await asyncio.sleep(_pause(began, 0.5))
-        unrecorded = [p.name for p in plan_.processes if not (home.run / f"{p.name}.pid").exists()]
+        await asyncio.sleep(_poll_interval(began, 0.5))
+        unrecorded = [process.name for process in plan_.processes if not (home.run / f"{process.name}.pid").exists()]
         if unrecorded and failure.disk_hint(home):
             raise ClusterError(f"{unrecorded[0]} cannot write its pid file")
 
@@ -219,7 +226,7 @@ async def _fail_on_deadline(spec: Spec, home: Home, plan_: Plan, deadline: Deadl
 
     began = time.monotonic()
     while not deadline.expired:
-        await asyncio.sleep(min(0.5, deadline.timeout) if deadline.timeout else _pause(began, 0.5))
+        await asyncio.sleep(min(0.5, deadline.timeout) if deadline.timeout else _poll_interval(began, 0.5))
         for name in home.processes_recorded():
             if record := pidfile.load(home.run / f"{name}.pid"):
                 deadline.observe((name, peak_memory(record.pid) >> 20))
@@ -232,8 +239,14 @@ async def describe_unhealthy(home: Home, plan_: Plan, timeout: float | Deadline)
     from minik8s.cluster.processes.health import HealthClient
 
     health = HealthClient(home)
-    answers = await asyncio.gather(*(health.ask(p) for p in plan_.processes))
-    sick = [f"{p.name}: {a}" for p, a in zip(plan_.processes, answers, strict=True) if a != "ok"]
-    what = "; ".join(sick) if sick else "every process is healthy, but a node or the default ServiceAccount is missing"
+    answers = await asyncio.gather(*(health.ask(process) for process in plan_.processes))
+    unhealthy = [
+        f"{process.name}: {answer}" for process, answer in zip(plan_.processes, answers, strict=True) if answer != "ok"
+    ]
+    details = (
+        "; ".join(unhealthy)
+        if unhealthy
+        else "every process is healthy, but a node or the default ServiceAccount is missing"
+    )
     after = timeout if isinstance(timeout, Deadline) else f"{timeout:g} s"
-    return f"the cluster is not usable after {after} ({what}); see the logs in {home.logs}"
+    return f"the cluster is not usable after {after} ({details}); see the logs in {home.logs}"

@@ -99,6 +99,7 @@ async def corrupt_objects(home: Home, spec: Spec) -> list[str]:
 
 
 def _find_corrupt_objects(report: Report) -> None:
+    """Add to the report the objects that are corrupt on all members, and the members with further corrupt ones."""
     corrupt = {member: _corrupt_keys(report.readable[member].values) for member in report.sound}
     everywhere = set.intersection(*corrupt.values()) if corrupt else set()
     for member, keys in corrupt.items():
@@ -151,8 +152,7 @@ async def _read_live(home: Home, member: str, *, serializable: bool = True) -> d
 
 
 def _is_alive(home: Home, member: str) -> bool:
-    record = pidfile.load(home.run / f"{member}.pid")
-    return record is not None and record.alive
+    return pidfile.running(home, member) is not None
 
 
 def _corrupt_keys(values: Mapping[str, bytes]) -> set[str]:
@@ -205,7 +205,7 @@ def _newest_snapshot(home: Home) -> str:
 
 
 def newest_of_quorum(home: Home, spec: Spec) -> Contents:
-    """Return the contents of a stopped member that has every acknowledged write. Raises ClusterError if none need."""
+    """Return the contents of a member that has every acknowledged write. Raises ClusterError without a quorum."""
     report = examine(home, spec)
     contents = report.newest()
     if contents is None or not report.has_quorum:

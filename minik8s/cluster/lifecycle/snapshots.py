@@ -35,13 +35,18 @@ if TYPE_CHECKING:
 Snapshot = dict[str, bytes]
 
 _ROOT = "/registry/"
+#: The first key after all that start with ``_ROOT``.
+_ROOT_END = "/registry0"
 _NAME = re.compile(r"[A-Za-z0-9][-._A-Za-z0-9]{0,62}")
 #: Leases of the API servers and of the cluster's components.
 _NEVER_RESTORED = ("masterleases/", "leases/kube-system/", "leases/kube-node-lease/")
-_PODS = 2  # the sort rank of pods: last
+#: The order of writes: namespaces and CRDs first, pods last.
+_CONTAINER_RANK = 0
+_DEFAULT_RANK = 1
+_POD_RANK = 2
 #: Limits of one transaction, below the store's defaults of 128 operations and 1.5 MB.
-_OPERATIONS = 100
-_BYTES = 1 << 20
+_MAX_OPERATIONS = 100
+_MAX_BYTES = 1 << 20
 #: Retries when another writer changes an object between our read and our write.
 _ATTEMPTS = 20
 
@@ -74,56 +79,65 @@ def restored_value(key: str, then: bytes | None, now: bytes | None) -> bytes | N
     if kind.startswith("minions/"):
         return _with_status_of(then, now) if then and now else then or now
     if kind.startswith("pods/") and then is not None:
-        return _pod(then, now)
+        return _restored_pod(then, now)
     return then
 
 
-def _pod(then: bytes, now: bytes | None) -> bytes | None:
-    saved = _parsed(then)
-    current = _parsed(now)
-    if not saved or "deletionTimestamp" in saved["metadata"]:
-        return then if not saved else None
+def _restored_pod(saved_value: bytes, current_value: bytes | None) -> bytes | None:
+    """Return the value of a pod after a restore; None if it is to be deleted, or left to its controller."""
+    saved = _parsed(saved_value)
+    if not saved:
+        return saved_value
+    if "deletionTimestamp" in saved["metadata"]:
+        return None
     if _has_ended(saved):
-        return then
-    lives = current and _uid(current) == _uid(saved) and not _has_ended(current)
-    if now and lives and "deletionTimestamp" not in current["metadata"]:
-        return _with_status_of(then, now)
+        return saved_value
+    if current_value and _is_still_running(saved, _parsed(current_value)):
+        return _with_status_of(saved_value, current_value)
     if any(owner.get("controller") for owner in saved["metadata"].get("ownerReferences") or []):
         return None
+
     # A kubelet never runs one pod UID twice, so assign a new one. Keep the node, which may hold the pod's volumes.
-    conditions = [c for c in saved.get("status", {}).get("conditions") or [] if c["type"] == "PodScheduled"]
+    conditions = saved.get("status", {}).get("conditions") or []
+    scheduled = [condition for condition in conditions if condition["type"] == "PodScheduled"]
     saved["metadata"]["uid"] = str(uuid.uuid4())
-    saved["status"] = {"phase": "Pending", "conditions": conditions}
+    saved["status"] = {"phase": "Pending", "conditions": scheduled}
     return orjson.dumps(saved)
+
+
+def _is_still_running(saved: dict[str, Any], current: dict[str, Any]) -> bool:
+    if not current or _uid(current) != _uid(saved):
+        return False
+    return not _has_ended(current) and "deletionTimestamp" not in current["metadata"]
 
 
 def _has_ended(pod: dict[str, Any]) -> bool:
     return pod.get("status", {}).get("phase") in ("Succeeded", "Failed")
 
 
-def _with_status_of(then: bytes, now: bytes) -> bytes:
-    """Return the saved object with the current status, or ``now`` itself if nothing else differs."""
-    saved = _parsed(then)
-    current = _parsed(now)
+def _with_status_of(saved_value: bytes, current_value: bytes) -> bytes:
+    """Return the saved object with the current status, or ``current_value`` itself if nothing else differs."""
+    saved = _parsed(saved_value)
+    current = _parsed(current_value)
     if not saved or not current:
-        return then
+        return saved_value
     merged = {**saved, "status": current.get("status", {})}
-    same = _unmanaged(merged) == _unmanaged({"status": {}, **current})
-    return now if same else orjson.dumps(merged)
+    is_unchanged = _unmanaged(merged) == _unmanaged({"status": {}, **current})
+    return current_value if is_unchanged else orjson.dumps(merged)
 
 
 def _unmanaged(obj: dict[str, Any]) -> dict[str, Any]:
     """Return a copy of an object without ``managedFields``, which change with every status update."""
-    return {**obj, "metadata": {k: v for k, v in obj["metadata"].items() if k != "managedFields"}}
+    return {**obj, "metadata": {key: value for key, value in obj["metadata"].items() if key != "managedFields"}}
 
 
 def _parsed(value: bytes | None) -> dict[str, Any]:
     """Parse a stored object; return an empty dict if it is absent or encrypted."""
     try:
-        found = orjson.loads(value or b"{}")
+        obj = orjson.loads(value or b"{}")
     except orjson.JSONDecodeError:
         return {}
-    return found if isinstance(found, dict) and "metadata" in found else {}
+    return obj if isinstance(obj, dict) and "metadata" in obj else {}
 
 
 def _uid(obj: dict[str, Any]) -> str:
@@ -143,54 +157,65 @@ def changes(saved: Snapshot, present: dict[str, tuple[bytes, int]]) -> list[list
     create extra ones. Within a step, namespaces and CRDs precede their contents and owners precede dependents, which
     the garbage collector would otherwise delete as orphans.
     """
-    first = list[Change]()
-    going = list[Change]()
-    last = list[Change]()
-    making = list[tuple[Change, bool]]()
-    late = set[str]()
-    for key in sorted({*saved, *present}, key=_order):
-        now, revision = present.get(key, (None, 0))
-        value = restored_value(key, saved.get(key), now)
-        if value == now:
+    puts = []
+    deletes = []
+    late_keys = set()
+    for key in sorted({*saved, *present}, key=lambda key: (_rank(key), key)):
+        current, revision = present.get(key, (None, 0))
+        value = restored_value(key, saved.get(key), current)
+        if value == current:
             continue
-        replaced = now is not None and _uid(_parsed(now)) != _uid(_parsed(value))
-        if value is None or replaced:
-            going.append(Change(key, None, revision))
+        is_replaced = current is not None and _uid(_parsed(current)) != _uid(_parsed(value))
+        if value is None or is_replaced:
+            deletes.append(Change(key, None, revision))
         if value is not None:
-            making.append((Change(key, value, 0 if replaced else revision), replaced or _order(key)[0] == _PODS))
-    generations = _generations([change for change, _ in making])
-    for change, later in sorted(making, key=lambda made: generations[made[0].key]):
+            puts.append(Change(key, value, 0 if is_replaced else revision))
+            if is_replaced or _rank(key) == _POD_RANK:
+                late_keys.add(key)
+    early_puts, late_puts = _split_puts(puts, late_keys)
+    return [early_puts, deletes, late_puts]
+
+
+def _split_puts(puts: list[Change], late_keys: set[str]) -> tuple[list[Change], list[Change]]:
+    """Sort owners before their dependents, and split off ``late_keys`` with everything that they own."""
+    early = []
+    late = []
+    late_uids = set[str]()
+    generations = _generations(puts)
+    for change in sorted(puts, key=lambda change: generations[change.key]):
         obj = _parsed(change.value)
-        if later or not late.isdisjoint(_owners(obj)):
-            late.add(_uid(obj))
-            last.append(change)
+        if change.key in late_keys or not late_uids.isdisjoint(_owners(obj)):
+            late_uids.add(_uid(obj))
+            late.append(change)
         else:
-            first.append(change)
-    return [first, going, last]
+            early.append(change)
+    return early, late
 
 
-def _generations(made: list[Change]) -> dict[str, int]:
-    """Return each key's depth in the ownership graph of the objects to write. Objects in an ownership cycle come last."""
-    objects = {change.key: _parsed(change.value) for change in made}
+def _generations(puts: list[Change]) -> dict[str, int]:
+    """Return each key's depth in the ownership graph of the objects to write. Those in a cycle come last."""
+    objects = {change.key: _parsed(change.value) for change in puts}
     sorter = TopologicalSorter({_uid(obj): _owners(obj) for obj in objects.values()})
     with contextlib.suppress(CycleError):
         sorter.prepare()
     generation = 0
-    found = dict[str, int]()
+    by_uid = dict[str, int]()
     while ready := sorter.get_ready():
-        found.update(dict.fromkeys(ready, generation))
+        by_uid.update(dict.fromkeys(ready, generation))
         sorter.done(*ready)
         generation += 1
-    return {key: found.get(_uid(obj), generation) for key, obj in objects.items()}
+    return {key: by_uid.get(_uid(obj), generation) for key, obj in objects.items()}
 
 
 def _owners(obj: dict[str, Any]) -> list[str]:
     return [owner["uid"] for owner in obj.get("metadata", {}).get("ownerReferences") or []]
 
 
-def _order(key: str) -> tuple[int, str]:
-    ranks = {"namespaces": 0, "apiextensions.k8s.io": 0, "pods": _PODS}
-    return ranks.get(key.removeprefix(_ROOT).partition("/")[0], 1), key
+def _rank(key: str) -> int:
+    resource, _, _ = key.removeprefix(_ROOT).partition("/")
+    if resource in ("namespaces", "apiextensions.k8s.io"):
+        return _CONTAINER_RANK
+    return _POD_RANK if resource == "pods" else _DEFAULT_RANK
 
 
 # -- the store, by its JSON API ---------------------------------------------------------------------------------------
@@ -219,14 +244,14 @@ def store(home: Home, member: str = "") -> "Client":
 
 
 async def take(client: "Client", *, serializable: bool = False) -> Snapshot:
-    """Read all objects from the store at a single revision; with ``serializable``, the member's own without a quorum."""
-    objects = await _read(client, _ROOT, _ROOT[:-1] + "0", serializable=serializable)
+    """Read all objects at a single revision. With ``serializable``, read the member's own, without a quorum."""
+    objects = await _read(client, _ROOT, _ROOT_END, serializable=serializable)
     return {key: value for key, (value, _) in objects.items()}
 
 
 async def restore(client: "Client", saved: Snapshot) -> int:
     """Restore the store to a snapshot and return the number of objects changed."""
-    steps = changes(saved, await _read(client, _ROOT, _ROOT[:-1] + "0"))
+    steps = changes(saved, await _read(client, _ROOT, _ROOT_END))
     for step in steps:
         for batch in _batches(step):
             await _write(client, batch, saved)
@@ -238,7 +263,7 @@ def _batches(step: list[Change]) -> Iterator[list[Change]]:
     size = 0
     for change in step:
         weight = len(change.key) + len(change.value or b"")
-        if batch and (len(batch) == _OPERATIONS or size + weight > _BYTES):
+        if batch and (len(batch) == _MAX_OPERATIONS or size + weight > _MAX_BYTES):
             yield batch
             batch = []
             size = 0
@@ -259,14 +284,15 @@ async def _write(client: "Client", batch: list[Change], saved: Snapshot) -> None
         return
     [change] = batch
     for _ in range(_ATTEMPTS):
-        now, revision = (await _read(client, change.key)).get(change.key, (None, 0))
-        value = None if change.value is None else restored_value(change.key, saved.get(change.key), now)
-        if value == now or await _commit(client, [Change(change.key, value, revision)]):
+        current, revision = (await _read(client, change.key)).get(change.key, (None, 0))
+        value = None if change.value is None else restored_value(change.key, saved.get(change.key), current)
+        if value == current or await _commit(client, [Change(change.key, value, revision)]):
             return
     raise ClusterError(f"{change.key} keeps being modified by another client: stop that client first")
 
 
 async def _commit(client: "Client", batch: list[Change]) -> bool:
+    """Apply the changes in one transaction. Return False, with none applied, if a key has another revision by now."""
     compare = []
     success = []
     for change in batch:
@@ -276,8 +302,8 @@ async def _commit(client: "Client", batch: list[Change]) -> bool:
             success.append({"requestDeleteRange": {"key": key}})
         else:
             success.append({"requestPut": {"key": key, "value": _encoded(change.value)}})
-    answer = await client.json("POST", "/v3/kv/txn", body={"compare": compare, "success": success})
-    return bool(answer.get("succeeded"))
+    response = await client.json("POST", "/v3/kv/txn", body={"compare": compare, "success": success})
+    return bool(response.get("succeeded"))
 
 
 async def _read(
@@ -285,10 +311,10 @@ async def _read(
 ) -> dict[str, tuple[bytes, int]]:
     """Read ``key``, or the range up to ``end``, and return ``(value, mod revision)`` by key."""
     body = {"key": _encoded(key.encode()), **({"rangeEnd": _encoded(end.encode())} if end else {})}
-    answer = await client.json("POST", "/v3/kv/range", body={**body, "serializable": serializable})
+    response = await client.json("POST", "/v3/kv/range", body={**body, "serializable": serializable})
     return {
         b64decode(kv["key"]).decode(): (b64decode(kv.get("value", "")), int(kv["mod_revision"]))
-        for kv in answer.get("kvs") or []
+        for kv in response.get("kvs") or []
     }
 
 
@@ -320,7 +346,7 @@ def save(home: Home, name: str, snapshot: Snapshot) -> None:
 
 
 def load(home: Home, name: str) -> Snapshot:
-    """Read a named snapshot. Raises ClusterError if it is missing or damaged: restoring a part would delete the rest."""
+    """Read a named snapshot. Raises ClusterError if it is missing or damaged: restoring a part deletes the rest."""
     path = _existing_file(home, name)
     try:
         snapshot = {key: b64decode(value, validate=True) for key, value in orjson.loads(path.read_bytes()).items()}

@@ -96,49 +96,71 @@ def status_of(home: Home) -> Status:
 
 
 async def collect(home: Home) -> Status:
+    """Probe a cluster's processes and list its nodes. For a rootless cluster, call this in its network namespace."""
     spec = Spec.load(home)
-    result = Status(home.name, str(home.path), str(home.kubeconfig), without=spec.limitations)
+    report = Status(home.name, str(home.path), str(home.kubeconfig), without=spec.limitations)
     if full_disk := disk.problem(home):
-        result.problems.append(full_disk)
-    records = {n: r for n in home.processes_recorded() if (r := pidfile.load(home.run / f"{n}.pid")) and r.alive}
+        report.problems.append(full_disk)
+    records = _running_processes(home)
     if not records:
-        result.problems.append(f"not running; start it with: mk8s up --name {home.name}")
-        return result
-    supervised = _supervised(home, result)
+        report.problems.append(f"not running; start it with: mk8s up --name {home.name}")
+        return report
+
+    supervised = _supervised(home, report)
     planned = full_plan(spec, home)
     processes = planned.processes + [process for process in planned.on_demand if process.name in records]
-    health = HealthClient(home)
-    silent = _faults(home, result)
+    health = await _probe(home, processes, report)
 
-    async def probe(process: Process) -> str:
-        return silent.get(process.name) or await health.ask(process)
+    if spec.api_names[0] not in report.paused:
+        report.nodes = await _nodes(home, report)
+    if spec.node_names and not report.nodes and not report.problems:
+        report.problems.append("no node has registered")
 
-    answers = await asyncio.gather(*map(probe, processes))
-    result.nodes = [] if spec.api_names[0] in result.paused else await _nodes(home, result)
-    if spec.node_names and not result.nodes and not result.problems:
-        result.problems.append("no node has registered")
-    for process, answer in zip(processes, answers, strict=True):
-        record = records.get(process.name)
-        row = supervised.get(process.name, {})
-        address = _address(process, spec)
-        if record is None:
-            waiting = row.get("waiting", 0.0)
-            wrong = f"down, restarts in {waiting:.1f} s" if row else "down"
-            result.processes.append(Row(process.name, 0, address, wrong, 0, row.get("restarts", 0), 0.0))
-            continue
-        result.processes.append(_row(process.name, record, address, answer))
+    for process in processes:
+        name = process.name
+        if name in records:
+            report.processes.append(_row(name, records[name], _address(process, spec), health[name]))
+        else:
+            report.processes.append(_down_row(name, _address(process, spec), supervised.get(name, {})))
     members = [process.name for process in processes if process.tier == STORE]
     if crashing := [member for member in members if supervised.get(member, {}).get("failures", 0) > 1]:
-        result.problems += _damaged_members(home, [row for row in result.processes if row.name in crashing])
+        report.problems += _damaged_members(home, [row for row in report.processes if row.name in crashing])
     if "upstream" in spec.settings:
-        _add_upstream(result, spec)
-    for name in ("supervisor", "guard"):
-        if name in records:
-            answer = "ok" if supervised or name == "guard" else "no answer"
-            result.processes.append(_row(name, records[name], "", answer))
-        elif name == "guard":
-            result.problems.append("the guard is gone")
-    return result
+        _add_upstream(report, spec)
+    _add_supervision(report, records, supervisor_answers=bool(supervised))
+    return report
+
+
+def _running_processes(home: Home) -> dict[str, pidfile.Record]:
+    records = {name: pidfile.running(home, name) for name in home.processes_recorded()}
+    return {name: record for name, record in records.items() if record}
+
+
+async def _probe(home: Home, processes: list[Process], report: Status) -> dict[str, str]:
+    """Return each process's health by name, and add the injected faults to the report."""
+    client = HealthClient(home)
+    silent = _faults(home, report)
+
+    async def probe(process: Process) -> tuple[str, str]:
+        return process.name, silent.get(process.name) or await client.ask(process)
+
+    return dict(await asyncio.gather(*map(probe, processes)))
+
+
+def _down_row(name: str, address: str, supervision: dict[str, Any]) -> Row:
+    """Return the row of a process that is not running. ``supervision`` is the supervisor's entry for it, if any."""
+    health = f"down, restarts in {supervision.get('waiting', 0.0):.1f} s" if supervision else "down"
+    return Row(name, pid=0, address=address, health=health, memory=0, restarts=supervision.get("restarts", 0), age=0.0)
+
+
+def _add_supervision(report: Status, records: dict[str, pidfile.Record], *, supervisor_answers: bool) -> None:
+    if "supervisor" in records:
+        health = "ok" if supervisor_answers else "no answer"
+        report.processes.append(_row("supervisor", records["supervisor"], "", health))
+    if "guard" in records:
+        report.processes.append(_row("guard", records["guard"], "", "ok"))
+    else:
+        report.problems.append("the guard is gone")
 
 
 def _address(process: Process, spec: Spec) -> str:
@@ -158,23 +180,26 @@ def _damaged_members(home: Home, rows: list[Row]) -> list[str]:
     return [repair.describe_damage(home, member, reason) for member, reason in reasons.items() if reason]
 
 
-def _add_upstream(result: Status, spec: Spec) -> None:
+def _add_upstream(report: Status, spec: Spec) -> None:
     from minik8s.cluster._upstream import selection
 
     programs = selection.programs(spec)
-    for row in result.processes:
+    for row in report.processes:
         row.upstream = programs.get(row.name, "")
-    result.without = "\n".join(filter(None, [result.without, selection.limitations(spec)]))
+    report.without = "\n".join(filter(None, [report.without, selection.limitations(spec)]))
 
 
-def _faults(home: Home, result: Status) -> dict[str, str]:
+def _faults(home: Home, report: Status) -> dict[str, str]:
     """Record paused components and partitioned nodes. Return the health of the processes that cannot answer a probe."""
-    result.paused, result.partitioned = faults.paused(home), faults.partitioned(home)
+    report.paused = faults.paused(home)
+    report.partitioned = faults.partitioned(home)
     flag = "" if home.name == "default" else f" --name {home.name}"
-    result.problems += [f"{name} is paused; to undo: mk8s resume {name}{flag}" for name in result.paused]
-    result.problems += [f"{n} is partitioned; to undo: mk8s partition --heal {n}{flag}" for n in result.partitioned]
-    cut_off = {f"{part}-{node}": "partitioned" for node in result.partitioned for part in NODE_COMPONENTS}
-    return cut_off | dict.fromkeys(result.paused, "paused")
+    report.problems += [f"{name} is paused; to undo: mk8s resume {name}{flag}" for name in report.paused]
+    cut_off: dict[str, str] = {}
+    for node in report.partitioned:
+        report.problems.append(f"{node} is partitioned; to undo: mk8s partition --heal {node}{flag}")
+        cut_off |= {f"{component}-{node}": "partitioned" for component in NODE_COMPONENTS}
+    return cut_off | dict.fromkeys(report.paused, "paused")
 
 
 def _row(name: str, record: pidfile.Record, address: str, health: str) -> Row:
@@ -182,44 +207,45 @@ def _row(name: str, record: pidfile.Record, address: str, health: str) -> Row:
     return Row(name, record.pid, address, health, memory(record.pid), record.restarts, age, record.last_exit)
 
 
-def _supervised(home: Home, result: Status) -> dict[str, dict[str, Any]]:
+def _supervised(home: Home, report: Status) -> dict[str, dict[str, Any]]:
+    """Return the supervisor's entry for each process, by name; none, and a problem in the report, without an answer."""
     if not control.supervisor_alive(home):
-        result.problems.append(
+        report.problems.append(
             f"the supervisor is gone: crashed processes are not restarted until you run: mk8s up --name {home.name}"
         )
         return {}
     try:
-        answer = control.ask_once(home, {"do": "status"}, timeout=_TIMEOUT)
+        reply = control.ask_once(home, {"do": "status"}, timeout=_TIMEOUT)
     except ClusterError as error:
-        result.problems.append(str(error))
+        report.problems.append(str(error))
         return {}
-    if loadedcode.is_outdated(answer) and any(row.get("failures") for row in answer["processes"]):
-        result.problems.append(loadedcode.advice(home.name))
-    return {row["name"]: row for row in answer["processes"]}
+    if loadedcode.is_outdated(reply) and any(row.get("failures") for row in reply["processes"]):
+        report.problems.append(loadedcode.advice(home.name))
+    return {row["name"]: row for row in reply["processes"]}
 
 
-async def _nodes(home: Home, result: Status) -> list[NodeRow]:
-
+async def _nodes(home: Home, report: Status) -> list[NodeRow]:
+    """List the real nodes, and count the hollow ones in the report. A failure becomes one of the report's problems."""
     from minik8s.kubeclient import ApiError, Client, Config, TransportError
 
     try:
         async with Client(Config.load(str(home.own_kubeconfig)), user_agent="mk8s-status", timeout=_TIMEOUT) as client:
-            listed = await asyncio.wait_for(client.resource("v1", "nodes").list(), _TIMEOUT)
+            node_list = await asyncio.wait_for(client.resource("v1", "nodes").list(), _TIMEOUT)
     except (ApiError, TransportError, TimeoutError) as error:
         from minik8s.cluster.certs import validity  # slow to import
 
-        result.problems.append(f"the API server does not answer: {str(error) or type(error).__name__}")
+        report.problems.append(f"the API server does not answer: {str(error) or type(error).__name__}")
         if clock_problem := validity.of_cluster(home.pki, home.name):
-            result.problems.append(clock_problem)
+            report.problems.append(clock_problem)
         return []
     rows = []
-    for node in listed["items"]:
+    for node in node_list["items"]:
         if hollow.LABEL in (node["metadata"].get("labels") or {}):
-            result.hollow_nodes += 1
-            result.hollow_nodes_ready += is_ready(node)
+            report.hollow_nodes += 1
+            report.hollow_nodes_ready += is_ready(node)
             continue
         addresses = node.get("status", {}).get("addresses") or []
-        address = next((a["address"] for a in addresses if a["type"] == "InternalIP"), "")
-        pods = ",".join(node.get("spec", {}).get("podCIDRs") or [])
-        rows.append(NodeRow(node["metadata"]["name"], is_ready(node), address, pods))
+        address = next((entry["address"] for entry in addresses if entry["type"] == "InternalIP"), "")
+        pod_cidrs = ",".join(node.get("spec", {}).get("podCIDRs") or [])
+        rows.append(NodeRow(node["metadata"]["name"], is_ready(node), address, pod_cidrs))
     return rows

@@ -31,9 +31,7 @@ def upgrade(home: Home, progress: Progress, timeout: float) -> None:
     with home.locked(lambda: progress.note("waiting for another mk8s command on this cluster to finish")):
         if not home.exists():
             raise ClusterError(f"there is no cluster {home.name}")
-        if not _is_running(home, "supervisor") and not any(
-            _is_running(home, name) for name in home.processes_recorded()
-        ):
+        if not any(pidfile.running(home, name) for name in home.processes_recorded()):
             raise ClusterError(f"cluster {home.name} is not running: mk8s up --name {home.name} starts this version")
         if full_disk := disk.problem(home):  # new processes could not start
             raise ClusterError(f"nothing was upgraded: {full_disk}")
@@ -48,18 +46,13 @@ def upgrade(home: Home, progress: Progress, timeout: float) -> None:
             progress.done(boot.enable(home))
 
 
-def _is_running(home: Home, name: str) -> bool:
-    record = pidfile.load(home.run / f"{name}.pid")
-    return record is not None and record.alive
-
-
 def _upgrade(home: Home, spec: Spec, progress: Progress, timeout: float) -> None:
     with _uninterrupted():
         kill_supervisor(home)
         _take_over(home, spec, progress, timeout)
     plan = full_plan(Spec.load(home), home)
-    asked_for = [process for process in plan.on_demand if _is_running(home, process.name)]
-    for process in sorted(plan.processes + asked_for, key=lambda process: process.tier):
+    on_demand = [process for process in plan.on_demand if pidfile.running(home, process.name)]
+    for process in sorted(plan.processes + on_demand, key=lambda process: process.tier):
         control.ask_once(home, {"do": "replace", "name": process.name})
         asyncio.run(_await_healthy(home, process, progress, timeout))
         progress.done(f"{process.name} runs {process.program or BUILD}")
@@ -68,17 +61,18 @@ def _upgrade(home: Home, spec: Spec, progress: Progress, timeout: float) -> None
 @contextmanager
 def _uninterrupted() -> Iterator[None]:
     """Defer SIGINT and SIGTERM until the block ends, so that the cluster is never left without a supervisor."""
-    asked: list[int] = []
-    before = {
-        number: signal.signal(number, lambda number, _: asked.append(number))
-        for number in (signal.SIGINT, signal.SIGTERM)
-    }
+    received: list[int] = []
+
+    def defer(number: int, _frame: object) -> None:
+        received.append(number)
+
+    previous_handlers = {number: signal.signal(number, defer) for number in (signal.SIGINT, signal.SIGTERM)}
     try:
         yield
     finally:
-        for number, handler in before.items():
+        for number, handler in previous_handlers.items():
             signal.signal(number, handler)
-    if asked:
+    if received:
         raise KeyboardInterrupt
 
 
@@ -103,10 +97,10 @@ def _take_over(home: Home, spec: Spec, progress: Progress, timeout: float) -> No
 
         joining.start(home, spec, progress, timeout, adopt_running=True)
         return
-    why_not = "" if spec.rootless else network.netns_error()
+    netns_error = "" if spec.rootless else network.netns_error()
     try:
         # Quietly: `up` would report a supervisor that is gone.
-        start(UpOptions(home.name, adopt_running=True), home, spec, Progress(quiet=True), why_not)
+        start(UpOptions(home.name, adopt_running=True), home, spec, Progress(quiet=True), netns_error)
     finally:
         ports.release()
     progress.done(f"the supervisor of cluster {home.name} runs {BUILD}")
@@ -118,6 +112,6 @@ async def _await_healthy(home: Home, process: Process, progress: Progress, timeo
             await all_healthy(home, [process])
     except TimeoutError:
         raise ClusterError(
-            f"the new {process.name} is not healthy after {timeout:g} s: see {home.log(process.name)}. The remaining processes "
-            "still run the previous version; to roll back, run that version's mk8s upgrade"
+            f"the new {process.name} is not healthy after {timeout:g} s: see {home.log(process.name)}. "
+            "The remaining processes still run the previous version; to roll back, run that version's mk8s upgrade"
         ) from None

@@ -11,6 +11,7 @@ import datetime
 import json
 import logging
 from dataclasses import dataclass
+from ipaddress import IPv4Network
 from pathlib import Path
 from typing import Any
 
@@ -36,6 +37,12 @@ LEAVES = "minik8s.io/leaves"
 _RESYNC_PERIOD = 30.0
 _RENEW_PERIOD = 3600.0
 _CSR = "certificates.k8s.io/v1"
+_APPROVED = {
+    "type": "Approved",
+    "status": "True",
+    "reason": "JoinedMachine",
+    "message": "Approved for a machine that joined the cluster.",
+}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -45,52 +52,56 @@ class Options(Serving, Logging):
 
 async def run(options: Options) -> int:
     home = Home.at(options.home)
-    here = Spec.load(home).settings.get("joined")
+    joined_settings = Spec.load(home).settings.get("joined")
     health = HealthServer.of(options)
     await health.start()
     try:
-        async with Client(Config.load(str(home.own_kubeconfig if here else home.kubeconfigs / "machines"))) as client:
+        kubeconfig = home.own_kubeconfig if joined_settings else home.kubeconfigs / "machines"
+        async with Client(Config.load(str(kubeconfig))) as client:
             await client.wait_ready()
             informers = InformerFactory(client, transform=without_managed_fields)
             nodes = informers.informer("v1", "nodes")
             health.add_check("informer-sync", informers.unsynced, ready_only=True)
-            more = _renew(home) if here else JoinController(home, client, informers, nodes).run()
-            await first_failure(informers.run(), _sync_routes(home, client, nodes, here), more)
+            host_task = _renew(home) if joined_settings else JoinController(home, client, informers, nodes).run()
+            await first_failure(informers.run(), _sync_routes(home, client, nodes, joined_settings), host_task)
     finally:
         await health.stop()
     return 0
 
 
-async def _sync_routes(home: Home, client: Client, nodes: Informer, here: JoinedSettings | None) -> None:
+async def _sync_routes(home: Home, client: Client, nodes: Informer, joined_settings: JoinedSettings | None) -> None:
+    """Keep this host's routes and filter rules in step with the Nodes, until cancelled."""
     changed = asyncio.Event()
     nodes.on_any(lambda _: changed.set())
     await nodes.wait_synced()
-    known = None
-    told = list[str]()
+    applied = None
+    logged = list[str]()
     while True:
         changed.clear()
         spec = Spec.load(home)
-        found = (routing.for_joined_host if here else routing.for_first_host)(spec, nodes.list())
-        if found is None:
-            known = None
-        elif found != known:
+        compute_routing = routing.for_joined_host if joined_settings else routing.for_first_host
+        desired = compute_routing(spec, nodes.list())
+        if desired is None:
+            applied = None
+        elif desired != applied:
             try:
-                problems = await asyncio.to_thread(routing.apply, spec, found)
-                known = found
-                if found.encrypted and here:
-                    await _publish_wireguard_peer(home, client, nodes, spec.node_names[0], here["first"])
-                if found.encrypted:
-                    await asyncio.to_thread(wireguard.ensure, spec, home, found.encrypted)
+                problems = await asyncio.to_thread(routing.apply, spec, desired)
+                applied = desired
+                if desired.encrypted and joined_settings:
+                    await _publish_wireguard_peer(home, client, nodes, spec.node_names[0], joined_settings["first"])
+                if desired.encrypted:
+                    await asyncio.to_thread(wireguard.ensure, spec, home, desired.encrypted)
             except (ClusterError, ApiError, TransportError) as error:
                 problems = [str(error)]
-            for problem in problems if problems != told else ():
-                log.error("%s", problem)
-            told = problems
+            if problems != logged:
+                for problem in problems:
+                    log.error("%s", problem)
+            logged = problems
         try:
             async with asyncio.timeout(_RESYNC_PERIOD):
                 await changed.wait()
         except TimeoutError:
-            known = None
+            applied = None
 
 
 # -- the first host --
@@ -105,23 +116,23 @@ class JoinController:
         self._home = home
         self._nodes = nodes
         self._requests = informers.informer(_CSR, "certificatesigningrequests")
-        self._api = client.resource("v1", "nodes")
+        self._node_api = client.resource("v1", "nodes")
         self._csrs = client.resource(_CSR, "certificatesigningrequests")
-        self._approving = Controller("request", self._approve)
-        self._leaving = Controller("node", self._delete_if_leaving)
-        self._requests.on_any(lambda request: self._approving.queue.add(request["metadata"]["name"]))
+        self._approval_controller = Controller("request", self._approve)
+        self._departure_controller = Controller("node", self._delete_if_leaving)
+        self._requests.on_any(lambda request: self._approval_controller.queue.add(request["metadata"]["name"]))
         nodes.on_any(self._on_node)
 
     async def run(self) -> None:
         await asyncio.gather(self._nodes.wait_synced(), self._requests.wait_synced())
-        await first_failure(self._approving.run(), self._leaving.run())
+        await first_failure(self._approval_controller.run(), self._departure_controller.run())
 
     def _on_node(self, node: dict[str, Any]) -> None:
         name = node["metadata"]["name"]
-        self._leaving.queue.add(name)
+        self._departure_controller.queue.add(name)
         for request in self._requests.list():  # approval depends on the Node
             if request["spec"].get("username") == f"system:node:{name}":
-                self._approving.queue.add(request["metadata"]["name"])
+                self._approval_controller.queue.add(request["metadata"]["name"])
 
     async def _delete_if_leaving(self, name: str) -> None:
         node = self._nodes.get(name)
@@ -130,7 +141,7 @@ class JoinController:
             return
         if name in routing.remote_nodes(spec, [node]) or wireguard.keys(spec, [node]):
             log.info("node %s has left the cluster", name)
-            await self._api.delete(name, uid=node["metadata"]["uid"])
+            await self._node_api.delete(name, uid=node["metadata"]["uid"])
 
     async def _approve(self, name: str) -> None:
         request = self._requests.get(name)
@@ -140,15 +151,14 @@ class JoinController:
         from minik8s.cluster.machines import approver  # imported lazily: cryptography costs 10 MB
 
         spec = Spec.load(self._home)
-        user = str(request["spec"].get("username")).removeprefix("system:node:")
-        others = [node for node in self._nodes.list() if node["metadata"]["name"] != user]
-        own = podnetworks.granted(self._nodes.list(), ipv4_network(spec.cluster_cidr)).get(user)
-        taken = {*local_names(spec), *(str(routing.internal_ip(node)) for node in others)}
-        networks = [found for text in (spec.subnet, SERVICE_CIDR) if (found := ipv4_network(text))]
-        if approver.should_approve(request, spec.node_names, taken, networks, own[1] if own else None):
-            approved = {"type": "Approved", "status": "True", "reason": "JoinedMachine"}
-            approved["message"] = "Approved for a machine that joined the cluster."
-            await self._csrs.update({**request, "status": {"conditions": [approved]}}, subresource="approval")
+        requester = str(request["spec"].get("username")).removeprefix("system:node:")
+        other_nodes = [node for node in self._nodes.list() if node["metadata"]["name"] != requester]
+        taken = {*local_names(spec), *(str(routing.internal_ip(node)) for node in other_nodes)}
+        networks = [IPv4Network(spec.subnet), IPv4Network(SERVICE_CIDR)]
+        pod_cidr = podnetworks.granted(self._nodes.list(), ipv4_network(spec.cluster_cidr)).get(requester)
+        wireguard_address = pod_cidr[1] if pod_cidr else None
+        if approver.should_approve(request, spec.node_names, taken, networks, wireguard_address):
+            await self._csrs.update({**request, "status": {"conditions": [_APPROVED]}}, subresource="approval")
 
 
 def local_names(spec: Spec) -> set[str]:
@@ -156,7 +166,9 @@ def local_names(spec: Spec) -> set[str]:
     from minik8s.cluster.plan import api_sans
 
     links = json.loads(network.run(["ip", "-json", "-4", "addr", "show"]))
-    addresses = {info["local"] for link in links for info in link.get("addr_info", ()) if "local" in info}
+    addresses = set()
+    for link in links:
+        addresses |= {info["local"] for info in link.get("addr_info", ()) if "local" in info}
     return {*api_sans(spec), *spec.settings.get("hosts", ()), *addresses}
 
 
@@ -168,10 +180,10 @@ async def _publish_wireguard_peer(home: Home, client: Client, nodes: Informer, n
     node = nodes.get(name)
     if node is None:
         return
-    about = await asyncio.to_thread(wireguard.node_annotations, home, first)
-    said = node["metadata"].get("annotations") or {}
-    if any(said.get(what) != value for what, value in about.items()):
-        await client.resource("v1", "nodes").patch(name, {"metadata": {"annotations": about}})
+    desired = await asyncio.to_thread(wireguard.node_annotations, home, first)
+    published = node["metadata"].get("annotations") or {}
+    if any(published.get(key) != value for key, value in desired.items()):
+        await client.resource("v1", "nodes").patch(name, {"metadata": {"annotations": desired}})
     if name not in podnetworks.granted(nodes.list(), None):
         raise ClusterError("another node now has this machine's pod CIDR: run mk8s down, then join again")
 
@@ -197,14 +209,14 @@ async def renew_certificates(home: Home, now: datetime.datetime) -> bool:
     if joined.is_control_plane(spec):
         names = joined.ensure_certificates(spec, home)
     else:
-        old = [
+        expiring = [
             request
             for request in planned.certificates
             if csr.needs_renewal(home.pki / f"{request.name}.crt", now) or not keyfiles.is_pair(home.pki, request.name)
         ]
-        names = [request.name for request in old]
+        names = [request.name for request in expiring]
         async with Client(Config.load(str(home.own_kubeconfig)), user_agent="minik8s-keeper") as client:
-            for request in old:
+            for request in expiring:
                 await csr.request_certificate(client, request, Path(home.pki))
     if not names:
         return False

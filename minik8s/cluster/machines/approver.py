@@ -38,40 +38,47 @@ def should_approve(
     """
     spec = request["spec"]
     user = str(spec.get("username"))
-    usages = set(spec.get("usages") or ())
     node = user.removeprefix(_USER)
-    if node == user or _NODES not in (spec.get("groups") or ()) or node in local:
+    is_node = user.startswith(_USER) and _NODES in (spec.get("groups") or ())
+    if not is_node or node in local:
         return False
     try:
-        asked = x509.load_pem_x509_csr(base64.b64decode(spec["request"]))
-        subject, names, addresses = _subject(asked), *_sans(asked)
+        csr = x509.load_pem_x509_csr(base64.b64decode(spec["request"]))
+        subject = _subject(csr)
+        names, addresses = _sans(csr)
     except ValueError:
         return False
+
+    usages = set(spec.get("usages") or ()) - _OPTIONAL_USAGES
     if spec["signerName"] == CLIENT:
-        return (
-            subject == [(NameOID.COMMON_NAME, _PROXY)]
-            and not names
-            and not addresses
-            and usages - _OPTIONAL_USAGES == {"client auth"}
-        )
-    if spec["signerName"] != SERVING or usages - _OPTIONAL_USAGES != {"server auth"}:
+        is_proxy = subject == [(NameOID.COMMON_NAME, _PROXY)]
+        return is_proxy and usages == {"client auth"} and not (names or addresses)
+    if spec["signerName"] != SERVING or usages != {"server auth"}:
         return False
-    own = sorted([(NameOID.COMMON_NAME, user), (NameOID.ORGANIZATION_NAME, _NODES)], key=str)
-    free = (isinstance(ip, IPv4Address) and not ip.is_loopback and str(ip) not in taken for ip in addresses)
-    outside = not any(ip in network for ip in addresses if ip != inside for network in networks)
-    return sorted(subject, key=str) == own and names in ([], [node]) and node not in taken and all(free) and outside
+
+    node_subject = [(NameOID.COMMON_NAME, user), (NameOID.ORGANIZATION_NAME, _NODES)]
+    has_own_subject = sorted(subject, key=str) == sorted(node_subject, key=str)
+    has_own_name = names in ([], [node]) and node not in taken
+    return has_own_subject and has_own_name and all(_may_claim(ip, taken, networks, inside) for ip in addresses)
 
 
-def _subject(asked: x509.CertificateSigningRequest) -> list[tuple[x509.ObjectIdentifier, str]]:
-    return [(attribute.oid, str(attribute.value)) for attribute in asked.subject]
+def _may_claim(ip: object, taken: Collection[str], networks: list[IPv4Network], inside: IPv4Address | None) -> bool:
+    """Return whether a serving certificate may name this address; see :func:`should_approve` for the arguments."""
+    if not isinstance(ip, IPv4Address) or ip.is_loopback or str(ip) in taken:
+        return False
+    return ip == inside or not any(ip in network for network in networks)
 
 
-def _sans(asked: x509.CertificateSigningRequest) -> tuple[list[str], list[Any]]:
+def _subject(csr: x509.CertificateSigningRequest) -> list[tuple[x509.ObjectIdentifier, str]]:
+    return [(attribute.oid, str(attribute.value)) for attribute in csr.subject]
+
+
+def _sans(csr: x509.CertificateSigningRequest) -> tuple[list[str], list[Any]]:
     """Return a CSR's DNS names and IP addresses. Raises ValueError for any other kind of SAN."""
     try:
-        found = asked.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+        sans = csr.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     except x509.ExtensionNotFound:
         return [], []
-    if any(not isinstance(name, x509.DNSName | x509.IPAddress) for name in found):
+    if any(not isinstance(name, x509.DNSName | x509.IPAddress) for name in sans):
         raise ValueError("unsupported kind of subject alternative name")
-    return found.get_values_for_type(x509.DNSName), found.get_values_for_type(x509.IPAddress)
+    return sans.get_values_for_type(x509.DNSName), sans.get_values_for_type(x509.IPAddress)

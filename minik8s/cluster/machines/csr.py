@@ -32,12 +32,12 @@ _RENEW_FRACTION = 0.8
 def needs_renewal(file: Path, now: datetime.datetime) -> bool:
     """Return whether a certificate file is missing, invalid or past 80% of its lifetime."""
     try:
-        found = x509.load_pem_x509_certificate(file.read_bytes())
+        certificate = x509.load_pem_x509_certificate(file.read_bytes())
     except (FileNotFoundError, ValueError):
         return True
-    begun = found.not_valid_before_utc
-    life = found.not_valid_after_utc - found.not_valid_before_utc
-    return not begun <= now < begun + life * _RENEW_FRACTION
+    not_before = certificate.not_valid_before_utc
+    lifetime = certificate.not_valid_after_utc - not_before
+    return not not_before <= now < not_before + lifetime * _RENEW_FRACTION
 
 
 def signer_of(request: Request) -> str:
@@ -58,21 +58,21 @@ async def request_certificate(client: "Client", request: Request, pki: Path) -> 
         "usages": usages,
     }
     requests = client.resource(_API, "certificatesigningrequests")
-    made = await requests.create({"metadata": {"generateName": "node-csr-"}, "spec": spec})
-    name = made["metadata"]["name"]
+    created = await requests.create({"metadata": {"generateName": "node-csr-"}, "spec": spec})
+    name = created["metadata"]["name"]
     try:
         async with asyncio.timeout(_TIMEOUT):
-            while not (found := _issued_certificate(await requests.get(name))):
+            while not (certificate := _issued_certificate(await requests.get(name))):
                 await asyncio.sleep(0.1)
     except TimeoutError:
         raise ClusterError(
-            f"CSR {name} for {request.common_name} was not approved: if it is correct, run mk8s certificate approve {name}, "
-            "and join again"
+            f"CSR {name} for {request.common_name} was not approved: "
+            f"if it is correct, run mk8s certificate approve {name}, and join again"
         ) from None
-    form = serialization.PrivateFormat.TraditionalOpenSSL
-    encoded_key = key.private_bytes(serialization.Encoding.PEM, form, serialization.NoEncryption())
+    key_format = serialization.PrivateFormat.TraditionalOpenSSL
+    encoded_key = key.private_bytes(serialization.Encoding.PEM, key_format, serialization.NoEncryption())
     statefile.write(pki / f"{request.name}.key", encoded_key)
-    statefile.write(pki / f"{request.name}.crt", found)
+    statefile.write(pki / f"{request.name}.crt", certificate)
 
 
 def _build_csr(request: Request, key: ec.EllipticCurvePrivateKey) -> bytes:
@@ -84,7 +84,7 @@ def _build_csr(request: Request, key: ec.EllipticCurvePrivateKey) -> bytes:
 
 
 def _issued_certificate(request: dict[str, object]) -> bytes:
-    """Return a CSR's certificate, or empty bytes while it is pending. Raises ClusterError if it was denied or failed."""
+    """Return a CSR's certificate, which is empty while it is pending. Raises ClusterError if denied or failed."""
     status = request.get("status") or {}
     assert isinstance(status, dict)
     for condition in status.get("conditions") or ():

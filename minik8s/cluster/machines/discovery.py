@@ -65,19 +65,19 @@ def authority(info: Mapping[str, str], token: str, pins: Iterable[str]) -> bytes
     content = str(info.get(tokens.INFO_KUBECONFIG))
     try:
         encoded = orjson.loads(content)["clusters"][0]["cluster"]["certificate-authority-data"]
-        found = x509.load_pem_x509_certificates(base64.b64decode(encoded))
+        certificates = x509.load_pem_x509_certificates(base64.b64decode(encoded))
     except (ValueError, KeyError, TypeError, IndexError):
         raise ClusterError("the server's cluster-info is not that of a minik8s cluster") from None
-    wanted = {text.lower() for text in pins}
-    trusted = [certificate for certificate in found if pin(certificate) in wanted]
+    pinned = {text.lower() for text in pins}
+    trusted = [certificate for certificate in certificates if pin(certificate) in pinned]
     if not trusted:
         raise ClusterError(
             "the cluster's CA does not match --discovery-token-ca-cert-hash: the connection may be intercepted"
         )
-    identity, _, secret = token.partition(".")
-    said = info.get(f"{tokens.SIGNATURE}{identity}")
-    if said is None:
-        raise ClusterError(f"the cluster has no token {identity}, or it has expired: create one with mk8s token create")
-    if not hmac.compare_digest(str(said).encode(), tokens.signature(content, identity, secret).encode()):
+    token_id, _, secret = token.partition(".")
+    signature = info.get(f"{tokens.SIGNATURE}{token_id}")
+    if signature is None:
+        raise ClusterError(f"the cluster has no token {token_id}, or it has expired: create one with mk8s token create")
+    if not hmac.compare_digest(str(signature).encode(), tokens.signature(content, token_id, secret).encode()):
         raise ClusterError("the token is wrong: the cluster knows its id, but the secret does not match")
     return b"".join(certificate.public_bytes(Encoding.PEM) for certificate in trusted)

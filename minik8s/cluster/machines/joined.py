@@ -6,6 +6,7 @@ is :class:`cluster.spec.JoinedSettings`.
 
 import subprocess
 import sys
+from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
@@ -13,7 +14,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.home import Home
 from minik8s.cluster.parts import REST, Plan, Process
 from minik8s.cluster.plan import add_node, flags_of
-from minik8s.cluster.plan import plan as whole
+from minik8s.cluster.plan import plan as cluster_plan
 from minik8s.cluster.spec import Spec
 
 _AGENT_PORT = 10253
@@ -36,8 +37,8 @@ class JoinedNodeSpec(Spec):
         return self.settings["joined"]["dns"]
 
     def node_address(self, node: str) -> str:
-        here = self.settings["joined"]
-        return here["wireguard"]["address"] if "wireguard" in here else here["address"]
+        settings = self.settings["joined"]
+        return settings["wireguard"]["address"] if "wireguard" in settings else settings["address"]
 
     def namespace(self, node: str) -> str:
         return ""
@@ -83,25 +84,27 @@ def plan(spec: Spec, home: Home) -> Plan:
 
     A worker gets these certificates by CSR (:mod:`.csr`); a control plane signs its own.
     """
-    here = local_view(spec)
-    result = Plan()
-    if isinstance(here, JoinedControlPlaneSpec):
+    view = local_view(spec)
+    settings = spec.settings["joined"]
+    if isinstance(view, JoinedControlPlaneSpec):
         from minik8s.cluster.machines import store
 
-        result = whole(here, home)
-        about = spec.settings["joined"]
-        store.expose_members(result, here, about["address"], about["members"])
-        result.processes = [replace(p, flags=(*p.flags, *JOINABLE.get(p.module, ()))) for p in result.processes]
+        host_plan = cluster_plan(view, home)
+        store.expose_members(host_plan, view, settings["address"], settings["members"])
+        _add_flags(host_plan, JOINABLE)
     else:
         [node] = spec.node_names
-        add_node(result, here, home, 0, node)
-    if "wireguard" in spec.settings["joined"]:  # so that a deleted Node is recreated with the same CIDR
-        own = flags_of(pod_cidr=spec.settings["joined"]["wireguard"]["network"])
-        result.processes = [
-            replace(p, flags=(*p.flags, *own)) if p.module == "minik8s.kubelet" else p for p in result.processes
-        ]
-    result.processes.append(agent_process(home, spec.port("keeper")))
-    return result
+        host_plan = Plan()
+        add_node(host_plan, view, home, 0, node)
+    if "wireguard" in settings:  # so that a deleted Node is recreated with the same CIDR
+        _add_flags(host_plan, {"minik8s.kubelet": flags_of(pod_cidr=settings["wireguard"]["network"])})
+    host_plan.processes.append(agent_process(home, spec.port("keeper")))
+    return host_plan
+
+
+def _add_flags(host_plan: Plan, by_module: Mapping[str, tuple[str, ...]]) -> None:
+    for index, process in enumerate(host_plan.processes):
+        host_plan.processes[index] = replace(process, flags=(*process.flags, *by_module.get(process.module, ())))
 
 
 def ports(node: str) -> dict[str, int]:
@@ -186,7 +189,7 @@ def _is_readable(kubeconfig: Path) -> bool:
 
 
 def write_kubeconfigs(spec: Spec, home: Home) -> None:
-    """Write a joined host's kubeconfigs. The user's has the node's identity, or the administrator's on a control plane."""
+    """Write a joined host's kubeconfigs. The user's has the node's identity, or on a control plane the admin's."""
     from minik8s.cluster.certs import kubeconfig
     from minik8s.cluster.certs.certificates import Pki
 
@@ -198,7 +201,8 @@ def write_kubeconfigs(spec: Spec, home: Home) -> None:
     if is_control_plane(spec):
         admin = kubeconfig.Access(spec.name, local_view(spec).api_url(), "admin", "admin")
     else:
-        admin = kubeconfig.Access(spec.name, identities[0].server, identities[0].user, identities[0].certificate)
+        kubelet = identities[0]
+        admin = kubeconfig.Access(spec.name, kubelet.server, kubelet.user, kubelet.certificate)
     kubeconfig.renew(home, kubeconfig.render(admin, pki))
 
 
@@ -210,8 +214,8 @@ def clean_up(spec: Spec, home: Home) -> list[str]:
     [proxy] = [process for process in plan(spec, home).processes if process.module == "minik8s.proxy"]
     command = [sys.executable, "-P", "-m", proxy.module, *proxy.flags, "--cleanup"]
     environment = control.environment()
-    done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60, env=environment)
-    problems = [f"the proxy's rules: {done.stderr.strip()}"] if done.returncode else []
+    cleanup = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60, env=environment)
+    problems = [f"the proxy's rules: {cleanup.stderr.strip()}"] if cleanup.returncode else []
     try:
         routing.remove(spec, joined=True)
     except ClusterError as error:

@@ -45,10 +45,10 @@ def join(options: JoinOptions, progress: Progress) -> Spec:
     """Join a cluster and wait until the node is Ready. A failure before any process starts leaves nothing behind."""
     if not system.LINUX:
         raise ClusterError(system.NO_CONTAINERS)
-    if why_not := network.netns_error() or network.missing_program():
-        raise ClusterError(f"a node of a cluster on several machines needs a network of its own, and here {why_not}")
-    if wrong := naming.dns1123_subdomain(options.node) or naming.label_value(options.node):
-        raise ClusterError(f"{options.node!r} cannot be a node's name: {wrong[0]}")
+    if obstacle := network.netns_error() or network.missing_program():
+        raise ClusterError(f"a node of a cluster on several machines needs a network of its own, and here {obstacle}")
+    if errors := naming.dns1123_subdomain(options.node) or naming.label_value(options.node):
+        raise ClusterError(f"{options.node!r} cannot be a node's name: {errors[0]}")
     if _RESERVED_NAMES.fullmatch(options.node):
         raise ClusterError(
             f"names like {options.node} are reserved for the first machine's nodes: choose another --node-name"
@@ -69,8 +69,8 @@ def join(options: JoinOptions, progress: Progress) -> Spec:
         home.create()
         try:
             statefile.write(home.pki / "ca.crt", authority, mode=0o644)
-            place = bootstrap.JoinTarget(server, first, options.node)
-            spec = asyncio.run(bootstrap.bootstrap_node(home, place, options.token, options.certificate_key))
+            target = bootstrap.JoinTarget(server, first, options.node)
+            spec = asyncio.run(bootstrap.bootstrap_node(home, target, options.token, options.certificate_key))
         except BaseException:
             _remove_home(home)
             raise
@@ -85,19 +85,21 @@ def _remove_home(home: Home) -> None:
     down.remove_folder(home.path)
 
 
-def _resolve_server(given: str) -> tuple[str, str]:
+def _resolve_server(argument: str) -> tuple[str, str]:
     """Resolve a server argument to the API server's URL and IPv4 address."""
-    server = given if "://" in given else f"https://{given}"
+    server = argument if "://" in argument else f"https://{argument}"
     try:
         parts = urlsplit(server)
         host = parts.hostname
         port = parts.port or 6443
-        address = socket.getaddrinfo(host, port, socket.AF_INET, socket.SOCK_STREAM)[0][4][0]
+        _family, _type, _protocol, _name, sockaddr = socket.getaddrinfo(host, port, socket.AF_INET, socket.SOCK_STREAM)[
+            0
+        ]
     except (ValueError, OSError) as error:
-        raise ClusterError(f"{given}: {error}") from None
+        raise ClusterError(f"{argument}: {error}") from None
     if parts.scheme != "https" or not host:
-        raise ClusterError(f"{given}: want https://ADDRESS:PORT")
-    return f"https://{host}:{port}", str(address)
+        raise ClusterError(f"{argument}: want https://ADDRESS:PORT")
+    return f"https://{host}:{port}", str(sockaddr[0])
 
 
 def start(home: Home, spec: Spec, progress: Progress, timeout: float, *, adopt_running: bool = False) -> None:
@@ -133,12 +135,12 @@ def start(home: Home, spec: Spec, progress: Progress, timeout: float, *, adopt_r
 def _promote_member(home: Home, spec: Spec, progress: Progress) -> None:
     from minik8s.cluster.machines import store
 
-    here = spec.settings["joined"]
-    votes = asyncio.run(store.promote(home, here["store"], joined.peer_url(spec)))
-    here["votes"] = True
+    settings = spec.settings["joined"]
+    voters = asyncio.run(store.promote(home, settings["store"], joined.peer_url(spec)))
+    settings["votes"] = True
     spec.save(home)
-    progress.done(f"the store has {votes} members")
-    if votes == 2:
+    progress.done(f"the store has {voters} members")
+    if voters == 2:
         progress.note("with two members, the store stops if either fails: join a third control plane")
 
 
@@ -186,10 +188,11 @@ async def leave_store(home: Home) -> None:
     if joined.is_control_plane(spec):
         [node] = spec.node_names
         # A learner cannot serve this request, so use the member that added it.
-        votes = "votes" in spec.settings["joined"]
-        local = f"https://127.0.0.1:{spec.port(f'etcd-{node}/client')}"
+        is_voter = "votes" in spec.settings["joined"]
+        client_port = spec.port(f"etcd-{node}/client")
+        store_url = f"https://127.0.0.1:{client_port}" if is_voter else spec.settings["joined"]["store"]
         try:
-            await store.remove(home, local if votes else spec.settings["joined"]["store"], node, joined.peer_url(spec))
+            await store.remove(home, store_url, node, joined.peer_url(spec))
         except (ApiError, TransportError) as error:
             raise ClusterError(f"cannot remove this machine's store member: {error or type(error).__name__}") from None
 
@@ -215,5 +218,6 @@ async def _annotate_node(home: Home, annotations: dict[str, str]) -> None:
             await client.resource("v1", "nodes").patch(node, {"metadata": {"annotations": annotations}})
     except (ApiError, TransportError) as error:
         raise ClusterError(
-            f"cannot tell the first machine that {node} leaves ({error or type(error).__name__}): run mk8s node remove {node} there"
+            f"cannot tell the first machine that {node} leaves ({error or type(error).__name__}): "
+            f"run mk8s node remove {node} there"
         ) from None

@@ -10,7 +10,6 @@ Addresses and CIDRs come from Node objects and are untrusted: each is parsed, an
 :mod:`apimachinery.podnetworks`.
 """
 
-import json
 import re
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
@@ -20,15 +19,16 @@ from typing import Any
 from minik8s.apimachinery import podnetworks
 from minik8s.apimachinery.addresses import ipv4, ipv4_network
 from minik8s.cluster import ClusterError
-from minik8s.cluster.machines import tunnels, wireguard
+from minik8s.cluster.machines import _iproute, tunnels, wireguard
 from minik8s.cluster.networking import edge, network
 from minik8s.cluster.spec import SERVICE_CIDR, Spec
 
 #: The routing protocol number that marks our routes; unregistered in /etc/iproute2/rt_protos.
 _PROTOCOL = "97"
-_PODS = "cbr0"
+_KUBELET_PROTOCOL = "98"
+_POD_BRIDGE = "cbr0"
 #: The rule that leads to a cluster's own chain (:mod:`cluster.networking.network`).
-_CLUSTERS = re.compile(r"-A FORWARD -j MK8S-\d+")
+_CLUSTER_JUMP = re.compile(r"-A FORWARD -j MK8S-\d+")
 #: The chains that a kubelet leaves in a joined host's tables. The proxy removes its own.
 _LEFTOVER_CHAINS = (("nat", "MK8S-MASQ"), ("nat", "MK8S-HOSTPORTS"))
 
@@ -50,20 +50,25 @@ class RoutingState:
 
 
 def internal_ip(node: dict[str, Any]) -> IPv4Address | None:
-    addresses = (node.get("status") or {}).get("addresses") or ()
-    found = (ipv4(a.get("address")) for a in addresses if a.get("type") == "InternalIP")
-    return next((ip for ip in found if ip is not None), None)
+    """Return a Node's first valid IPv4 InternalIP."""
+    for address in (node.get("status") or {}).get("addresses") or ():
+        if address.get("type") == "InternalIP" and (ip := ipv4(address.get("address"))):
+            return ip
+    return None
 
 
 def remote_nodes(spec: Spec, nodes: Iterable[dict[str, Any]]) -> dict[str, IPv4Address]:
     """Return the addresses of the nodes on joined hosts other than this one, by node name."""
-    ours = ipv4_network(spec.subnet)
-    found = {node["metadata"]["name"]: internal_ip(node) for node in nodes}
-    return {
-        name: ip
-        for name, ip in found.items()
-        if ip is not None and name not in spec.node_names and ours is not None and ip not in ours
-    }
+    subnet = ipv4_network(spec.subnet)
+    addresses = {}
+    for node in nodes:
+        name = node["metadata"]["name"]
+        ip = internal_ip(node)
+        if ip is None or subnet is None:
+            continue
+        if name not in spec.node_names and ip not in subnet:
+            addresses[name] = ip
+    return addresses
 
 
 def for_first_host(spec: Spec, nodes: list[dict[str, Any]]) -> RoutingState:
@@ -72,18 +77,21 @@ def for_first_host(spec: Spec, nodes: list[dict[str, Any]]) -> RoutingState:
     They route to each joined host's pods, and let joined hosts reach the local nodes and pods.
     """
     granted = podnetworks.granted(nodes, ipv4_network(spec.cluster_cidr))
-    keys = wireguard.keys(spec, nodes) if (asked := spec.settings.get("wireguard")) else {}
-    others = {name: ip for name, ip in remote_nodes(spec, nodes).items() if name not in keys}
-    routes = {str(granted[name]): str(ip) for name, ip in others.items() if name in granted}
-    sources = sorted({*routes, *(f"{ip}/32" for ip in others.values())})
+    uses_wireguard = spec.settings.get("wireguard")
+    keys = wireguard.keys(spec, nodes) if uses_wireguard else {}
+    plain_hosts = {name: ip for name, ip in remote_nodes(spec, nodes).items() if name not in keys}
+    routes = {str(granted[name]): str(ip) for name, ip in plain_hosts.items() if name in granted}
+    sources = sorted({*routes, *(f"{ip}/32" for ip in plain_hosts.values())})
     rules = [f"-o {spec.bridge} -s {source} -j ACCEPT" for source in sources]
-    for there in sorted(routes):  # also between joined hosts, but not from this host's other clusters
-        rules += [f"-s {spec.subnet} -d {there} -j ACCEPT", f"-d {there} -j REJECT --reject-with icmp-admin-prohibited"]
-    encrypted = wireguard.hub_interface(spec, keys, granted) if asked else None
+    for cidr in sorted(routes):  # also between joined hosts, but not from this host's other clusters
+        rules += [f"-s {spec.subnet} -d {cidr} -j ACCEPT", f"-d {cidr} -j REJECT --reject-with icmp-admin-prohibited"]
+    encrypted = wireguard.hub_interface(spec, keys, granted) if uses_wireguard else None
     if encrypted:
         rules += wireguard.rules(spec, encrypted, sources)
-    ends = {str(ip): tunnels.link_address(ip) for ip in others.values()}
-    return RoutingState(routes, tuple(rules), tunnels.VxlanEndpoint(tunnels.FIRST, spec.host_address, ends), encrypted)
+    mac_addresses = {str(ip): tunnels.link_address(ip) for ip in plain_hosts.values()}
+    return RoutingState(
+        routes, tuple(rules), tunnels.VxlanEndpoint(tunnels.FIRST, spec.host_address, mac_addresses), encrypted
+    )
 
 
 def for_joined_host(spec: Spec, nodes: list[dict[str, Any]]) -> RoutingState | None:
@@ -93,30 +101,30 @@ def for_joined_host(spec: Spec, nodes: list[dict[str, Any]]) -> RoutingState | N
     Only cluster traffic, replies and DNATed connections may reach its pods.
     """
     [node] = spec.node_names
-    here = spec.settings["joined"]
-    granted = podnetworks.granted(nodes, ipv4_network(here["pods"]), first=node)
-    own = granted.get(node)
-    if own is None:
+    settings = spec.settings["joined"]
+    granted = podnetworks.granted(nodes, ipv4_network(settings["pods"]), first=node)
+    pod_cidr = granted.get(node)
+    if pod_cidr is None:
         return None
-    first = here["first"]
-    encrypted = wireguard.spoke_interface(spec, nodes, granted) if "wireguard" in here else None
-    others = sorted({f"{ip}/32" for ip in remote_nodes(spec, nodes).values()} | {f"{first}/32", spec.subnet})
-    sources = [f"-s {source}" for source in others]
+    first = settings["first"]
+    encrypted = wireguard.spoke_interface(spec, nodes, granted) if "wireguard" in settings else None
+    cluster_sources = sorted({f"{ip}/32" for ip in remote_nodes(spec, nodes).values()} | {f"{first}/32", spec.subnet})
+    sources = [f"-s {source}" for source in cluster_sources]
     if encrypted:  # all cluster traffic arrives through WireGuard
         sources = [f"-i {wireguard.device(spec)} -s {spec.subnet}"]
-    link = tunnels.link_address(IPv4Address(here["address"]))
+    mac_address = tunnels.link_address(IPv4Address(settings["address"]))
     return RoutingState(
         {} if encrypted else {spec.subnet: first},
         (
-            f"-i {_PODS} -d {SERVICE_CIDR} -j REJECT",  # the proxy has translated the assigned addresses
-            f"-i {_PODS} -j ACCEPT",
-            f"-o {_PODS} -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT",
-            f"-o {_PODS} -m conntrack --ctstate DNAT -j ACCEPT",
-            *(f"-o {_PODS} {source} -j ACCEPT" for source in sources),
-            f"-o {_PODS} -j REJECT --reject-with icmp-admin-prohibited",
+            f"-i {_POD_BRIDGE} -d {SERVICE_CIDR} -j REJECT",  # the proxy has translated the assigned addresses
+            f"-i {_POD_BRIDGE} -j ACCEPT",
+            f"-o {_POD_BRIDGE} -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT",
+            f"-o {_POD_BRIDGE} -m conntrack --ctstate DNAT -j ACCEPT",
+            *(f"-o {_POD_BRIDGE} {source} -j ACCEPT" for source in sources),
+            f"-o {_POD_BRIDGE} -j REJECT --reject-with icmp-admin-prohibited",
         ),
         # No pod has the first address of its network.
-        tunnels.VxlanEndpoint(link, str(own.network_address), {first: tunnels.FIRST}),
+        tunnels.VxlanEndpoint(mac_address, str(pod_cidr.network_address), {first: tunnels.FIRST}),
         encrypted,
     )
 
@@ -136,53 +144,56 @@ def apply(spec: Spec, ways: RoutingState) -> list[str]:
 
     Return an error message for each remote host that could not be set up. Such a host does not affect the others.
     """
-    forwarded, arriving = chains_of(spec)
-    _ensure_chain("FORWARD", "", forwarded, ways.rules)
+    forward_chain, input_chain = chains_of(spec)
+    _ensure_chain("FORWARD", "", forward_chain, ways.rules)
     if "joined" in spec.settings:
         with network.configuring() as netlink:
             rejections = [f"-o {link} -j REJECT" for link in edge.uplinks(netlink, SERVICE_CIDR)]
         _ensure_chain("OUTPUT", f"-d {SERVICE_CIDR} ", _output_chain(spec), rejections)
-    behind = dict[str, bool]()
+    is_routed = dict[str, bool]()
     problems = []
     for machine in sorted({*ways.routes.values()}):
         try:
-            behind[machine] = tunnels.is_routed(machine)
+            is_routed[machine] = tunnels.is_routed(machine)
         except ClusterError as error:
             problems.append(str(error))
-    far = [machine for machine, router in behind.items() if router]
-    if far:
-        _ensure_chain("INPUT", f"-p udp -m udp --dport {tunnels.PORT} ", arriving, tunnels.input_rules(far))
-    tunnels.ensure(spec, ways.end, far)
-    _route(spec, {there: machine for there, machine in ways.routes.items() if machine in behind}, far)
+    routed_hosts = [machine for machine, routed in is_routed.items() if routed]
+    if routed_hosts:
+        _ensure_chain("INPUT", f"-p udp -m udp --dport {tunnels.PORT} ", input_chain, tunnels.input_rules(routed_hosts))
+    tunnels.ensure(spec, ways.end, routed_hosts)
+    reachable = {cidr: machine for cidr, machine in ways.routes.items() if machine in is_routed}
+    _sync_routes(spec, reachable, routed_hosts)
     return problems
 
 
-def _ensure_chain(hook: str, which: str, chain: str, rules: Iterable[str]) -> None:
+def _ensure_chain(hook: str, match: str, chain: str, rules: Iterable[str]) -> None:
     """Replace the rules of the iptables ``chain``, and make the built-in chain ``hook`` jump to it.
 
-    ``which`` holds the jump rule's match options. The jump goes before those to the clusters' own ``MK8S-N`` chains,
+    ``match`` holds the jump rule's match options. The jump goes before those to the clusters' own ``MK8S-N`` chains,
     which would otherwise decide the packet's fate first.
     """
     lines = ["*filter", f":{chain} - [0:0]", *(f"-A {chain} {rule}" for rule in rules), "COMMIT", ""]
     network.run(["iptables-restore", "--wait", "5", "--noflush"], "\n".join(lines))
-    hooks = [rule for rule in _rules("filter") if rule.startswith(f"-A {hook} ")]
-    ours = f"-A {hook} {which}-j {chain}"
-    if ours not in hooks or any(map(_CLUSTERS.fullmatch, hooks[: hooks.index(ours)])):
+    hook_rules = [rule for rule in _rules("filter") if rule.startswith(f"-A {hook} ")]
+    jump = f"-A {hook} {match}-j {chain}"
+    is_in_place = jump in hook_rules and not any(map(_CLUSTER_JUMP.fullmatch, hook_rules[: hook_rules.index(jump)]))
+    if not is_in_place:
         _unhook("filter", chain)
-        network.run(["iptables", "-w", "5", "-I", hook, "1", *which.split(), "-j", chain])
+        network.run(["iptables", "-w", "5", "-I", hook, "1", *match.split(), "-j", chain])
 
 
-def _route(spec: Spec, wanted: dict[str, str], far: Collection[str] = ()) -> None:
-    shown = json.loads(
-        network.run(["ip", "-json", "-4", "route", "show", "root", spec.subnet, "proto", _PROTOCOL]) or "[]"
-    )
-    found = {route["dst"]: (route.get("gateway"), route["dev"] == tunnels.device(spec)) for route in shown}
-    for there in found.keys() - wanted.keys():
-        network.run(["ip", "route", "del", there, "proto", _PROTOCOL])
-    for there, machine in wanted.items():
-        if found.get(there) != (machine, machine in far):
-            through = ["dev", tunnels.device(spec), "onlink"] if machine in far else []
-            network.run(["ip", "route", "replace", there, "via", machine, *through, "proto", _PROTOCOL])
+def _sync_routes(spec: Spec, wanted: dict[str, str], routed_hosts: Collection[str] = ()) -> None:
+    """Route each CIDR in ``wanted`` via its host, through the tunnel if that is one of ``routed_hosts``."""
+    tunnel = tunnels.device(spec)
+    routes = _iproute.routes_within(spec.subnet, _PROTOCOL)
+    current = {route["dst"]: (route.get("gateway"), route["dev"] == tunnel) for route in routes}
+    for cidr in current.keys() - wanted.keys():
+        network.run(["ip", "route", "del", cidr, "proto", _PROTOCOL])
+    for cidr, machine in wanted.items():
+        is_tunnelled = machine in routed_hosts
+        if current.get(cidr) != (machine, is_tunnelled):
+            device = ["dev", tunnel, "onlink"] if is_tunnelled else []
+            network.run(["ip", "route", "replace", cidr, "via", machine, *device, "proto", _PROTOCOL])
 
 
 def _rules(table: str) -> list[str]:
@@ -193,29 +204,31 @@ def _unhook(table: str, chain: str) -> None:
     """Delete every iptables rule that jumps to ``chain``."""
     hooks = [rule for rule in _rules(table) if rule.startswith("-A ") and rule.endswith(f" -j {chain}")]
     if hooks:
-        lines = [f"*{table}", *(f"-D{rule[2:]}" for rule in hooks), "COMMIT", ""]
+        lines = [f"*{table}", *("-D" + rule.removeprefix("-A") for rule in hooks), "COMMIT", ""]
         network.run(["iptables-restore", "--wait", "5", "--noflush"], "\n".join(lines))
 
 
 def is_node() -> bool:
     """Return whether a kubelet's pod bridge exists in this host's own network namespace."""
-    return _PODS in network.all_links()
+    return _POD_BRIDGE in network.all_links()
 
 
 def remove(spec: Spec, *, joined: bool) -> None:
     """Remove the cluster's routes, tunnels and chains. With ``joined``, also remove what the kubelet left in the host's
     network.
     """
-    _route(spec, {})
+    _sync_routes(spec, {})
     tunnels.ensure(spec, tunnels.VxlanEndpoint("", ""), [])
     wireguard.remove(spec)
-    ours = [("filter", chain) for chain in (*chains_of(spec), _output_chain(spec))]
-    for table, chain in (*ours, *(_LEFTOVER_CHAINS if joined else ())):
+    chains = [("filter", chain) for chain in (*chains_of(spec), _output_chain(spec))]
+    if joined:
+        chains += _LEFTOVER_CHAINS
+    for table, chain in chains:
         if f"-N {chain}" in _rules(table):
             _unhook(table, chain)
             network.run(["iptables", "-w", "5", "-t", table, "-F", chain])
             network.run(["iptables", "-w", "5", "-t", table, "-X", chain])
     if joined:
         if is_node():
-            network.run(["ip", "link", "del", _PODS])
-        network.run(["ip", "route", "flush", "proto", "98"])  # routes that the kubelet added
+            network.run(["ip", "link", "del", _POD_BRIDGE])
+        network.run(["ip", "route", "flush", "proto", _KUBELET_PROTOCOL])

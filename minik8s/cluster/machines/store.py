@@ -27,17 +27,18 @@ def expose_members(plan: Plan, spec: Spec, address: str, known: str = "") -> Non
 
     ``known`` lists the existing members, in the form of ``--initial-cluster``.
     """
-    before = [known] if known else []
-    names = ",".join([*before, *(f"{m}=https://{address}:{spec.port(f'{m}/peer')}" for m in spec.members)])
+    initial_cluster = [known] if known else []
+    initial_cluster += [f"{member}={_peer_url(spec, address, member)}" for member in spec.members]
     for number, process in enumerate(plan.processes):
         if process.tier == STORE:
-            client, peer = (spec.port(f"{process.name}/{kind}") for kind in ("client", "peer"))
+            client = spec.port(f"{process.name}/client")
+            peer = spec.port(f"{process.name}/peer")
             flags = flags_of(
                 listen_client_urls=f"https://0.0.0.0:{client}",
                 advertise_client_urls=f"https://{address}:{client}",
                 listen_peer_urls=f"https://0.0.0.0:{peer}",
                 initial_advertise_peer_urls=f"https://{address}:{peer}",
-                initial_cluster=names,
+                initial_cluster=",".join(initial_cluster),
                 initial_cluster_state="existing" if known else "new",
             )
             plan.processes[number] = replace(process, flags=(*process.flags, *flags))
@@ -45,6 +46,11 @@ def expose_members(plan: Plan, spec: Spec, address: str, known: str = "") -> Non
         replace(request, sans=(*request.sans, address)) if request.name.startswith("etcd/") else request
         for request in plan.certificates
     ]
+
+
+def _peer_url(spec: Spec, address: str, member: str) -> str:
+    port = spec.port(f"{member}/peer")
+    return f"https://{address}:{port}"
 
 
 def client(home: Home, url: str) -> "Client":
@@ -56,17 +62,25 @@ def client(home: Home, url: str) -> "Client":
     return Client(config, user_agent="mk8s-store")
 
 
-async def _member_call(store: "Client", what: str, **request: Any) -> dict[str, Any]:
-    return await store.json("POST", f"/v3/cluster/member/{what}", body=request)
+async def _member_call(store: "Client", verb: str, **request: Any) -> dict[str, Any]:
+    return await store.json("POST", f"/v3/cluster/member/{verb}", body=request)
+
+
+async def _list_members(store: "Client") -> list[dict[str, Any]]:
+    response = await _member_call(store, "list")
+    return list(response["members"])
 
 
 async def update_peer_urls(home: Home, spec: Spec, address: str) -> None:
     """Update the peer URLs of this host's etcd members to ``address``."""
-    async with client(home, f"https://127.0.0.1:{spec.port(f'{spec.members[0]}/client')}") as store:
-        for member in (await _member_call(store, "list"))["members"]:
-            name = member["name"]
-            if name in spec.members and member["peerURLs"] != [url := f"https://{address}:{spec.port(f'{name}/peer')}"]:
-                await _member_call(store, "update", ID=member["ID"], peerURLs=[url])
+    client_port = spec.port(f"{spec.members[0]}/client")
+    async with client(home, f"https://127.0.0.1:{client_port}") as store:
+        for member in await _list_members(store):
+            if member["name"] not in spec.members:
+                continue
+            peer_urls = [_peer_url(spec, address, member["name"])]
+            if member["peerURLs"] != peer_urls:
+                await _member_call(store, "update", ID=member["ID"], peerURLs=peer_urls)
 
 
 async def add(home: Home, store_url: str, peer_url: str) -> str:
@@ -75,9 +89,12 @@ async def add(home: Home, store_url: str, peer_url: str) -> str:
     Return the other members in the form of ``--initial-cluster``.
     """
     async with client(home, store_url) as store:
-        answer = await _member_call(store, "add", peerURLs=[peer_url], isLearner=True)
-    others = [m for m in answer["members"] if m["peerURLs"] != [peer_url]]
-    return ",".join(f"{m['name']}={url}" for m in others for url in m["peerURLs"])
+        response = await _member_call(store, "add", peerURLs=[peer_url], isLearner=True)
+    entries = []
+    for member in response["members"]:
+        if member["peerURLs"] != [peer_url]:
+            entries += [f"{member['name']}={url}" for url in member["peerURLs"]]
+    return ",".join(entries)
 
 
 async def promote(home: Home, store_url: str, peer_url: str) -> int:
@@ -89,11 +106,11 @@ async def promote(home: Home, store_url: str, peer_url: str) -> int:
             async with asyncio.timeout(_TIMEOUT):
                 while True:
                     with contextlib.suppress(ApiError, TransportError):
-                        members = (await _member_call(store, "list"))["members"]
-                        [own] = [m for m in members if m["peerURLs"] == [peer_url]]
-                        if not own.get("isLearner"):
-                            return sum(not m.get("isLearner") for m in members)
-                        await _member_call(store, "promote", ID=own["ID"])
+                        members = await _list_members(store)
+                        [learner] = [member for member in members if member["peerURLs"] == [peer_url]]
+                        if not learner.get("isLearner"):
+                            return sum(not member.get("isLearner") for member in members)
+                        await _member_call(store, "promote", ID=learner["ID"])
                     await asyncio.sleep(0.2)
     raise ClusterError("the store's new member does not catch up with the others")
 
@@ -103,6 +120,6 @@ async def remove(home: Home, store_url: str, node: str, peer_url: str = "") -> N
     ``peer_url``.
     """
     async with client(home, store_url) as store:
-        for member in (await _member_call(store, "list"))["members"]:
+        for member in await _list_members(store):
             if member.get("name") == f"etcd-{node}" or member["peerURLs"] == [peer_url]:
                 await _member_call(store, "remove", ID=member["ID"])

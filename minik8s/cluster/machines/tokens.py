@@ -30,16 +30,19 @@ GROUP = "system:bootstrappers:kubeadm:default-node-token"
 #: The ConfigMap with the cluster's network configuration. Only nodes may read it.
 NETWORK = "minik8s-network"
 _TIMEOUT = 30.0
+_ID_LENGTH = 6
+_SECRET_LENGTH = 16
+_USAGE_PREFIX = "usage-bootstrap-"
 _RBAC = "rbac.authorization.k8s.io"
 _REQUESTS = "system:certificates.k8s.io:certificatesigningrequests"
 #: Binding -> (ClusterRole, group)
-_BOUND = {
+_CLUSTER_ROLE_BINDINGS = {
     "kubeadm:kubelet-bootstrap": ("system:node-bootstrapper", GROUP),
     "kubeadm:node-autoapprove-bootstrap": (f"{_REQUESTS}:nodeclient", GROUP),
     "kubeadm:node-autoapprove-certificate-rotation": (f"{_REQUESTS}:selfnodeclient", "system:nodes"),
 }
 #: Role -> (namespace, the one object that it may read, subject)
-_READ = {
+_READER_ROLES = {
     "kubeadm:bootstrap-signer-clusterinfo": (tokens.INFO_NAMESPACE, tokens.INFO, ("User", "system:anonymous")),
     "minik8s:network": ("kube-system", NETWORK, ("Group", "system:nodes")),
     "kubeadm:kubeadm-certs": ("kube-system", uploadcerts.NAME, ("Group", GROUP)),
@@ -58,7 +61,8 @@ def joinable(spec: Spec) -> str:
         raise ClusterError("other machines cannot join a dual-stack cluster: routing between machines is IPv4 only")
     if not spec.settings.get("hosts"):
         raise ClusterError(
-            f"no other machine reaches this cluster yet: mk8s up --name {spec.name} --listen ADDRESS, with an address of this machine"
+            "no other machine reaches this cluster yet: "
+            f"mk8s up --name {spec.name} --listen ADDRESS, with an address of this machine"
         )
     return spec.api_url(host=spec.settings["hosts"][0])
 
@@ -67,10 +71,10 @@ def address(spec: Spec) -> str:
     """Return the IPv4 address at which other control planes reach this host. Raises ClusterError if none can join."""
     if not spec.members:
         raise ClusterError("control planes cannot join a cluster that uses an external etcd")
-    found = [host for host in spec.settings["hosts"] if ipv4(host)]
-    if not found:
+    addresses = [host for host in spec.settings["hosts"] if ipv4(host)]
+    if not addresses:
         raise ClusterError(f"control planes need an address, not a name: mk8s up --name {spec.name} --listen ADDRESS")
-    return str(found[0])
+    return str(addresses[0])
 
 
 async def ensure_bootstrap_objects(client: "Client", home: Home, spec: Spec) -> None:
@@ -80,45 +84,48 @@ async def ensure_bootstrap_objects(client: "Client", home: Home, spec: Spec) -> 
 
 
 def _objects(home: Home, spec: Spec) -> Iterator[tuple[str, str, dict[str, Any]]]:
+    """Yield the objects that joining needs, each with its API version and resource name."""
     authority = base64.b64encode((home.pki / "ca.crt").read_bytes()).decode()
     cluster = {"name": "", "cluster": {"server": joinable(spec), "certificate-authority-data": authority}}
     kubeconfig = {"apiVersion": "v1", "kind": "Config", "clusters": [cluster], "contexts": [], "users": []}
-    network = {"nodes": spec.subnet, "pods": spec.cluster_cidr, "services": SERVICE_CIDR, "dns": spec.dns_address}
+    network_config = {
+        "nodes": spec.subnet,
+        "pods": spec.cluster_cidr,
+        "services": SERVICE_CIDR,
+        "dns": spec.dns_address,
+    }
     if address := spec.settings.get("store"):
-        network["store"] = f"https://{address}:{spec.port(f'{spec.members[0]}/client')}"
+        network_config["store"] = f"https://{address}:{spec.port(f'{spec.members[0]}/client')}"
     if spec.settings.get("wireguard"):
-        network["wireguard"] = f"{wireguard.public_key(home)} {wireguard.port(spec)}"
-    yield (
-        "v1",
-        "configmaps",
-        _map(tokens.INFO_NAMESPACE, tokens.INFO, {"kubeconfig": orjson.dumps(kubeconfig).decode()}),
-    )
-    yield "v1", "configmaps", _map("kube-system", NETWORK, network)
-    for name, (role, group) in _BOUND.items():
+        network_config["wireguard"] = f"{wireguard.public_key(home)} {wireguard.port(spec)}"
+    cluster_info = {"kubeconfig": orjson.dumps(kubeconfig).decode()}
+    yield "v1", "configmaps", _config_map(tokens.INFO_NAMESPACE, tokens.INFO, cluster_info)
+    yield "v1", "configmaps", _config_map("kube-system", NETWORK, network_config)
+    yield from _rbac_objects()
+
+
+def _rbac_objects() -> Iterator[tuple[str, str, dict[str, Any]]]:
+    for name, (role, group) in _CLUSTER_ROLE_BINDINGS.items():
         binding = {
             "metadata": {"name": name},
-            "roleRef": _role("ClusterRole", role),
+            "roleRef": _role_ref("ClusterRole", role),
             "subjects": [_subject("Group", group)],
         }
         yield f"{_RBAC}/v1", "clusterrolebindings", binding
-    for name, (namespace, readable, who) in _READ.items():
+    for name, (namespace, readable, subject) in _READER_ROLES.items():
         metadata = {"name": name, "namespace": namespace}
         plural = "secrets" if readable == uploadcerts.NAME else "configmaps"
         rule = {"apiGroups": [""], "resources": [plural], "resourceNames": [readable], "verbs": ["get"]}
         yield f"{_RBAC}/v1", "roles", {"metadata": metadata, "rules": [rule]}
-        subjects = [_subject(*who)]
-        yield (
-            f"{_RBAC}/v1",
-            "rolebindings",
-            {"metadata": metadata, "roleRef": _role("Role", name), "subjects": subjects},
-        )
+        binding = {"metadata": metadata, "roleRef": _role_ref("Role", name), "subjects": [_subject(*subject)]}
+        yield f"{_RBAC}/v1", "rolebindings", binding
 
 
-def _map(namespace: str, name: str, data: dict[str, str]) -> dict[str, Any]:
+def _config_map(namespace: str, name: str, data: dict[str, str]) -> dict[str, Any]:
     return {"metadata": {"name": name, "namespace": namespace}, "data": data}
 
 
-def _role(kind: str, name: str) -> dict[str, str]:
+def _role_ref(kind: str, name: str) -> dict[str, str]:
     return {"apiGroup": _RBAC, "kind": kind, "name": name}
 
 
@@ -145,38 +152,53 @@ async def _ensure(client: "Client", api_version: str, plural: str, obj: dict[str
 
 
 def generate() -> str:
-    letters = string.ascii_lowercase + string.digits
-    identity, secret = ("".join(secrets.choice(letters) for _ in range(length)) for length in (6, 16))
-    return f"{identity}.{secret}"
+    """Return a random token: its ID, a dot, and its secret."""
+    return f"{_random_text(_ID_LENGTH)}.{_random_text(_SECRET_LENGTH)}"
+
+
+def _random_text(length: int) -> str:
+    return "".join(secrets.choice(string.ascii_lowercase + string.digits) for _ in range(length))
 
 
 def secret(token: str, seconds: float, description: str, now: float) -> dict[str, Any]:
     """Build the Secret of a bootstrap token that expires in ``seconds``, or never if that is 0."""
-    found = tokens.FORM.fullmatch(token)
-    if found is None:
+    match = tokens.FORM.fullmatch(token)
+    if match is None:
         raise ClusterError(f"{token!r} is not a valid token: want 6 lower-case letters or digits, a dot, and 16 more")
     data = {
-        "token-id": found[1],
-        "token-secret": found[2],
+        "token-id": match[1],
+        "token-secret": match[2],
         "usage-bootstrap-authentication": "true",
         "usage-bootstrap-signing": "true",
         "auth-extra-groups": GROUP,
         "description": description,
         "expiration": meta.format_time(now + seconds) if seconds else "",
     }
-    metadata = {"name": f"{tokens.PREFIX}{found[1]}", "namespace": tokens.NAMESPACE}
-    return {"metadata": metadata, "type": tokens.TYPE, "stringData": {k: v for k, v in data.items() if v}}
+    metadata = {"name": f"{tokens.PREFIX}{match[1]}", "namespace": tokens.NAMESPACE}
+    return {
+        "metadata": metadata,
+        "type": tokens.TYPE,
+        "stringData": {key: value for key, value in data.items() if value},
+    }
 
 
 def row(obj: dict[str, Any], now: float) -> list[str]:
     """Format a token's Secret as a row of ``kubeadm token list``, without the groups."""
     data = tokens.data(obj)
-    left = tokens.time_left(data.get("expiration", ""), now)
-    usages = "usage-bootstrap-"
-    shown = "<forever>" if left == float("inf") else str(datetime.timedelta(seconds=int(left))) if left else "<invalid>"
-    does = sorted(key.removeprefix(usages) for key, value in data.items() if key.startswith(usages) and value == "true")
-    token = f"{data.get('token-id')}.{data.get('token-secret')}"
-    return [token, shown, data.get("expiration") or "<never>", ",".join(does), data.get("description") or "<none>"]
+    enabled = [key for key, value in data.items() if key.startswith(_USAGE_PREFIX) and value == "true"]
+    return [
+        f"{data.get('token-id')}.{data.get('token-secret')}",
+        _format_ttl(tokens.time_left(data.get("expiration", ""), now)),
+        data.get("expiration") or "<never>",
+        ",".join(sorted(key.removeprefix(_USAGE_PREFIX) for key in enabled)),
+        data.get("description") or "<none>",
+    ]
+
+
+def _format_ttl(seconds: float) -> str:
+    if seconds == float("inf"):
+        return "<forever>"
+    return str(datetime.timedelta(seconds=int(seconds))) if seconds else "<invalid>"
 
 
 def _admin(home: Home) -> "Client":
@@ -185,29 +207,31 @@ def _admin(home: Home) -> "Client":
     return Client(Config.load(str(home.own_kubeconfig)), user_agent="mk8s-token")
 
 
-async def create(home: Home, spec: Spec, made: dict[str, Any], certificate_key: str = "") -> None:
-    """Create the bootstrap token Secret ``made``, and wait until ``cluster-info`` is signed with it, so that it is
-    usable at once.
+async def create(home: Home, spec: Spec, token_secret: dict[str, Any], certificate_key: str = "") -> None:
+    """Create the bootstrap token Secret, and wait until ``cluster-info`` is signed with it, so that it is usable.
 
     With a ``certificate_key``, also upload the encrypted CA keys for a joining control plane.
     """
     from minik8s.kubeclient import ApiError
 
-    identity = made["stringData"]["token-id"]
+    token_id = token_secret["stringData"]["token-id"]
     async with _admin(home) as client:
         await ensure_bootstrap_objects(client, home, spec)
         try:
-            token = await client.resource("v1", "secrets").create(made)
+            token = await client.resource("v1", "secrets").create(token_secret)
         except ApiError as error:
             if error.already_exists:
-                raise ClusterError(f"there is a token {identity} already") from None
+                raise ClusterError(f"there is a token {token_id} already") from None
             raise
         if certificate_key:
             await _ensure(client, "v1", "secrets", uploadcerts.secret(home, certificate_key, token))
-        maps = client.resource("v1", "configmaps")
+        config_maps = client.resource("v1", "configmaps")
         try:
             async with asyncio.timeout(_TIMEOUT):
-                while tokens.SIGNATURE + identity not in (await maps.get(tokens.INFO, tokens.INFO_NAMESPACE))["data"]:
+                while (
+                    tokens.SIGNATURE + token_id
+                    not in (await config_maps.get(tokens.INFO, tokens.INFO_NAMESPACE))["data"]
+                ):
                     await asyncio.sleep(0.05)
         except TimeoutError:
             raise ClusterError(
@@ -217,8 +241,10 @@ async def create(home: Home, spec: Spec, made: dict[str, Any], certificate_key: 
 
 async def listed(home: Home) -> list[dict[str, Any]]:
     async with _admin(home) as client:
-        found = await client.resource("v1", "secrets").list(tokens.NAMESPACE, field_selector=f"type={tokens.TYPE}")
-    return list(found["items"])
+        secret_list = await client.resource("v1", "secrets").list(
+            tokens.NAMESPACE, field_selector=f"type={tokens.TYPE}"
+        )
+    return list(secret_list["items"])
 
 
 async def delete(home: Home, identity: str) -> None:

@@ -5,12 +5,12 @@ VXLAN device with a cluster address and static entries for its peers. Learning i
 are dropped.
 """
 
-import json
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address
 from pathlib import Path
 
 from minik8s.cluster import ClusterError
+from minik8s.cluster.machines import _iproute
 from minik8s.cluster.networking import network
 from minik8s.cluster.spec import Spec
 
@@ -37,6 +37,7 @@ class VxlanEndpoint:
 
 
 def link_address(machine: IPv4Address) -> str:
+    """Return the MAC address of a joined host's VXLAN device: a locally administered prefix, then its IP address."""
     return ":".join(f"{byte:02x}" for byte in (0x0A, 0x59, *machine.packed))
 
 
@@ -51,7 +52,7 @@ def is_routed(machine: str) -> bool:
     """Return whether the route to a host goes through a gateway. Raises ClusterError if the address is local or not
     unicast.
     """
-    [route] = json.loads(network.run(["ip", "-json", "-4", "route", "get", machine]))
+    route = _iproute.route_to(machine)
     if route.get("type", "unicast") != "unicast":
         raise ClusterError(f"{machine} is not another machine's address: its route is {route['type']}")
     return "gateway" in route
@@ -60,14 +61,14 @@ def is_routed(machine: str) -> bool:
 def ensure(spec: Spec, end: VxlanEndpoint, far: list[str]) -> None:
     """Create the VXLAN device with entries for the hosts in ``far``, or delete it if there are none."""
     name = device(spec)
-    there = name in network.all_links()
+    exists = name in network.all_links()
     if not far:
-        if there:
+        if exists:
             network.run(["ip", "link", "del", name])
         return
-    if not there:
-        kind = ["type", "vxlan", "id", str(spec.slot + 1), "dstport", str(PORT), "nolearning"]
-        network.run(["ip", "link", "add", name, "address", end.link, "mtu", str(_tunnel_mtu(far[0])), *kind])
+    if not exists:
+        vxlan_options = ["type", "vxlan", "id", str(spec.slot + 1), "dstport", str(PORT), "nolearning"]
+        network.run(["ip", "link", "add", name, "address", end.link, "mtu", str(_tunnel_mtu(far[0])), *vxlan_options])
         # Reverse-path filtering, so that a peer cannot spoof source addresses.
         Path(f"/proc/sys/net/ipv4/conf/{name}/rp_filter").write_text("1")
     network.run(["ip", "addr", "replace", f"{end.address}/32", "dev", name])
@@ -80,8 +81,8 @@ def ensure(spec: Spec, end: VxlanEndpoint, far: list[str]) -> None:
 
 def _tunnel_mtu(machine: str) -> int:
     """Return the MTU for a tunnel to a host: the outgoing link's, less the VXLAN overhead."""
-    [route] = json.loads(network.run(["ip", "-json", "-4", "route", "get", machine]))
-    return int(network.all_links()[route["dev"]]["mtu"]) - _OVERHEAD
+    uplink = _iproute.route_to(machine)["dev"]
+    return int(network.all_links()[uplink]["mtu"]) - _OVERHEAD
 
 
 def input_rules(far: list[str]) -> list[str]:

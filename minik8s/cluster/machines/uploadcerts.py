@@ -17,21 +17,30 @@ from minik8s.cluster.home import Home
 from minik8s.componentbase.host import statefile
 
 NAME = "kubeadm-certs"
-_PAIRS = ("ca", "etcd/ca", "front-proxy-ca")
-_FILES = (*(f"{pair}.{suffix}" for pair in _PAIRS for suffix in ("crt", "key")), "sa.key", "sa.pub")
-_NONCE = 12
+_FILES = (
+    "ca.crt",
+    "ca.key",
+    "etcd/ca.crt",
+    "etcd/ca.key",
+    "front-proxy-ca.crt",
+    "front-proxy-ca.key",
+    "sa.key",
+    "sa.pub",
+)
+_KEY_BYTES = 32
+_NONCE_BYTES = 12
 
 
 def new_key() -> str:
-    return os.urandom(32).hex()
+    return os.urandom(_KEY_BYTES).hex()
 
 
 def secret(home: Home, key: str, token: dict[str, Any]) -> dict[str, Any]:
-    """Build the ``kubeadm-certs`` Secret: the CA files encrypted with ``key``, owned by the bootstrap ``token`` Secret."""
+    """Build the ``kubeadm-certs`` Secret: the CA files encrypted with ``key``, owned by the ``token`` Secret."""
     cipher = AESGCM(bytes.fromhex(key))
     data = {}
     for file in _FILES:
-        nonce = os.urandom(_NONCE)
+        nonce = os.urandom(_NONCE_BYTES)
         sealed = nonce + cipher.encrypt(nonce, (home.pki / file).read_bytes(), None)
         data[file.replace("/", "-")] = base64.b64encode(sealed).decode()
     owner = {"apiVersion": "v1", "kind": "Secret", "name": token["metadata"]["name"], "uid": token["metadata"]["uid"]}
@@ -43,8 +52,10 @@ def unpack(data: dict[str, str], key: str, home: Home) -> None:
     """Decrypt the ``kubeadm-certs`` data into the cluster's pki directory. Raises ClusterError if the key is wrong."""
     try:
         cipher = AESGCM(bytes.fromhex(key))
-        opened = {file: base64.b64decode(data[file.replace("/", "-")]) for file in _FILES}
-        plain = {file: cipher.decrypt(raw[:_NONCE], raw[_NONCE:], None) for file, raw in opened.items()}
+        sealed_files = {file: base64.b64decode(data[file.replace("/", "-")]) for file in _FILES}
+        plain = {
+            file: cipher.decrypt(raw[:_NONCE_BYTES], raw[_NONCE_BYTES:], None) for file, raw in sealed_files.items()
+        }
     except (KeyError, ValueError, InvalidTag):
         raise ClusterError(
             "--certificate-key cannot decrypt the cluster's CA keys: use the most recently printed join command"

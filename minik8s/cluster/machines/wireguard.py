@@ -14,7 +14,6 @@ allowed IPs are that Node's pod CIDR.
 Without kernel support, wireguard-go is used; it exits when its link is deleted.
 """
 
-import json
 import os
 import re
 import shutil
@@ -31,6 +30,7 @@ from urllib.parse import urlsplit
 from minik8s.apimachinery.addresses import ipv4
 from minik8s.cluster import ClusterError
 from minik8s.cluster.home import Home
+from minik8s.cluster.machines import _iproute
 from minik8s.cluster.networking import network
 from minik8s.cluster.spec import Spec
 from minik8s.componentbase.host import statefile
@@ -38,11 +38,12 @@ from minik8s.componentbase.host import statefile
 #: Node annotations: the host's public key, and its address for direct peers.
 KEY = "minik8s.io/wireguard-key"
 ADDRESS = "minik8s.io/wireguard-address"
-_FORM = re.compile(r"[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=")
+_KEY_FORMAT = re.compile(r"[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=")
 #: The first cluster's port; each cluster adds its slot number.
 _PORT = 8483
 #: The routing protocol number that marks our routes.
 _PROTOCOL = "96"
+_FALLBACK_METRIC = "9999"
 #: Seconds between the keepalives that hold NAT mappings open.
 _KEEPALIVE = 25
 #: Seconds to wait for the first host to accept a connection.
@@ -80,7 +81,7 @@ def require() -> None:
     if shutil.which("wg") is None:
         raise ClusterError("WireGuard needs the command wg, which is missing (Debian package wireguard-tools)")
     trial = f"wg-{os.getpid()}"
-    _make(trial)
+    _create_device(trial)
     network.run(["ip", "link", "del", trial])
 
 
@@ -95,7 +96,7 @@ def public_key(home: Home) -> str:
 def _private_key(home: Home) -> str:
     file = home.pki / "wireguard.key"
     key = file.read_text(errors="replace").strip()
-    if not _FORM.fullmatch(key):
+    if not _KEY_FORMAT.fullmatch(key):
         raise ClusterError(f"{file} is damaged: copy it from a backup, or remove it and join the machines again")
     return key
 
@@ -105,18 +106,18 @@ def node_annotations(home: Home, first: str) -> dict[str, str | None]:
 
     The address is None if the route to ``first``, the host that created the cluster, goes through a gateway.
     """
-    [route] = json.loads(network.run(["ip", "-json", "-4", "route", "get", first]))
+    route = _iproute.route_to(first)
     return {KEY: public_key(home), ADDRESS: None if "gateway" in route else route["prefsrc"]}
 
 
-def _annotation(node: dict[str, Any], what: str) -> str:
-    return str((node["metadata"].get("annotations") or {}).get(what, ""))
+def _annotation(node: dict[str, Any], annotation: str) -> str:
+    return str((node["metadata"].get("annotations") or {}).get(annotation, ""))
 
 
 def keys(spec: Spec, nodes: Iterable[dict[str, Any]]) -> dict[str, str]:
     """Return the valid WireGuard public keys of nodes on other hosts, by node name."""
-    said = {node["metadata"]["name"]: _annotation(node, KEY) for node in nodes}
-    return {name: key for name, key in said.items() if name not in spec.node_names and _FORM.fullmatch(key)}
+    published = {node["metadata"]["name"]: _annotation(node, KEY) for node in nodes}
+    return {name: key for name, key in published.items() if name not in spec.node_names and _KEY_FORMAT.fullmatch(key)}
 
 
 def hub_interface(spec: Spec, keys: dict[str, str], granted: dict[str, IPv4Network]) -> WireGuardInterface:
@@ -141,10 +142,15 @@ def rules(spec: Spec, end: WireGuardInterface, plain: list[str]) -> list[str]:
     link = device(spec)
     refused = "REJECT --reject-with icmp-admin-prohibited"
     sources = [f"-i {link}", f"-i {spec.bridge} -s {spec.subnet}", *(f"-s {source}" for source in plain)]
-    found = [f"-i {link} -o {spec.bridge} -j ACCEPT"]
-    for there in sorted({there for networks in end.peers.values() for there in networks}):
-        found += [*(f"{source} -d {there} -j ACCEPT" for source in sources), f"-d {there} -j {refused}"]
-    return found
+    forward_rules = [f"-i {link} -o {spec.bridge} -j ACCEPT"]
+    for cidr in sorted(_allowed_ips(end)):
+        forward_rules += [f"{source} -d {cidr} -j ACCEPT" for source in sources]
+        forward_rules.append(f"-d {cidr} -j {refused}")
+    return forward_rules
+
+
+def _allowed_ips(interface: WireGuardInterface) -> set[str]:
+    return set().union(*interface.peers.values())
 
 
 def spoke_interface(
@@ -152,35 +158,42 @@ def spoke_interface(
 ) -> WireGuardInterface:
     """Compute a joined host's WireGuard configuration: the first host and any direct peers."""
     [node] = spec.node_names
-    here = spec.settings["joined"]
-    first = here["wireguard"]
-    peers = {first["key"]: frozenset({spec.subnet})}
-    dial = {first["key"]: f"{here['first']}:{first['port']}"}
-    near = _neighbours(nodes, first["key"])
-    for name in near.keys() & granted.keys() - {node} if node in near else ():
-        key, address = near[name]
-        peers[key], dial[key] = frozenset({str(granted[name])}), f"{address}:{port(spec)}"
-    return WireGuardInterface(first["address"], peers, dial)
+    settings = spec.settings["joined"]
+    hub = settings["wireguard"]
+    peers = {hub["key"]: frozenset({spec.subnet})}
+    dial = {hub["key"]: f"{settings['first']}:{hub['port']}"}
+    neighbours = _neighbours(nodes, hub["key"])
+    if node in neighbours:
+        for name, (key, address) in neighbours.items():
+            if name != node and name in granted:
+                peers[key] = frozenset({str(granted[name])})
+                dial[key] = f"{address}:{port(spec)}"
+    return WireGuardInterface(hub["address"], peers, dial)
 
 
-def _neighbours(nodes: Iterable[dict[str, Any]], first: str) -> dict[str, tuple[str, str]]:
+def _neighbours(nodes: Collection[dict[str, Any]], first: str) -> dict[str, tuple[str, str]]:
     """Return ``(public key, address)`` by node name for the joined hosts that peer directly instead of through the hub.
 
     These are the Nodes that publish an address and a key which no other Node has, nor the hub (``first`` is its
     key). WireGuard ignores unknown peers, so both sides must agree: every host computes this from the same Nodes,
     its own included.
     """
-    said = [(node["metadata"]["name"], _annotation(node, KEY), ipv4(_annotation(node, ADDRESS))) for node in nodes]
-    claimed = Counter([first, *(key for _, key, _ in said)])
-    return {name: (key, str(ip)) for name, key, ip in said if ip and _FORM.fullmatch(key) and claimed[key] == 1}
+    claims = Counter([first, *(_annotation(node, KEY) for node in nodes)])
+    neighbours = {}
+    for node in nodes:
+        key = _annotation(node, KEY)
+        address = ipv4(_annotation(node, ADDRESS))
+        if address and _KEY_FORMAT.fullmatch(key) and claims[key] == 1:
+            neighbours[node["metadata"]["name"]] = (key, str(address))
+    return neighbours
 
 
-def parse_hub(said: Mapping[str, Any]) -> dict[str, Any]:
+def parse_hub(config: Mapping[str, Any]) -> dict[str, Any]:
     """Parse the ``wireguard`` entry of the network ConfigMap's data, and return the hub's public ``key`` and UDP
     ``port``.
     """
-    key, _, number = str(said["wireguard"]).partition(" ")
-    if not _FORM.fullmatch(key) or not number.isdecimal():
+    key, _, number = str(config["wireguard"]).partition(" ")
+    if not _KEY_FORMAT.fullmatch(key) or not number.isdecimal():
         raise ClusterError("the cluster's WireGuard configuration is invalid")
     return {"key": key, "port": int(number)}
 
@@ -188,25 +201,26 @@ def parse_hub(said: Mapping[str, Any]) -> dict[str, Any]:
 def ensure(spec: Spec, home: Home, end: WireGuardInterface) -> None:
     """Create and configure the WireGuard interface and its routes. Idempotent."""
     name = device(spec)
-    made = name not in network.all_links()
-    if made:
-        _make(name)
-    if end.dial and not made and not _hub_responds(spec):  # re-adding the peer forces a new handshake
+    is_new = name not in network.all_links()
+    if is_new:
+        _create_device(name)
+    if end.dial and not is_new and not _hub_responds(spec):  # re-adding the peer forces a new handshake
         network.run(["wg", "set", name, "peer", spec.settings["joined"]["wireguard"]["key"], "remove"])
-    if made or _configured_peers(name) != end.peers:
+    if is_new or _configured_peers(name) != end.peers:
         network.run(["wg", "syncconf", name, "/dev/stdin"], _configuration(spec, home, end))
     network.run(["ip", "addr", "replace", f"{end.address}/32", "dev", name])
     network.run(["ip", "link", "set", name, "up"])
-    _route(spec, {there for networks in end.peers.values() for there in networks})
+    _sync_routes(spec, _allowed_ips(end))
 
 
-def _make(name: str) -> None:
+def _create_device(name: str) -> None:
     try:
         network.run(["ip", "link", "add", name, "type", "wireguard"])
     except ClusterError:
         if shutil.which("wireguard-go") is None or not Path("/dev/net/tun").exists():
             raise ClusterError(
-                "this machine's kernel has no WireGuard, and there is no wireguard-go in its place (Debian package wireguard-go)"
+                "this machine's kernel has no WireGuard, and there is no wireguard-go in its place "
+                "(Debian package wireguard-go)"
             ) from None
         network.run(["wireguard-go", name])
 
@@ -216,10 +230,10 @@ def _hub_responds(spec: Spec) -> bool:
 
     This detects that the hub has rebooted, which WireGuard alone would take minutes to notice.
     """
-    inside = str(IPv4Network(spec.subnet)[1])
+    hub_address = str(IPv4Network(spec.subnet)[1])
     port = urlsplit(spec.settings["joined"]["server"]).port
     try:
-        socket.create_connection((inside, port), timeout=_PROBE_TIMEOUT).close()
+        socket.create_connection((hub_address, port), timeout=_PROBE_TIMEOUT).close()
     except ConnectionRefusedError:
         return True
     except OSError:
@@ -233,33 +247,33 @@ def _configured_peers(name: str) -> dict[str, frozenset[str]]:
 
 
 def _configuration(spec: Spec, home: Home, end: WireGuardInterface) -> str:
-    lines = ["[Interface]", f"PrivateKey = {_private_key(home)}"]
-    lines.append(f"ListenPort = {port(spec)}")
+    lines = ["[Interface]", f"PrivateKey = {_private_key(home)}", f"ListenPort = {port(spec)}"]
     for key, networks in end.peers.items():
         lines += ["[Peer]", f"PublicKey = {key}", f"AllowedIPs = {', '.join(sorted(networks))}"]
-        lines += [f"Endpoint = {end.dial[key]}", f"PersistentKeepalive = {_KEEPALIVE}"] if key in end.dial else []
+        if key in end.dial:
+            lines += [f"Endpoint = {end.dial[key]}", f"PersistentKeepalive = {_KEEPALIVE}"]
     return "\n".join([*lines, ""])
 
 
-def _route(spec: Spec, wanted: set[str]) -> None:
-    """Sync the routes through WireGuard. Each has an unreachable fallback route, so that nothing is sent unencrypted if
-    the link is gone.
+def _sync_routes(spec: Spec, cidrs: set[str]) -> None:
+    """Route exactly ``cidrs`` through WireGuard.
+
+    Each also gets an unreachable fallback route, so that nothing is sent unencrypted if the link is gone.
     """
-    shown = json.loads(
-        network.run(["ip", "-json", "-4", "route", "show", "root", spec.subnet, "proto", _PROTOCOL]) or "[]"
-    )
-    found = {(route["dst"], route.get("type") == "unreachable") for route in shown}
-    for there, nowhere in found:
-        if there not in wanted:
-            network.run(["ip", "route", "del", *(["unreachable"] if nowhere else []), there, "proto", _PROTOCOL])
-    for there in wanted:
-        if (there, True) not in found:
-            network.run(["ip", "route", "replace", "unreachable", there, "metric", "9999", "proto", _PROTOCOL])
-        if (there, False) not in found:
-            network.run(["ip", "route", "replace", there, "dev", device(spec), "proto", _PROTOCOL])
+    routes = _iproute.routes_within(spec.subnet, _PROTOCOL)
+    fallbacks = {route["dst"] for route in routes if route.get("type") == "unreachable"}
+    tunnelled = {route["dst"] for route in routes if route.get("type") != "unreachable"}
+    for cidr in tunnelled - cidrs:
+        network.run(["ip", "route", "del", cidr, "proto", _PROTOCOL])
+    for cidr in fallbacks - cidrs:
+        network.run(["ip", "route", "del", "unreachable", cidr, "proto", _PROTOCOL])
+    for cidr in cidrs - fallbacks:
+        network.run(["ip", "route", "replace", "unreachable", cidr, "metric", _FALLBACK_METRIC, "proto", _PROTOCOL])
+    for cidr in cidrs - tunnelled:
+        network.run(["ip", "route", "replace", cidr, "dev", device(spec), "proto", _PROTOCOL])
 
 
 def remove(spec: Spec) -> None:
-    _route(spec, set())
+    _sync_routes(spec, set())
     if device(spec) in network.all_links():
         network.run(["ip", "link", "del", device(spec)])

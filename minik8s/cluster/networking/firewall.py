@@ -22,6 +22,8 @@ from minik8s.componentbase.linux.nftables import ACCEPT, Chain, Nftables, Rule, 
 _FIREWALLD = "firewalld"
 #: A handshake inside one kernel takes microseconds; this allows for a lost ARP request.
 _PROBE_SECONDS = 3.0
+_FILTER_HOOKS = (nftables.INPUT, nftables.FORWARD, nftables.OUTPUT)
+_IP_FAMILIES = (nftables.INET, nftables.IP, nftables.IP6)
 
 
 def _comment(spec: Spec) -> str:
@@ -29,20 +31,30 @@ def _comment(spec: Spec) -> str:
 
 
 def _filter_tables(netlink: Nftables) -> Iterator[tuple[list[Chain], list[Rule]]]:
-    """Yield the input, forward and output chains of each IP table that is not a cluster's, with all the table's rules."""
+    """Yield the input, forward and output chains of each IP table that is not a cluster's, with its rules."""
     tables: dict[tuple[int, str], list[Chain]] = {}
     for chain in netlink.chains():
-        hooked = chain.kind == "filter" and chain.hook in (nftables.INPUT, nftables.FORWARD, nftables.OUTPUT)
-        if hooked and chain.family in (nftables.INET, nftables.IP, nftables.IP6) and not chain.table.startswith("mk8s"):
+        filters_ip = chain.kind == "filter" and chain.hook in _FILTER_HOOKS and chain.family in _IP_FAMILIES
+        if filters_ip and not chain.table.startswith("mk8s"):
             tables.setdefault((chain.family, chain.table), []).append(chain)
     for (family, table), chains in tables.items():
         yield chains, netlink.rules(family, table)
 
 
 def _denying(netlink: Nftables) -> Iterator[tuple[Chain, list[Rule]]]:
+    """Yield each filter chain that may deny packets, by its policy or a rule of its table, with that table's rules."""
     for chains, rules in _filter_tables(netlink):
         denies = any(rule.denies for rule in rules)
         yield from ((chain, rules) for chain in chains if chain.drops or denies)
+
+
+def _denying_cluster(netlink: Nftables, spec: Spec) -> Iterator[tuple[Chain, list[Rule]]]:
+    """Like :func:`_denying`, without the tables that the cluster does not use or iptables has opened for it."""
+    opened = {(chain.family, chain.table) for chain in netlink.chains() if chain.name == f"MK8S-{spec.slot}"}
+    for chain, rules in _denying(netlink):
+        is_used = spec.dual or chain.family != nftables.IP6
+        if is_used and (chain.family, chain.table) not in opened:
+            yield chain, rules
 
 
 def _open() -> Nftables | None:
@@ -74,28 +86,28 @@ def active() -> list[str]:
     if (netlink := _open()) is None:
         return []
     with netlink:
-        found = (chain.table for chain, _ in _denying(netlink) if chain.hook != nftables.FORWARD)
-        return list(dict.fromkeys(found))
+        tables = (chain.table for chain, _ in _denying(netlink) if chain.hook != nftables.FORWARD)
+        return list(dict.fromkeys(tables))
 
 
 def allow(spec: Spec) -> list[str]:
     """Let the bridge through firewalld and native nftables rulesets. Returns the tables that might still block it."""
     if (netlink := _open()) is None:
         return []
-    into = iifname(spec.bridge) + ACCEPT
-    out = oifname(spec.bridge) + ACCEPT
-    wanted = {nftables.INPUT: [into], nftables.OUTPUT: [out], nftables.FORWARD: [into, out]}
+    accept_incoming = iifname(spec.bridge) + ACCEPT
+    accept_outgoing = oifname(spec.bridge) + ACCEPT
+    wanted = {
+        nftables.INPUT: [accept_incoming],
+        nftables.OUTPUT: [accept_outgoing],
+        nftables.FORWARD: [accept_incoming, accept_outgoing],
+    }
     with netlink:
-        denying = list(_denying(netlink))
-        # Where iptables put our chain, it has done this already.
-        done = {(c.family, c.table) for c in netlink.chains() if c.name == f"MK8S-{spec.slot}"}
-        denying = [(c, r) for c, r in denying if (c.family, c.table) not in done]
-        denying = [(c, r) for c, r in denying if spec.dual or c.family != nftables.IP6]
+        denying = list(_denying_cluster(netlink, spec))
         tables = list(dict.fromkeys(chain.table for chain, _ in denying))
-        zoned = _FIREWALLD in tables and _firewall_cmd(f"--change-interface={spec.bridge}")
+        is_in_trusted_zone = _FIREWALLD in tables and _firewall_cmd(f"--change-interface={spec.bridge}")
         for chain, rules in denying:
-            present = any(rule.chain == chain.name and rule.comment == _comment(spec) for rule in rules)
-            if present or (zoned and chain.table == _FIREWALLD):
+            has_our_rules = any(rule.chain == chain.name and rule.comment == _comment(spec) for rule in rules)
+            if has_our_rules or (is_in_trusted_zone and chain.table == _FIREWALLD):
                 continue
             assert chain.hook is not None
             try:
@@ -140,14 +152,19 @@ def loopback_remedy() -> str:
     if (netlink := _open()) is not None:
         with netlink:
             for chain, _ in _denying(netlink):
-                if chain.hook != nftables.FORWARD and chain.family != nftables.IP6 and not chain.name.isupper():
-                    place = shlex.join(["inet" if chain.family == nftables.INET else "ip", chain.table, chain.name])
-                    commands.append(
-                        f"sudo nft insert rule {place} {'iif' if chain.hook == nftables.INPUT else 'oif'} lo accept"
-                    )
+                sees_loopback = chain.hook != nftables.FORWARD and chain.family != nftables.IP6
+                belongs_to_iptables = chain.name.isupper()
+                if sees_loopback and not belongs_to_iptables:
+                    commands.append(_accept_loopback_command(chain))
     return " && ".join(
         commands or ["sudo iptables -I INPUT -i lo -j ACCEPT", "sudo iptables -I OUTPUT -o lo -j ACCEPT"]
     )
+
+
+def _accept_loopback_command(chain: Chain) -> str:
+    family = "inet" if chain.family == nftables.INET else "ip"
+    direction = "iif" if chain.hook == nftables.INPUT else "oif"
+    return f"sudo nft insert rule {shlex.join([family, chain.table, chain.name])} {direction} lo accept"
 
 
 def blocked_message(spec: Spec, tables: list[str]) -> str:

@@ -19,6 +19,9 @@ from minik8s.cluster.spec import Spec
 
 NAME = "gateway-0"
 NETNS = "/run/netns"
+#: The numbers of the address pools, which are their third octet.
+_LOAD_BALANCER_POOL = 1
+_GATEWAY_POOL = 2
 #: Watch path -> the process to start when it reports an object.
 TRIGGERS = {
     "/apis/networking.k8s.io/v1/ingresses?watch=true": "ingress",
@@ -42,9 +45,10 @@ def pool(spec: Spec, number: int) -> str:
 
     If the host has no route to the nodes, the pool is a loopback network specific to the cluster.
     """
-    if spec.bridged and not (spec.rootless and number == 1):
+    if spec.bridged and not (spec.rootless and number == _LOAD_BALANCER_POOL):
         return f"10.{64 + spec.slot}.{number}.0/24"
-    return f"127.{100 + spec.ports.get('apiserver-0', 0) % 100}.{number}.0/24"
+    second_octet = 100 + spec.ports.get("apiserver-0", 0) % 100
+    return f"127.{second_octet}.{number}.0/24"
 
 
 def pool6(spec: Spec) -> str:
@@ -62,77 +66,91 @@ def full_plan(spec: Spec, home: Home) -> Plan:
         from minik8s.cluster.machines import joined
 
         return joined.plan(spec, home)
-    result = plan(spec, home)
+    cluster_plan = plan(spec, home)
     if spec.settings:
         from minik8s.cluster.config import overrides  # imported lazily: few clusters have overrides
 
-        overrides.apply(result, spec, home)
+        overrides.apply(cluster_plan, spec, home)
     if "upstream" in spec.settings:
         from minik8s.cluster._upstream import plan as upstream
 
-        upstream.apply(result, spec, home)
-    address = spec.node_address(NAME)
-    namespace = spec.namespace(NAME) if spec.bridged else ""
+        upstream.apply(cluster_plan, spec, home)
+    _add_credentials(cluster_plan, spec)
+    if spec.has_addon("ingress"):
+        cluster_plan.on_demand.append(_ingress_controller(spec, home))
+    cluster_plan.on_demand.append(_cloud_provider(spec, home))
+    if spec.rootless:
+        from minik8s.cluster.networking import rootless
+
+        rootless.place(cluster_plan, spec, home)
+    federation.add_to_plan(cluster_plan, spec, home)
+    return cluster_plan
+
+
+def _add_credentials(cluster_plan: Plan, spec: Spec) -> None:
     server = spec.api_url(host=spec.host_address)
-    result.certificates += [
+    cluster_plan.certificates += [
         Request("ingress", "minik8s:ingress-controller", client=True),
-        Request("ingress-server", "minik8s-ingress", sans=(address, "localhost"), server=True),
+        Request("ingress-server", "minik8s-ingress", sans=(spec.node_address(NAME), "localhost"), server=True),
         Request("cloud", "system:cloud-controller-manager", client=True),
     ]
-    result.identities += [
+    cluster_plan.identities += [
         Identity("ingress", "minik8s:ingress-controller", "ingress", server),
         Identity("cloud", "system:cloud-controller-manager", "cloud", server),
     ]
-    health = spec.ports.get("ingress/health", 10254)
-    cloud = spec.ports.get("cloud", 10258)
-    ingress = flags_of(
+
+
+def _ingress_controller(spec: Spec, home: Home) -> Process:
+    health_port = spec.ports.get("ingress/health", 10254)
+    flags = flags_of(
         kubeconfig=home.kubeconfigs / "ingress",
-        bind_address=address,
+        bind_address=spec.node_address(NAME),
         http_port=spec.ports.get("ingress/http", 80),
         https_port=spec.ports.get("ingress/https", 443),
-        healthz_port=health,
+        healthz_port=health_port,
         publish_status_address=spec.reached_at(NAME),
-        gateway_pool=pool(spec, 2),
+        gateway_pool=pool(spec, _GATEWAY_POOL),
         tls_cert_file=home.pki / "ingress-server.crt",
         tls_private_key_file=home.pki / "ingress-server.key",
     )
     if not spec.settings.get("ingress-stand-in", True):
-        ingress += flags_of(stand_in="false")
+        flags += flags_of(stand_in="false")
+    return _gateway_process(spec, "ingress", "minik8s.addons.ingress", flags, health_port)
+
+
+def _cloud_provider(spec: Spec, home: Home) -> Process:
+    health_port = spec.ports.get("cloud", 10258)
     routed = spec.bridged and not spec.rootless
-    provider = flags_of(
+    flags = flags_of(
         kubeconfig=home.kubeconfigs / "cloud",
         cloud_provider="local",
         **_balancing(spec, routed=routed),
         instances=f"{NETNS}/{spec.namespace('')}" if routed else "",
-        bind_address=address,
-        secure_port=cloud,
+        bind_address=spec.node_address(NAME),
+        secure_port=health_port,
     )
     if not spec.has_addon("loadBalancer"):  # it still runs, to take back the addresses and finalizers that it gave
-        provider += flags_of(load_balancers="false")
-    if spec.has_addon("ingress"):
-        readyz = f"http://{address}:{health}/readyz"
-        result.on_demand.append(Process("ingress", "minik8s.addons.ingress", ingress, REST, readyz, namespace))
-    readyz = f"http://{address}:{cloud}/readyz"
-    result.on_demand.append(Process("cloud", "minik8s.cloud", provider, REST, readyz, namespace))
-    if spec.rootless:
-        from minik8s.cluster.networking import rootless
+        flags += flags_of(load_balancers="false")
+    return _gateway_process(spec, "cloud", "minik8s.cloud", flags, health_port)
 
-        rootless.place(result, spec, home)
-    federation.add_to_plan(result, spec, home)
-    return result
+
+def _gateway_process(spec: Spec, name: str, module: str, flags: tuple[str, ...], health_port: int) -> Process:
+    readyz = f"http://{spec.node_address(NAME)}:{health_port}/readyz"
+    return Process(name, module, flags, REST, readyz, spec.namespace(NAME) if spec.bridged else "")
 
 
 def _balancing(spec: Spec, *, routed: bool) -> dict[str, str]:
     """Return the cloud provider's flags for its address pool and node network. ``routed`` says that the host has routes
     to the nodes.
     """
+    addresses = pool(spec, _LOAD_BALANCER_POOL)
     if not routed:
-        return {"load_balancer_pool": pool(spec, 1), "node_network": ""}
+        return {"load_balancer_pool": addresses, "node_network": ""}
     nodes = f"{spec.host_address.rpartition('.')[0]}.0/24"
     if not spec.dual:
-        return {"load_balancer_pool": pool(spec, 1), "node_network": nodes}
+        return {"load_balancer_pool": addresses, "node_network": nodes}
     return {
-        "load_balancer_pool": f"{pool(spec, 1)},{pool6(spec)}",
+        "load_balancer_pool": f"{addresses},{pool6(spec)}",
         "node_network": f"{nodes},{spec.node_network6}",
         "node_ip": f"{spec.node_address(NAME)},{spec.node_address6(NAME)}",
     }
@@ -140,11 +158,11 @@ def _balancing(spec: Spec, *, routed: bool) -> dict[str, str]:
 
 def ingress_url(spec: Spec, home: Home) -> str:
     """Return the ingress controller's URL, or an empty string if it is not running."""
-    record = pidfile.load(home.run / "ingress.pid")
-    if record is None or not record.alive:
+    if not pidfile.running(home, "ingress"):
         return ""
     port = spec.ports.get("ingress/http", 80)
-    return f"http://{spec.reached_at(NAME)}{'' if port == 80 else f':{port}'}/"
+    host = spec.reached_at(NAME)
+    return f"http://{host}/" if port == 80 else f"http://{host}:{port}/"
 
 
 def ensure(spec: Spec) -> None:
@@ -165,12 +183,17 @@ def _ensure(spec: Spec) -> None:
     from minik8s.componentbase.linux.rtnetlink import BOOT, LOCAL, UNREACHABLE, Route
 
     network.ensure_nodes(spec, [NAME])
-    both = spec.dual and not spec.rootless
-    # Without root, the addresses of LoadBalancer Services are on the machine's own loopback interface.
-    balancers = [ip_network(cidr) for cidr in [pool(spec, 1), *[pool6(spec)] * both] if not spec.rootless]
-    gateways = ip_network(pool(spec, 2))
+    sysctls = dict(_ROUTER)
+    balancers = []
+    if not spec.rootless:  # otherwise the addresses of LoadBalancer Services are on the machine's loopback interface
+        balancers.append(ip_network(pool(spec, _LOAD_BALANCER_POOL)))
+        if spec.dual:
+            balancers.append(ip_network(pool6(spec)))
+            sysctls |= _ROUTER6
+    gateways = ip_network(pool(spec, _GATEWAY_POOL))
+
     with network.configuring(spec.namespace(NAME)) as netlink:
-        for key, value in (_ROUTER | _ROUTER6 if both else _ROUTER).items():
+        for key, value in sysctls.items():
             Path("/proc/sys", key).write_text(str(value))
         # Unassigned Service addresses are unreachable instead of looping back to the host. Gateway addresses are
         # local.

@@ -7,11 +7,6 @@ from pathlib import Path
 from minik8s.cluster.spec import Spec
 
 _CONF = Path("/proc/sys/net/ipv6/conf")
-#: :func:`prepare_node` as a shell command that then reads :func:`node_lines`; kept for older callers.
-INSIDE = (
-    "cd /proc/sys/net/ipv6/conf && for link in all default eth0; do echo 0 >$link/accept_ra; echo 0 >$link/accept_redirects; "
-    "echo 0 >$link/accept_dad; echo 0 >$link/disable_ipv6; done; exec ip -batch -"
-)
 
 
 def missing() -> str:
@@ -28,17 +23,6 @@ def subnet(spec: Spec) -> str:
 
 def host_address(spec: Spec) -> str:
     return spec.node_network6.removesuffix("/64") + "1"
-
-
-def node_lines(spec: Spec, node: str) -> list[str]:
-    """Return the ``ip -batch`` commands that set a node's IPv6 address and default route.
-
-    Kept for backward compatibility; :mod:`cluster.networking.network` now does this through netlink.
-    """
-    return [
-        f"addr replace {spec.node_address6(node)}/64 dev eth0 nodad",
-        f"route replace default via {host_address(spec)}",
-    ]
 
 
 def disable(*links: str) -> None:

@@ -10,6 +10,7 @@ if TYPE_CHECKING:
     from minik8s.componentbase.linux.nftables import Chain
 
 SERVICE_CIDRS = {4: SERVICE_CIDR, 6: SERVICE_CIDR6}
+_PROHIBITED = {4: "icmp-admin-prohibited", 6: "icmp6-adm-prohibited"}
 
 
 def jumps(spec: Spec) -> dict[str, dict[str, str]]:
@@ -34,10 +35,8 @@ def filter_rules(spec: Spec, version: int = 4, uplinks: Sequence[str] = ()) -> s
     """
     chain = f"MK8S-{spec.slot}"
     bridge = spec.bridge
-    subnet, answer = (
-        (spec.subnet, "icmp-admin-prohibited") if version == 4 else (ipv6.subnet(spec), "icmp6-adm-prohibited")
-    )
-    refuse = f"REJECT --reject-with {answer}"
+    subnet = spec.subnet if version == 4 else ipv6.subnet(spec)
+    refuse = f"REJECT --reject-with {_PROHIBITED[version]}"
     return "\n".join(
         [
             "*filter",

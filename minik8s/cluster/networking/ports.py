@@ -8,7 +8,14 @@ from pathlib import Path
 
 from minik8s.componentbase.host import system
 
+#: Columns of ``/proc/net/tcp``, and the state of a listening socket there.
+_LOCAL_ADDRESS = 1
+_STATE = 3
+_INODE = 9
 _LISTEN = "0A"
+#: The ports that replace a busy one.
+_FIRST_SPARE = 20000
+_SPARE_END = 30000
 
 
 def is_free(port: int) -> bool:
@@ -36,20 +43,21 @@ def claim(port: int) -> bool:
     if not is_free(port):
         return False
     if port not in _held:
-        name = socket.socket(socket.AF_UNIX) if system.LINUX else socket.socket(type=socket.SOCK_DGRAM)
+        marker = socket.socket(socket.AF_UNIX) if system.LINUX else socket.socket(type=socket.SOCK_DGRAM)
         try:
-            name.bind(f"\0mk8s-port-{port}" if system.LINUX else ("127.0.0.1", port))
+            marker.bind(f"\0mk8s-port-{port}" if system.LINUX else ("127.0.0.1", port))
         except OSError:
-            name.close()
+            marker.close()
             return False
-        _held[port] = name
+        _held[port] = marker
     return True
 
 
 def release() -> None:
     """Release all claimed ports. Call once our processes are listening, or have failed."""
     while _held:
-        _held.popitem()[1].close()
+        _, marker = _held.popitem()
+        marker.close()
 
 
 def choose(preferred: int, taken: Iterable[int]) -> int:
@@ -57,10 +65,10 @@ def choose(preferred: int, taken: Iterable[int]) -> int:
     taken = set(taken)
     if preferred not in taken and claim(preferred):
         return preferred
-    for port in range(20000 + preferred % 1000, 30000):
+    for port in range(_FIRST_SPARE + preferred % 1000, _SPARE_END):
         if port not in taken and claim(port):
             return port
-    raise OSError("no free port between 20000 and 30000")
+    raise OSError(f"no free port between {_FIRST_SPARE} and {_SPARE_END}")
 
 
 def holder(port: int) -> str:
@@ -79,7 +87,7 @@ def holder(port: int) -> str:
 
 
 def _listening_inodes(port: int) -> set[str]:
-    found = set()
+    inodes = set()
     for table in ("/proc/net/tcp", "/proc/net/tcp6"):
         try:
             lines = Path(table).read_text().splitlines()[1:]
@@ -87,20 +95,21 @@ def _listening_inodes(port: int) -> set[str]:
             continue
         for line in lines:
             fields = line.split()
-            if fields[3] == _LISTEN and int(fields[1].rpartition(":")[2], 16) == port:
-                found.add(fields[9])
-    return found
+            _, _, hex_port = fields[_LOCAL_ADDRESS].rpartition(":")
+            if fields[_STATE] == _LISTEN and int(hex_port, 16) == port:
+                inodes.add(fields[_INODE])
+    return inodes
 
 
 def _socket_inodes(process: Path) -> set[str]:
-    found = set()
+    inodes = set()
     with suppress(OSError):  # the process has exited, or belongs to another user
         for number in os.listdir(process / "fd"):
             with suppress(FileNotFoundError):  # closed meanwhile
                 target = os.readlink(process / "fd" / number)
                 if target.startswith("socket:["):
-                    found.add(target[8:-1])
-    return found
+                    inodes.add(target.removeprefix("socket:[").removesuffix("]"))
+    return inodes
 
 
 def _command(process: Path) -> str:

@@ -44,28 +44,38 @@ HOST = "host"
 _HOST_PATH = f"/run/netns/{HOST}"
 #: The port of the relay that carries outgoing TCP and DNS to the machine's network.
 EGRESS_PORT = 10253
-_LOOPBACK = "MK8S-LOOPBACK"
-_CLUSTERS = "10.64.0.0/11"
+_LOOPBACK_CHAIN = "MK8S-LOOPBACK"
+_CLUSTER_SUBNETS = "10.64.0.0/11"
 #: The routing table that gives redirected packets a route.
 _TABLE = 100
+_TCP_RULE_PRIORITY = 40000
+_DNS_RULE_PRIORITY = 40001
+_DNS_PORT = 53
 
 T = TypeVar("T")
 _is_inside = False
 
-_NEWNS = 0x20000
-_NEWUSER = 0x10000000
-_REC = 1 << 14
-_SLAVE = 1 << 19
-_OPEN_TREE, _MOVE_MOUNT = 428, 429  # the same numbers on every architecture
-_HERE = -100
-_CLONE = 1
-_RECURSIVE = 0x8000
-_CLOEXEC = 0x80000
-_EMPTY_PATH = 4
-_IDS = (1 << 16) - 1
+_CLONE_NEWNS = 0x20000
+_CLONE_NEWUSER = 0x10000000
+_MS_REC = 1 << 14
+_MS_SLAVE = 1 << 19
+#: System calls with the same numbers on every architecture.
+_SYS_OPEN_TREE = 428
+_SYS_MOVE_MOUNT = 429
+_AT_FDCWD = -100
+_OPEN_TREE_CLONE = 1
+_AT_RECURSIVE = 0x8000
+_OPEN_TREE_CLOEXEC = 0x80000
+_MOVE_MOUNT_F_EMPTY_PATH = 4
+_SUBORDINATE_IDS = (1 << 16) - 1
 _PR_CAP_AMBIENT = 47
-_RAISE = 2
+_PR_CAP_AMBIENT_RAISE = 2
 _CAPABILITY_VERSION = 0x20080522
+_MAX_CAPABILITIES = 64
+#: The fields of ``struct __user_cap_data_struct``, of which capget(2) fills two.
+_PERMITTED = 1
+_INHERITABLE = 2
+_CAPABILITY_FIELDS = 3
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -137,6 +147,7 @@ def enter_host() -> None:
 
 
 def _run_in_fork(work: Callable[[], T]) -> T:
+    """Run ``work`` in a child process, and return its result or raise its exception."""
     reading, writing = os.pipe()
     sys.stdout.flush()
     sys.stderr.flush()
@@ -147,23 +158,24 @@ def _run_in_fork(work: Callable[[], T]) -> T:
     if not pid:
         _send_result(work, writing)
     os.close(writing)
-    with open(reading, "rb") as answers:
+    with open(reading, "rb") as pipe_end:
         while True:
             try:
-                answer = answers.read()
+                pickled = pipe_end.read()
                 break
             except KeyboardInterrupt:  # forward it to the child
                 os.kill(pid, signal.SIGINT)
     os.waitpid(pid, 0)
-    if not answer:
+    if not pickled:
         raise ClusterError("the helper process in the cluster's namespaces was killed")
-    result, error = pickle.loads(answer)  # trusted: written by our own fork
+    result, error = pickle.loads(pickled)  # trusted: written by our own fork
     if error is not None:
         raise error
     return result
 
 
 def _send_result(work: Callable[[], T], writing: int) -> None:
+    """In the child: run ``work``, write its pickled result and exception to the pipe ``writing``, and exit."""
     os.setpgid(0, 0)  # or Ctrl-C would arrive twice: from the terminal and from the parent
     result = None
     error = None
@@ -175,8 +187,8 @@ def _send_result(work: Callable[[], T], writing: int) -> None:
             error.add_note("".join(traceback.format_exception(raised)))  # pickling drops the traceback
     try:
         sys.stdout.flush()
-        with open(writing, "wb") as answers:
-            pickle.dump((result, error), answers)
+        with open(writing, "wb") as pipe_end:
+            pickle.dump((result, error), pipe_end)
     finally:
         os._exit(0)
 
@@ -196,7 +208,7 @@ def probe() -> str:
     def attempt() -> str:
         os.environ["PATH"] = search_path()
         try:
-            _make()
+            _create_namespaces()
         except RootlessUnavailable as error:
             return str(error)
         except OSError as error:
@@ -210,12 +222,13 @@ def is_inside() -> bool:
     return _is_inside
 
 
-def _forbidden(error: object, what: str = "make namespaces") -> str:
+def _forbidden(error: object, action: str = "make namespaces") -> str:
     cause, fix = remedies.user_namespaces()
-    return f"this machine does not let users {what} ({error})" + (f"; fix: {fix}" if cause else "")
+    return f"this machine does not let users {action} ({error})" + (f"; fix: {fix}" if cause else "")
 
 
 def _enter(home: Home) -> None:
+    """Join the namespaces of one of the cluster's running processes, or else create new ones."""
     os.environ["PATH"] = search_path()
     folder = os.getcwd()
     for name in ("supervisor", "guard", *home.processes_recorded()):
@@ -224,21 +237,20 @@ def _enter(home: Home) -> None:
             _join(record.pid)
             break
     else:
-        _make()
+        _create_namespaces()
     os.chdir(folder)
 
 
 def _join(pid: int) -> None:
-    spaces = [
-        (os.open(f"/proc/{pid}/ns/{kind}", os.O_RDONLY), flag) for kind, flag in (("user", _NEWUSER), ("mnt", _NEWNS))
-    ]
-    for descriptor, flag in spaces:
-        _call("enter the cluster's namespaces", _libc.setns(descriptor, flag))
+    user_namespace = os.open(f"/proc/{pid}/ns/user", os.O_RDONLY)
+    mount_namespace = os.open(f"/proc/{pid}/ns/mnt", os.O_RDONLY)
+    for descriptor, flag in ((user_namespace, _CLONE_NEWUSER), (mount_namespace, _CLONE_NEWNS)):
+        _check("enter the cluster's namespaces", _libc.setns(descriptor, flag))
         os.close(descriptor)
     _raise_ambient_capabilities()
 
 
-def _make() -> None:
+def _create_namespaces() -> None:
     """Create and enter the cluster's user and mount namespaces.
 
     They get a private ``/run``, so that an ordinary user can create named network namespaces in it. Symlinks keep
@@ -246,28 +258,37 @@ def _make() -> None:
     """
     user = os.geteuid()
     group = os.getegid()
-    mapper = _mapper(user, group)
-    _call("make a user namespace", _libc.unshare(_NEWUSER | _NEWNS))
-    if mapper is None or (mapper.communicate(b"\n") and mapper.returncode):
+    mapper = _start_id_mapper(user, group)
+    _check("make a user namespace", _libc.unshare(_CLONE_NEWUSER | _CLONE_NEWNS))
+    if mapper:
+        mapper.communicate(b"\n")
+    if mapper is None or mapper.returncode:  # map only our own ids, which needs no helper
         for name, text in (("setgroups", "deny"), ("uid_map", f"{user} {user} 1"), ("gid_map", f"{group} {group} 1")):
             Path("/proc/self", name).write_text(text)
+    _raise_ambient_capabilities()
+    _check("mount", _libc.mount(b"", b"/", None, _MS_REC | _MS_SLAVE, None))
+    _mount_private_run()
+    _run_in_fork(_create_host_network)
+
+
+def _mount_private_run() -> None:
+    """Mount a tmpfs on ``/run``, with the machine's ``/run`` in ``/run/.host`` and links to its entries."""
     user = os.geteuid()
     group = os.getegid()
-    _raise_ambient_capabilities()
-    _call("mount", _libc.mount(b"", b"/", None, _REC | _SLAVE, None))
-    host = _libc.syscall(_OPEN_TREE, _HERE, b"/run", _CLONE | _RECURSIVE | _CLOEXEC)
-    _call("copy a mount", min(host, 0))
-    _call("mount a tmpfs", _libc.mount(b"tmpfs", b"/run", b"tmpfs", 0, f"mode=755,uid={user},gid={group}".encode()))
+    host = _libc.syscall(_SYS_OPEN_TREE, _AT_FDCWD, b"/run", _OPEN_TREE_CLONE | _AT_RECURSIVE | _OPEN_TREE_CLOEXEC)
+    _check("copy a mount", min(host, 0))
+    _check("mount a tmpfs", _libc.mount(b"tmpfs", b"/run", b"tmpfs", 0, f"mode=755,uid={user},gid={group}".encode()))
     os.mkdir("/run/.host")
-    _call("move a mount", _libc.syscall(_MOVE_MOUNT, host, b"", _HERE, b"/run/.host", _EMPTY_PATH))
+    _check(
+        "move a mount", _libc.syscall(_SYS_MOVE_MOUNT, host, b"", _AT_FDCWD, b"/run/.host", _MOVE_MOUNT_F_EMPTY_PATH)
+    )
     os.close(host)
     for name in {*os.listdir("/run/.host")} - {"netns", "xtables.lock", "mk8s-subnets"}:
         os.symlink(f".host/{name}", f"/run/{name}")
     os.mkdir("/run/netns")
-    _run_in_fork(_make_host)
 
 
-def _mapper(user: int, group: int) -> "subprocess.Popen[bytes] | None":
+def _start_id_mapper(user: int, group: int) -> "subprocess.Popen[bytes] | None":
     """Start the helper process that sets up the id mappings of the user namespace that we are about to create.
 
     When it reads a line on its stdin, it maps the user to id 0 and the subordinate ids to 1 and up. Return None if
@@ -302,34 +323,35 @@ def _subordinate(file: str, names: set[str]) -> tuple[int, int]:
     for line in Path(file).read_text().splitlines():
         name, _, numbers = line.partition(":")
         first, _, count = numbers.partition(":")
-        if name in names and int(count) >= _IDS:
-            return int(first), _IDS
+        if name in names and int(count) >= _SUBORDINATE_IDS:
+            return int(first), _SUBORDINATE_IDS
     raise KeyError(file)
 
 
 def _raise_ambient_capabilities() -> None:
     """Make our capabilities ambient, so that child processes keep them even if their uid is not 0."""
     header = (ctypes.c_uint32 * 2)(_CAPABILITY_VERSION, 0)
-    sets = (ctypes.c_uint32 * 6)()
-    _call("read our capabilities", _libc.capget(header, sets))
-    sets[2], sets[5] = sets[1], sets[4]  # inheritable: all that is permitted
-    _call("keep our capabilities", _libc.capset(header, sets))
-    for number in range(64):
-        if _libc.prctl(_PR_CAP_AMBIENT, _RAISE, number, 0, 0) != 0:
+    sets = (ctypes.c_uint32 * _CAPABILITY_FIELDS * 2)()
+    _check("read our capabilities", _libc.capget(header, sets))
+    for half in sets:
+        half[_INHERITABLE] = half[_PERMITTED]
+    _check("keep our capabilities", _libc.capset(header, sets))
+    for number in range(_MAX_CAPABILITIES):
+        if _libc.prctl(_PR_CAP_AMBIENT, _PR_CAP_AMBIENT_RAISE, number, 0, 0) != 0:
             break
 
 
-def _call(what: str, result: int) -> None:
+def _check(action: str, result: int) -> None:
+    """Raise RootlessUnavailable if the C library call for ``action`` has returned an error."""
     if result == 0:
         return
     number = ctypes.get_errno()
-    said = (
-        "see /proc/sys/user" if number == errno.ENOSPC else os.strerror(number)
-    )  # ENOSPC means that a namespace limit was reached
-    raise RootlessUnavailable(_forbidden(said, what))
+    reached_namespace_limit = number == errno.ENOSPC
+    reason = "see /proc/sys/user" if reached_namespace_limit else os.strerror(number)
+    raise RootlessUnavailable(_forbidden(reason, action))
 
 
-def _make_host() -> None:
+def _create_host_network() -> None:
     """Create and enter the network namespace that stands in for the host.
 
     Outgoing TCP and DNS are redirected to a relay (``proxy/published``). Other traffic has no route.
@@ -339,8 +361,8 @@ def _make_host() -> None:
         with Rtnetlink() as netlink:
             loopback = network.index_of(netlink, "lo")
             netlink.set_up(loopback)
-            netlink.add_output_rule(_TABLE, 40000, socket.IPPROTO_TCP)
-            netlink.add_output_rule(_TABLE, 40001, socket.IPPROTO_UDP, 53)
+            netlink.add_output_rule(_TABLE, _TCP_RULE_PRIORITY, socket.IPPROTO_TCP)
+            netlink.add_output_rule(_TABLE, _DNS_RULE_PRIORITY, socket.IPPROTO_UDP, _DNS_PORT)
             netlink.put_route(Route(ip_network("0.0.0.0/0"), None, loopback, BOOT, table=_TABLE))
         if network.has_iptables():
             _redirect_by_iptables()
@@ -353,16 +375,16 @@ def _make_host() -> None:
 
 
 def _redirect_by_iptables() -> None:
-    beyond = f"! -d {_CLUSTERS} -m addrtype ! --dst-type LOCAL"
-    onward = f"-j REDIRECT --to-ports {EGRESS_PORT}"
+    external = f"! -d {_CLUSTER_SUBNETS} -m addrtype ! --dst-type LOCAL"
+    to_relay = f"-j REDIRECT --to-ports {EGRESS_PORT}"
     rules = f"""*nat
-:{_LOOPBACK} - [0:0]
+:{_LOOPBACK_CHAIN} - [0:0]
 -A PREROUTING -d {SERVICE_CIDR} -j RETURN
--A PREROUTING {beyond} -p tcp {onward}
--A PREROUTING {beyond} -p udp --dport 53 {onward}
--A OUTPUT {beyond} -p tcp {onward}
--A OUTPUT -p udp --dport 53 {onward}
--A OUTPUT -d 127.0.0.0/8 -p tcp -j {_LOOPBACK}
+-A PREROUTING {external} -p tcp {to_relay}
+-A PREROUTING {external} -p udp --dport 53 {to_relay}
+-A OUTPUT {external} -p tcp {to_relay}
+-A OUTPUT -p udp --dport 53 {to_relay}
+-A OUTPUT -d 127.0.0.0/8 -p tcp -j {_LOOPBACK_CHAIN}
 COMMIT
 """
     network.run(["iptables-restore"], rules)
@@ -373,15 +395,15 @@ def _redirect_by_nftables(own_ports: list[int] | None) -> None:
     from minik8s.componentbase.linux import nftables as nft
 
     loopback = "127.0.0.0/8"
-    onward = nft.redirect(EGRESS_PORT)
-    beyond = nft.daddr(_CLUSTERS, negate=True) + nft.daddr(loopback, negate=True)
+    to_relay = nft.redirect(EGRESS_PORT)
+    external = nft.daddr(_CLUSTER_SUBNETS, negate=True) + nft.daddr(loopback, negate=True)
     tcp = nft.protocol("tcp")
-    dns = nft.protocol("udp", 53)
-    output = [beyond + tcp + onward, dns + onward]
+    dns = nft.protocol("udp", _DNS_PORT)
+    output = [external + tcp + to_relay, dns + to_relay]
     if own_ports is not None:
         output += [nft.protocol("tcp", port) + nft.ACCEPT for port in own_ports]
-        output.append(nft.daddr(loopback) + tcp + onward)
-    prerouting = [nft.daddr(SERVICE_CIDR) + nft.ACCEPT, beyond + tcp + onward, beyond + dns + onward]
+        output.append(nft.daddr(loopback) + tcp + to_relay)
+    prerouting = [nft.daddr(SERVICE_CIDR) + nft.ACCEPT, external + tcp + to_relay, external + dns + to_relay]
     with nft.Nftables() as netlink:
         netlink.replace_table(
             {
@@ -398,9 +420,12 @@ def share_loopback(spec: Spec) -> None:
         with network.configuring():
             _redirect_by_nftables(ports)
         return
-    own = "\n".join(f"-A {_LOOPBACK} -p tcp --dport {port} -j RETURN" for port in ports)
-    rest = f"-A {_LOOPBACK} -p tcp -j REDIRECT --to-ports {EGRESS_PORT}"
-    network.run(["iptables-restore", "--noflush"], f"*nat\n:{_LOOPBACK} - [0:0]\n{own}\n{rest}\nCOMMIT\n")
+    exempt_rules = "\n".join(f"-A {_LOOPBACK_CHAIN} -p tcp --dport {port} -j RETURN" for port in ports)
+    redirect_rule = f"-A {_LOOPBACK_CHAIN} -p tcp -j REDIRECT --to-ports {EGRESS_PORT}"
+    network.run(
+        ["iptables-restore", "--noflush"],
+        f"*nat\n:{_LOOPBACK_CHAIN} - [0:0]\n{exempt_rules}\n{redirect_rule}\nCOMMIT\n",
+    )
 
 
 # -- the plan ---------------------------------------------------------------------------------------------------------
@@ -414,11 +439,13 @@ def place(plan: Plan, spec: Spec, home: Home) -> None:
     """
     address = "0.0.0.0" if spec.settings.get("hosts") else "127.0.0.1"
     health = spec.port("published")
-    ways = [
+    forwards = [
         f"tcp:127.0.0.1:{port}:{spec.node_address('gateway-0')}:{port}"
         for port in (spec.port("ingress/http"), spec.port("ingress/https"))
     ]
-    ways += [f"tcp:127.0.0.1:{port}:127.0.0.1:{port}" for port in (spec.port(f"{m}/client") for m in spec.members)]
+    for member in spec.members:
+        port = spec.port(f"{member}/client")
+        forwards.append(f"tcp:127.0.0.1:{port}:127.0.0.1:{port}")
     flags = flags_of(secure_port=health, network=_HOST_PATH, way_out=EGRESS_PORT)
     if spec.nodes:
         plan.identities.append(Identity("published", "system:kube-proxy", "proxy", spec.api_url()))
@@ -426,10 +453,11 @@ def place(plan: Plan, spec: Spec, home: Home) -> None:
         flags += flags_of(kubeconfig=home.kubeconfigs / "published", nodes=nodes)
     for number, process in enumerate(plan.processes):
         if process.name == "published":  # keep the configured port mappings
-            ways.insert(0, next(f for f in process.flags if f.startswith("--publish=")).partition("=")[2])
+            publish_flag = next(flag for flag in process.flags if flag.startswith("--publish="))
+            forwards.insert(0, publish_flag.removeprefix("--publish="))
         listens = f"{address}:{spec.port(process.name)}" if process.name in spec.api_names else ""
         plan.processes[number] = replace(process, namespace=process.namespace or HOST, listens=listens)
-    flags += flags_of(publish=",".join(filter(None, ways)))
+    flags += flags_of(publish=",".join(filter(None, forwards)))
     readyz = f"http://127.0.0.1:{health}/readyz"
     plan.processes = [process for process in plan.processes if process.name != "published"]
     # The API server reaches an external etcd through this process, so it cannot wait for the API server.

@@ -19,13 +19,12 @@ from minik8s.cluster.host import scope
 from minik8s.cluster.lifecycle import failure
 from minik8s.cluster.processes import pidfile
 
-#: Seconds to wait for a supervisor that is alive but silent. One that dies is noticed at once, so this can suit the slowest machine.
+#: Seconds to wait for a supervisor that is alive but silent. It can be generous: one that dies is noticed at once.
 TIMEOUT = 600.0
 
 
 def supervisor_alive(home: Home) -> pidfile.Record | None:
-    record = pidfile.load(home.run / "supervisor.pid")
-    return record if record and record.alive else None
+    return pidfile.running(home, "supervisor")
 
 
 def ask(home: Home, request: dict[str, Any], *, timeout: float = TIMEOUT) -> Iterator[dict[str, Any]]:
@@ -45,10 +44,10 @@ def ask(home: Home, request: dict[str, Any], *, timeout: float = TIMEOUT) -> Ite
 def ask_once(home: Home, request: dict[str, Any], *, timeout: float = TIMEOUT) -> dict[str, Any]:
     """Send a request to the supervisor and return its first reply. Raises ClusterError on an error reply or none."""
     try:
-        for answer in ask(home, request, timeout=timeout):
-            if "error" in answer:
-                raise ClusterError(f"the supervisor says: {answer['error']}")
-            return answer
+        for reply in ask(home, request, timeout=timeout):
+            if "error" in reply:
+                raise ClusterError(f"the supervisor says: {reply['error']}")
+            return reply
     except OSError as error:
         if not isinstance(error, ConnectionResetError | BrokenPipeError):
             raise ClusterError(f"the supervisor of cluster {home.name} does not answer: {error}") from None
@@ -61,6 +60,7 @@ def _log_ending(home: Home) -> str:
 
 #: Supervisors that this process started and has not reaped, by cluster directory.
 _started: dict[Path, "subprocess.Popen[bytes]"] = {}
+#: Their unfinished moves into a systemd scope.
 _moves: dict[Path, scope.Move] = {}
 
 
@@ -112,7 +112,7 @@ def environment() -> dict[str, str]:
     packages = str(Path(minik8s.__file__).parent.parent)
     if not packages.endswith("site-packages"):
         paths = [packages, *environment.get("PYTHONPATH", "").split(os.pathsep)]
-        environment["PYTHONPATH"] = os.pathsep.join(dict.fromkeys(p for p in paths if p))
+        environment["PYTHONPATH"] = os.pathsep.join(dict.fromkeys(path for path in paths if path))
     return environment
 
 
@@ -126,19 +126,21 @@ def await_supervisor(home: Home, process: "subprocess.Popen[bytes] | None", seco
     deadline = time.monotonic() + seconds
     while not _listens(home):
         # Exit code 0: another supervisor has the lock, and will listen.
-        gone = not supervisor_alive(home) and not guard_alive(home) and (process is None or process.poll() == 0)
-        if gone or (process and process.poll()) or time.monotonic() > deadline:
+        nothing_runs = not supervisor_alive(home) and not guard_alive(home)
+        exit_code = process.poll() if process else 0
+        has_failed = bool(exit_code) or (exit_code == 0 and nothing_runs)
+        if has_failed or time.monotonic() > deadline:
             raise ClusterError(f"the supervisor did not start; {_log_ending(home)}")
         time.sleep(0.01)
-    note = move.finish() if (move := _moves.get(home.path)) else ""
+    move = _moves.get(home.path)
+    note = move.finish() if move else ""
     _moves.pop(home.path, None)
     return note
 
 
 def guard_alive(home: Home) -> bool:
     """Return whether the guard is running, which restarts a supervisor that dies."""
-    record = pidfile.load(home.run / "guard.pid")
-    return record is not None and record.alive
+    return pidfile.running(home, "guard") is not None
 
 
 def _listens(home: Home) -> bool:

@@ -24,18 +24,18 @@ class Successor:
     """A forked replacement process that waits for :meth:`begin`. It is killed if the ``with`` block ends first."""
 
     def __init__(self, process: Process, log: Path, predecessor: int) -> None:
-        """Fork the successor and wait for its imports. Raises ClusterError if they fail; the old process is untouched."""
-        self._ours, theirs = socket.socketpair()
-        with theirs:
-            gate = fcntl.fcntl(theirs, fcntl.F_DUPFD_CLOEXEC, ABOVE)
+        """Fork the successor and wait for its imports. Raises ClusterError if they fail; the old process runs on."""
+        self._channel, child_end = socket.socketpair()
+        with child_end:
+            gate = fcntl.fcntl(child_end, fcntl.F_DUPFD_CLOEXEC, ABOVE)
         try:
             self.pid = zygote.fork(process, log, lambda pid: None, gate, predecessor)
         finally:
             os.close(gate)
-        self._ours.settimeout(_IMPORT_TIMEOUT)
+        self._channel.settimeout(_IMPORT_TIMEOUT)
         self._began = False
         try:
-            ready = self._ours.recv(1)
+            ready = self._channel.recv(1)
         except TimeoutError:
             ready = b""
         if not ready:
@@ -43,11 +43,12 @@ class Successor:
             raise ClusterError(f"the new {process.name} failed to start; the old one is still running: see {log}")
 
     def begin(self) -> None:
-        self._ours.send(b"!")
+        """Let the successor start. Its predecessor must have exited."""
+        self._channel.send(b"!")
         self._began = True
 
     def _abort(self) -> None:
-        self._ours.close()
+        self._channel.close()
         with contextlib.suppress(ProcessLookupError):
             os.kill(self.pid, signal.SIGKILL)
         os.waitpid(self.pid, 0)
@@ -59,6 +60,6 @@ class Successor:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         if self._began:
-            self._ours.close()
+            self._channel.close()
         else:
             self._abort()

@@ -35,7 +35,7 @@ class HealthClient:
         except (ReadTimeout, TimeoutError):
             return "no answer"
         except ConnectError as error:
-            return "no answer" if "within" in str(error) else "refused"
+            return "no answer" if isinstance(error.__cause__, TimeoutError) else "refused"
         except TransportError as error:
             return str(error)
         finally:
@@ -43,23 +43,25 @@ class HealthClient:
         if response.is_success:
             return "ok"
         text = response.content.decode(errors="replace")
-        failed = [line[3:] for line in text.splitlines() if line.startswith("[-]")]
+        failed = [line.removeprefix("[-]") for line in text.splitlines() if line.startswith("[-]")]
         return failed[0] if failed else f"HTTP {response.status_code}"
 
 
 def peak_memory(pid: int) -> int:
     """Return a process's peak resident set size in bytes; 0 if unknown."""
-    return _kilobytes(f"/proc/{pid}/status", "VmHWM:")
+    return _read_size(f"/proc/{pid}/status", "VmHWM:")
 
 
 def memory(pid: int) -> int:
     """Return a process's proportional set size (PSS) in bytes, or on macOS its resident size; 0 if unknown."""
     if not system.LINUX:
-        return system.memory(pid)[1]
-    return _kilobytes(f"/proc/{pid}/smaps_rollup", "Pss:")
+        _, resident = system.memory(pid)
+        return resident
+    return _read_size(f"/proc/{pid}/smaps_rollup", "Pss:")
 
 
-def _kilobytes(file: str, field: str) -> int:
+def _read_size(file: str, field: str) -> int:
+    """Return a field of a ``/proc`` file, which is in KiB there, in bytes; 0 if unknown."""
     try:
         for line in Path(file).read_text().splitlines():
             if line.startswith(field):

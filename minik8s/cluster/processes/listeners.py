@@ -14,6 +14,7 @@ from minik8s.componentbase.net.connection import listen
 
 #: Descriptors from this number up do not collide with the passed sockets.
 ABOVE = 100
+_FIRST_DESCRIPTOR = 3
 #: Components that accept passed sockets. All others open their own.
 _SOCKET_ACTIVATED = ("minik8s.apiserver",)
 
@@ -23,14 +24,14 @@ def hand_over(module: str, address: str, predecessor: int) -> None:
 
     Call in the forked child, after closing all other descriptors.
     """
-    found = inherit(predecessor) if predecessor and module in _SOCKET_ACTIVATED else 0
-    if not found and address:
+    count = inherit(predecessor) if predecessor and module in _SOCKET_ACTIVATED else 0
+    if not count and address:
         host, _, port = address.rpartition(":")
-        number = listen(host, int(port)).detach()
-        assert number == 3, "all descriptors were closed, so it is the first"
-        found = 1
-    if found:
-        os.environ |= {"LISTEN_FDS": str(found), "LISTEN_PID": str(os.getpid())}
+        descriptor = listen(host, int(port)).detach()
+        assert descriptor == _FIRST_DESCRIPTOR, "all descriptors were closed, so it is the first"
+        count = 1
+    if count:
+        os.environ |= {"LISTEN_FDS": str(count), "LISTEN_PID": str(os.getpid())}
 
 
 def inherit(pid: int) -> int:
@@ -39,36 +40,37 @@ def inherit(pid: int) -> int:
     Returns 0 if the kernel denies access; the port is then briefly closed during the handover.
     """
     try:
-        numbers = sorted(map(int, os.listdir(f"/proc/{pid}/fd")))
+        descriptors = sorted(map(int, os.listdir(f"/proc/{pid}/fd")))
         pidfd = syscalls.pidfd_open(pid)
     except OSError as error:
         print(f"cannot take over the sockets of {pid}: {error}", file=sys.stderr)
         return 0
-    high = fcntl.fcntl(pidfd, fcntl.F_DUPFD_CLOEXEC, ABOVE)
+    # Out of the way, so that the copies get the lowest descriptors.
+    moved_pidfd = fcntl.fcntl(pidfd, fcntl.F_DUPFD_CLOEXEC, ABOVE)
     os.close(pidfd)
-    found = 0
-    for number in numbers:
+    count = 0
+    for descriptor in descriptors:
         try:
-            copy = syscalls.pidfd_getfd(high, number)
+            copy = syscalls.pidfd_getfd(moved_pidfd, descriptor)
         except OSError:
             continue
         if _listens(copy):
-            found += 1
+            count += 1
         else:
             os.close(copy)
-    os.close(high)
-    if not found:
+    os.close(moved_pidfd)
+    if not count:
         print(f"cannot inherit the sockets of process {pid}: its port will close briefly", file=sys.stderr)
-    return found
+    return count
 
 
 def _listens(descriptor: int) -> bool:
     try:
-        found = socket.socket(fileno=descriptor)
+        sock = socket.socket(fileno=descriptor)
     except OSError:
         return False  # not a socket
     try:
-        tcp = found.family in (socket.AF_INET, socket.AF_INET6) and found.type == socket.SOCK_STREAM
-        return tcp and bool(found.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN))
+        is_tcp = sock.family in (socket.AF_INET, socket.AF_INET6) and sock.type == socket.SOCK_STREAM
+        return is_tcp and bool(sock.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN))
     finally:
-        found.detach()
+        sock.detach()

@@ -26,12 +26,15 @@ if TYPE_CHECKING:
 #: Seconds before the first watches, to keep out of start-up's way, and before reopening a watch that ended or failed.
 _INITIAL_DELAY = 2.0
 _RETRY_DELAY = 1.0
-#: Seconds to wait for an API server. The supervisor does nothing else meanwhile, so it starts low and doubles after each timeout.
+_FAILED_START_DELAY = 10.0
+_IDLE_DELAY = 3600.0
+_CHUNK_BYTES = 1 << 16
+#: Seconds to wait for an API server. The supervisor is blocked meanwhile, so this starts low and doubles on a timeout.
 _MIN_TIMEOUT = 0.5
 _MAX_TIMEOUT = 16.0
 #: Components that elect a leader.
 _ELECTED = ("minik8s.scheduler", "minik8s.controllers", "minik8s.cloud")
-_FOUND = b'"type":"ADDED"'
+_ADDED_EVENT = b'"type":"ADDED"'
 #: Seconds between the checks whether a process is needed, and how many in a row must say no.
 _CHECK_SECONDS = 60.0
 _UNUSED_CHECKS = 5
@@ -47,7 +50,7 @@ class Supervisor(Protocol):
 
 
 def ask(home: Home, port: int, path: str, timeout: float = 2.0) -> "ssl.SSLSocket":
-    """Send a GET to one of this cluster's API servers as its administrator, and return the socket with the response unread.
+    """Send a GET to an API server as the administrator, and return the socket with the response unread.
 
     Raises OSError.
     """
@@ -58,9 +61,9 @@ def ask(home: Home, port: int, path: str, timeout: float = 2.0) -> "ssl.SSLSocke
 
     # Called only once connected: a server that does not listen yet is polled a hundred times a second.
     def context() -> ssl.SSLContext:
-        made = ssl.create_default_context(cafile=str(home.pki / "ca.crt"))
-        made.load_cert_chain(home.pki / "admin.crt", home.pki / "admin.key")
-        return made
+        tls = ssl.create_default_context(cafile=str(home.pki / "ca.crt"))
+        tls.load_cert_chain(home.pki / "admin.crt", home.pki / "admin.key")
+        return tls
 
     client = BlockingClient(f"https://127.0.0.1:{port}", context, headers={"user-agent": "mk8s-supervisor"})
     try:
@@ -72,7 +75,7 @@ def ask(home: Home, port: int, path: str, timeout: float = 2.0) -> "ssl.SSLSocke
 
 
 def api_ready(home: Home, port: int, timeout: float = _MIN_TIMEOUT) -> bool:
-    """Return whether ``/readyz`` succeeds. An open port is not enough: the initial namespaces are created after that."""
+    """Return whether ``/readyz`` succeeds. An open port is not enough: the initial namespaces are created later."""
     with contextlib.suppress(OSError), ask(home, port, "/readyz", timeout) as connection:
         return b" 200 " in connection.recv(64)
     return False
@@ -85,14 +88,18 @@ def _is_empty(home: Home, watch_path: str) -> bool:
     for server in spec.api_names:
         with contextlib.suppress(OSError), ask(home, spec.port(server), path) as connection:
             text = b""
-            while (piece := connection.recv(1 << 16)) and (text := text + piece).startswith(b"HTTP/1.1 200"):
-                if items := text.partition(b'"items":[')[2]:
+            while chunk := connection.recv(_CHUNK_BYTES):
+                text += chunk
+                if not text.startswith(b"HTTP/1.1 200"):
+                    break
+                _, _, items = text.partition(b'"items":[')
+                if items:
                     return items.startswith(b"]")
     return False
 
 
 def _as_sole_candidate(process: Process) -> Process:
-    """Add ``--leader-elect-sole-candidate`` to a leader-elected process, since the supervisor runs no standby for it."""
+    """Add ``--leader-elect-sole-candidate`` to a leader-elected process, since the supervisor runs no standby."""
     if process.module not in _ELECTED:
         return process
     return replace(process, flags=("--leader-elect-sole-candidate=true", *process.flags))
@@ -108,7 +115,7 @@ class OnDemandStarter:
 
     def __init__(self, home: Home, say: Callable[[str], None]) -> None:
         self._home = home
-        self._say = say
+        self._log = say
         self._requested: set[str] = set()
         self._unused: dict[str, int] = {}  # process -> the checks in a row at which nothing needed it
         self._timeouts = Backoff(_MIN_TIMEOUT, _MAX_TIMEOUT).delays()
@@ -116,16 +123,15 @@ class OnDemandStarter:
         self._watches: dict[str, ssl.SSLSocket] = {}
 
     def plan(self, home: Home) -> tuple[list[Process], Callable[[], bool]]:
+        """Return the processes that should run now, and a function that says whether an API server is ready."""
         spec = Spec.load(home)
         ports = [spec.port(name) for name in spec.api_names]
         planned = gateway.full_plan(spec, home)
         # Keep the processes that an earlier supervisor started.
-        self._requested |= {
-            p.name
-            for p in planned.on_demand
-            if p.name not in self._unused and (r := pidfile.load(home.run / f"{p.name}.pid")) and r.alive
-        }
-        processes = planned.processes + [p for p in planned.on_demand if p.name in self._requested]
+        for process in planned.on_demand:
+            if process.name not in self._unused and pidfile.running(home, process.name):
+                self._requested.add(process.name)
+        processes = planned.processes + [process for process in planned.on_demand if process.name in self._requested]
         if not spec.settings.get("hosts") and "machines" not in spec.settings:  # no other control plane can join
             processes = [_as_sole_candidate(process) for process in processes]
         return processes, lambda: any(self._api_ready(port) for port in ports)
@@ -138,6 +144,7 @@ class OnDemandStarter:
         return ready
 
     def begin(self, supervisor: Supervisor) -> None:
+        """Register the periodic tasks with the supervisor."""
         self._supervisor = supervisor
         supervisor.chores[self._open_watches] = time.monotonic() + _INITIAL_DELAY
         supervisor.chores[self._stop_unused] = time.monotonic() + _CHECK_SECONDS
@@ -149,12 +156,12 @@ class OnDemandStarter:
                 unused = all(_is_empty(self._home, path) for path, wanted in gateway.TRIGGERS.items() if wanted == name)
                 self._unused[name] = self._unused.get(name, 0) + 1 if unused else 0
                 if self._unused[name] >= _UNUSED_CHECKS:
-                    self._say(f"stopping {name}: no object needs it any more")
+                    self._log(f"stopping {name}: no object needs it any more")
                     self._requested.discard(name)
                     self._supervisor.chores[self._open_watches] = time.monotonic() + _RETRY_DELAY
                     self._supervisor.reload()
             except ClusterError as error:
-                self._say(f"cannot check whether {name} is needed: {error}")
+                self._log(f"cannot check whether {name} is needed: {error}")
             gc.collect()  # each request leaves a TLS context in a cycle, and automatic collection is off here
         return _CHECK_SECONDS
 
@@ -169,7 +176,7 @@ class OnDemandStarter:
         with contextlib.suppress(ClusterError):
             for path in missing:
                 self._watch(path)
-        return _RETRY_DELAY if any(path not in self._watches for path in missing) else 3600.0
+        return _RETRY_DELAY if any(path not in self._watches for path in missing) else _IDLE_DELAY
 
     def _watch(self, path: str) -> None:
         spec = Spec.load(self._home)
@@ -194,13 +201,14 @@ class OnDemandStarter:
         connection = self._watches[path]
         text = b""
         try:
-            while piece := connection.recv(1 << 16):
-                text = text[-len(_FOUND) :] + piece
-                if _FOUND in text:
+            while chunk := connection.recv(_CHUNK_BYTES):
+                text = text[-len(_ADDED_EVENT) :] + chunk
+                if _ADDED_EVENT in text:
                     self._start(gateway.TRIGGERS[path])
                     return
         except ssl.SSLWantReadError:
-            if text.startswith(b"HTTP/1.1 200") or not text.startswith(b"HTTP/"):
+            is_error_response = text.startswith(b"HTTP/") and not text.startswith(b"HTTP/1.1 200")
+            if not is_error_response:
                 return
         except OSError:
             pass
@@ -217,12 +225,12 @@ class OnDemandStarter:
             self._close(path)
         try:
             spec = Spec.load(self._home)
-            self._say(f"starting {name} on demand" if spec.has_addon(name) else f"{name} is needed, but switched off")
+            self._log(f"starting {name} on demand" if spec.has_addon(name) else f"{name} is needed, but switched off")
             gateway.ensure(spec)
             self._requested.add(name)
             self._unused[name] = 0
             self._supervisor.reload()
         except Exception as error:  # a failure here must not take down the cluster
             self._requested.discard(name)
-            self._say(f"{name} cannot be started: {error}")
-            self._supervisor.chores[self._open_watches] = time.monotonic() + 10 * _RETRY_DELAY
+            self._log(f"{name} cannot be started: {error}")
+            self._supervisor.chores[self._open_watches] = time.monotonic() + _FAILED_START_DELAY

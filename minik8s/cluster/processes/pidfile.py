@@ -11,7 +11,7 @@ from pathlib import Path
 import orjson
 
 from minik8s.cluster import ClusterError, origin
-from minik8s.cluster.home import write
+from minik8s.cluster.home import Home, write
 from minik8s.componentbase.host import system
 
 #: Clock ticks in a second.
@@ -49,6 +49,12 @@ class Record:
 def start_time(pid: int) -> int:
     """Return a process's start time in clock ticks; 0 if it is gone or a zombie."""
     return system.start_time(pid)
+
+
+def running(home: Home, name: str) -> Record | None:
+    """Return the record of one of a cluster's processes, if that is running."""
+    record = load(home.run / f"{name}.pid")
+    return record if record and record.alive else None
 
 
 def await_exit(records: Mapping[str, Record], seconds: float) -> list[str]:

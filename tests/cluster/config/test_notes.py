@@ -25,7 +25,7 @@ def api_server(**fields):
 
 
 def settings_of(folder, text):
-    return settings.of(read(folder, text)[0], "shop", folder)
+    return settings.from_config(read(folder, text)[0], "shop", folder)
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@ from minik8s.cluster.spec import Spec
 
 
 def of(**fields: Any) -> dict[str, Any]:
-    return settings.of(Cluster.model_validate(fields), "shop", Path("/beside"))
+    return settings.from_config(Cluster.model_validate(fields), "shop", Path("/beside"))
 
 
 def planned(found: dict[str, Any], **shape: Any) -> dict[str, tuple[str, ...]]:

@@ -17,7 +17,9 @@ from minik8s.cluster.spec import Spec
 
 @pytest.mark.parametrize(("file", "stand_in"), [(None, True), ({}, True), ({"ingress": {"standIn": False}}, False)])
 def test_cluster_file_turns_the_ingress_stand_in_off(file: Any, stand_in: bool) -> None:
-    spec = Spec("shop", settings={} if file is None else settings.of(Cluster.model_validate(file), "shop", Path("/")))
+    spec = Spec(
+        "shop", settings={} if file is None else settings.from_config(Cluster.model_validate(file), "shop", Path("/"))
+    )
     spec.ports = spec.preferred_ports()
     [ingress] = [one for one in full_plan(spec, Home("shop", Path("/home"))).on_demand if one.name == "ingress"]
     assert options.read(ingress.flags).stand_in is stand_in
@@ -26,7 +28,7 @@ def test_cluster_file_turns_the_ingress_stand_in_off(file: Any, stand_in: bool) 
 @pytest.mark.parametrize("off", ["", "loadBalancer", "ingress", "storage", "metrics"])
 def test_cluster_file_switches_each_addon_off(off: str) -> None:
     file = Cluster.model_validate({"addons": {off: False}} if off else {})
-    spec = Spec("shop", settings=settings.of(file, "shop", Path("/")))
+    spec = Spec("shop", settings=settings.from_config(file, "shop", Path("/")))
     spec.ports = spec.preferred_ports()
     plan = full_plan(spec, Home("shop", Path("/home")))
     flags = {process.name: process.flags for process in plan.processes + plan.on_demand}

@@ -80,7 +80,7 @@ def configuration(folder, text):
 
 def test_the_cluster_file_replaces_the_stored_choice_and_the_flag_wins(tmp_path):
     config = configuration(tmp_path, "upstream: {scheduler: bin/s, proxy: /p}\nnodes: [{}, {upstream: {kubelet: /k}}]")
-    spec = after(stored(apiserver="/a"), "proxy=", settings=settings.of(config, "demo", tmp_path))
+    spec = after(stored(apiserver="/a"), "proxy=", settings=settings.from_config(config, "demo", tmp_path))
     assert selection.programs(spec) == {"scheduler": f"{tmp_path}/bin/s", "kubelet-node-2": "/k"}
 
 

@@ -1,0 +1,18 @@
+"""Released parts of :mod:`minik8s.cluster` that it no longer uses."""
+
+from minik8s.cluster.networking.ipv6 import host_address
+from minik8s.cluster.spec import Spec
+
+#: A shell command that enables IPv6 in a node's namespace, and then reads :func:`node_lines`.
+INSIDE = (
+    "cd /proc/sys/net/ipv6/conf && for link in all default eth0; do echo 0 >$link/accept_ra; "
+    "echo 0 >$link/accept_redirects; echo 0 >$link/accept_dad; echo 0 >$link/disable_ipv6; done; exec ip -batch -"
+)
+
+
+def node_lines(spec: Spec, node: str) -> list[str]:
+    """Return the ``ip -batch`` commands that set a node's IPv6 address and default route."""
+    return [
+        f"addr replace {spec.node_address6(node)}/64 dev eth0 nodad",
+        f"route replace default via {host_address(spec)}",
+    ]
