@@ -11,7 +11,8 @@ from minik8s.componentbase.linux.rtnetlink import UNREACHABLE, Route, Rtnetlink
 from minik8s.componentbase.net import resolvconf
 
 #: The routing protocol number that marks our routes; unregistered in /etc/iproute2/rt_protos.
-PROTOCOL = 96
+#: WireGuard, the host agent and the kubelet have 96 to 98, and each deletes routes of its own that it does not want.
+PROTOCOL = 95
 
 
 def reject_unassigned(netlink: Rtnetlink, cidr: str) -> None:

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from minik8s.cluster import composed
-from minik8s.cluster.machines import routing
+from minik8s.cluster.machines import routing, wireguard
 from minik8s.cluster.networking import network, rootless
 from minik8s.cluster.spec import Spec
 from minik8s.componentbase.linux import netns
@@ -140,3 +140,9 @@ def test_rootless_cluster_does_not_relay_to_unassigned_addresses(iptables: bool)
         rootless._redirect_by_iptables() if iptables else rootless._redirect_by_nftables(None)
         assert reaches(node, "203.0.113.1"), "only the relay answers for this address"
         assert [address for address in (SERVICE, POD) if reaches(node, address)] == []
+
+
+def test_wireguard_does_not_take_the_unreachable_route_for_one_of_its_own() -> None:
+    with cluster():
+        wireguard.remove(Spec("hub"))  # deletes its routes, as every change of its peers does
+        assert not reaches(MACHINE, POD)
