@@ -141,7 +141,8 @@ def test_components_import_no_tracing_code():
     script = "".join(f"import minik8s.{name}\n" for name in modules.split()) + "import sys; print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout.split()
     tracing = ("opentelemetry.sdk", "opentelemetry.exporter", "minik8s.apiserver.tracing")
-    ours = [name for name in loaded if name.startswith("minik8s.") and name != "minik8s.apiserver.routes.tracing"]
+    always_loaded = ("minik8s.apiserver.routes.tracing", "minik8s.componentbase.tracing")  # the package of the hooks
+    ours = [name for name in loaded if name.startswith("minik8s.") and name not in always_loaded]
     assert [name for name in loaded if name.startswith(tracing)] == []
     assert [name for name in ours if name.endswith((".spans", ".otlp", ".tracing", ".timeline", ".timed"))] == []
 

@@ -10,6 +10,7 @@ from minik8s.cluster import ClusterError
 from minik8s.cluster.certs import kubeconfig
 from minik8s.cluster.certs.certificates import Pki
 from minik8s.cluster.home import Home
+from minik8s.cluster.lifecycle import _relocation
 from minik8s.cluster.lifecycle.down import down
 from minik8s.cluster.lifecycle.progress import Progress
 from minik8s.cluster.parts import Request
@@ -80,6 +81,7 @@ def test_purged_cluster_is_removed_from_the_users_kubeconfig(
     monkeypatch.setenv("HOME", str(tmp_path))
     home = Home("demo")
     home.create()
+    _relocation.record_location(home)
     kubeconfig.save(home.kubeconfig, content(pki))
     kubeconfig.merge(kubeconfig.user_file(), content(pki))
     down("demo", Progress(), purge=False)
