@@ -27,12 +27,12 @@ def locate() -> dict[str, Path]:
     if spec is None or spec.origin is None:
         raise CliError(f"the dashboard's front-end libraries are not installed: {remedy}")
     files: dict[str, Path] = {}
-    for name, place in _LIBRARIES.items():
-        path = Path(spec.origin).parent / place
+    for name, relative_path in _LIBRARIES.items():
+        path = Path(spec.origin).parent / relative_path
         if path.is_dir():
             files |= {f"lib/{name}/{file.name}": file for file in path.iterdir() if file.is_file()}
         elif path.is_file():
             files[f"lib/{name}"] = path
         else:
-            raise CliError(f"the installed version of nicegui has no {place}: {remedy}")
+            raise CliError(f"the installed version of nicegui has no {relative_path}: {remedy}")
     return files

@@ -11,8 +11,8 @@ There are three questions: ``diagnose`` about one object, ``survey`` about a nam
    symptom or a note. Its wording stands above it, and is filled in by :mod:`._wording`.
 3. :mod:`._ranking` puts each symptom under its deepest cause, and makes notes of suspects that explain nothing.
 
-:mod:`.model` holds the results, with their text and JSON forms. The modules named after kinds, such as :mod:`.pods`,
-apply some of the rules to objects that the caller already has.
+:mod:`.model` holds the results, with their text and JSON forms. :mod:`.pods`, :mod:`.containers` and :mod:`.workloads`
+apply some of the rules to objects that the caller already has. :mod:`.topology` gives the dashboard's map its edges.
 """
 
 from minik8s.diagnosis._facts.requests import Url

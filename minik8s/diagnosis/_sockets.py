@@ -48,15 +48,15 @@ class Sockets(NamedTuple):
 
     def on_port(self, port: int, protocol: str) -> list[Socket]:
         """Return the listeners on a port, at any address."""
-        return [each for each in self.listening if (each.port, each.protocol) == (port, protocol)]
+        return [socket for socket in self.listening if (socket.port, socket.protocol) == (port, protocol)]
 
     def accepting(self, ip: str, port: int, protocol: str) -> Socket | None:
         """Return the listener that gets what is sent to an address and port, if there is one."""
-        return next((each for each in self.on_port(port, protocol) if each.accepts(ip)), None)
+        return next((socket for socket in self.on_port(port, protocol) if socket.accepts(ip)), None)
 
     def ports(self, ip: str, protocol: str) -> list[int]:
         """Return the ports at which the address ``ip`` accepts a protocol."""
-        return sorted({each.port for each in self.listening if each.protocol == protocol and each.accepts(ip)})
+        return sorted({socket.port for socket in self.listening if socket.protocol == protocol and socket.accepts(ip)})
 
     def describe(self) -> str:
         """Return the listeners as the object of "listens on"."""

@@ -22,7 +22,7 @@ def notes(pod: Object) -> Iterator[str]:
     """Yield a line for each container that has restarted."""
     for container in Pod(Facts.given(), pod).containers:
         container.state = State.FINE
-        yield from (each.message for each in judge(container, "restarted_before"))
+        yield from (finding.message for finding in judge(container, "restarted_before"))
 
 
 def findings(pod: Object, events: list[Object], now: float) -> list[Finding]:
@@ -42,4 +42,4 @@ def broken_reference(reference: Reference, target: Object | None) -> tuple[str, 
     vertex = Pod(facts, {"kind": "Pod", "metadata": {"name": ""}, "spec": {}})
     vertex.stage = Stage.SETUP
     vertex.references = [reference]
-    return next(((each.message, each.advice) for each in judge(vertex, "missing_reference")), None)
+    return next(((finding.message, finding.advice) for finding in judge(vertex, "missing_reference")), None)

@@ -279,8 +279,9 @@ class Reader:
     ) -> list[Object] | None:
         if (row := await self._resource(api_version, kind)) is None:
             return None
-        resource = self.client.resource(api_version, row[0], metadata_only=metadata_only)
-        what = f"{row[0]} in all namespaces" if row[1] and not namespace else row[0]
+        plural, namespaced = row
+        resource = self.client.resource(api_version, plural, metadata_only=metadata_only)
+        what = f"{plural} in all namespaces" if namespaced and not namespace else plural
         listed = await self._attempt(what, resource.list(namespace, label_selector=labels, field_selector=fields))
         if listed is None:
             return None
@@ -294,6 +295,7 @@ class Reader:
         return next(((r.plural, r.namespaced) for r in await self.served() if (r.kind, r.group) == (kind, group)), None)
 
     async def _attempt(self, what: str, read: Coroutine[Any, Any, _T], ref: Ref | None = None) -> _T | None:
+        """Await a read. On failure, record ``what`` as unread, or ``ref`` as missing after a 404, and return None."""
         try:
             async with self._slots:
                 return await read

@@ -13,9 +13,8 @@ _UNBOUND = ("claim_lost", "no_volume_fits", "class_not_found", "not_provisioned"
 
 def unbound(claim: Object, events: list[Object], classes: list[Object] | None, volumes: list[Object] | None) -> Finding:
     """Return why a claim is Pending or Lost. ``classes`` and ``volumes`` are None if they are unreadable."""
-    return judge(
-        Claim(Facts.given(0, claim, events, StorageClass=classes, PersistentVolume=volumes), claim), *_UNBOUND
-    )[0]
+    facts = Facts.given(0, claim, events, StorageClass=classes, PersistentVolume=volumes)
+    return judge(Claim(facts, claim), *_UNBOUND)[0]
 
 
 def not_resized(claim: Object, warnings: list[Object]) -> Iterator[Finding]:

@@ -23,7 +23,7 @@ def notes(workload: Object) -> Iterator[str]:
     """Yield the settings that hold a rollout back on purpose."""
     if workload["kind"] != "Job" and is_settled(workload):
         vertex = _vertex(workload, [])
-        yield from (each.message for each in judge(vertex, "rollout_paused", "update_held_back"))
+        yield from (finding.message for finding in judge(vertex, "rollout_paused", "update_held_back"))
 
 
 def findings(workload: Object, events: list[Object], pod_count: int) -> list[Finding]:
@@ -42,6 +42,5 @@ def unexplained(workload: Object) -> Finding:
 def scaled_to_zero(workload: Object) -> Finding:
     """Return the finding for a workload that is scaled to zero although another object needs its pods."""
     metadata = {**workload["metadata"], "ownerReferences": []}
-    return judge(
-        Workload(Facts.given(), {**workload, "metadata": metadata, "spec": {"replicas": 0}}), "scaled_to_zero"
-    )[0]
+    vertex = Workload(Facts.given(), {**workload, "metadata": metadata, "spec": {"replicas": 0}})
+    return judge(vertex, "scaled_to_zero")[0]

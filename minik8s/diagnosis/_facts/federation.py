@@ -65,7 +65,7 @@ class Federated(Vertex):
     def reports(self) -> dict[str, Object]:
         """The binding's status for each member."""
         reports = ((self.binding or {}).get("status") or {}).get("aggregatedStatus") or ()
-        return {each["clusterName"]: each for each in reports}
+        return {report["clusterName"]: report for report in reports}
 
     def copy_in(self, name: str) -> Vertex | None:
         """Return its copy in a member, or None if that is not applied or not readable."""
@@ -77,6 +77,7 @@ class Federated(Vertex):
         return vertex_of(member, copy)
 
     async def _open(self, reader: Reader, name: str) -> Facts | None:
+        """Connect to a member with the hub's credentials, and return its facts; None if that is impossible."""
         cluster = await reader.get(Ref("Cluster", name, api_version=federation.API_VERSION))
         if not cluster or not meta.condition_is_true(cluster, "Ready"):
             return None
@@ -102,8 +103,6 @@ class Federated(Vertex):
 
     def summary(self) -> str:
         state = workloads.summary(self.obj) if self.ref.kind in _COUNTED else "exists"
-        return (
-            f"{state} in {_wording.some(self.reports) or 'no member'}"
-            if self.binding
-            else f"{state}, by the members' reports"
-        )
+        if not self.binding:
+            return f"{state}, by the members' reports"
+        return f"{state} in {_wording.some(self.reports) or 'no member'}"

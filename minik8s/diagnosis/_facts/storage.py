@@ -91,6 +91,7 @@ class Claim(Vertex):
 
 
 def _distance(claim: Object, volume: Object) -> tuple[bool, bool, int]:
+    """Return a sort key by which the volumes that come closest to fitting a claim are first."""
     is_bound = (volume.get("status") or {}).get("phase") == "Bound"
     is_other_class = volume["spec"].get("storageClassName", "") != claim["spec"].get("storageClassName", "")
     return is_bound, is_other_class, len(list(_misfits(claim, volume)))
@@ -101,7 +102,8 @@ def _compare(claim: Object, volumes: list[Object]) -> list[str]:
     for volume in volumes:
         phase = (volume.get("status") or {}).get("phase")
         lines.append(f"persistentvolume/{meta.name(volume)} is {phase}: {_terms(volume, volume['spec']['capacity'])}")
-        lines += [f"  it does not fit: {' and '.join(misfits)}"] if (misfits := list(_misfits(claim, volume))) else []
+        if misfits := list(_misfits(claim, volume)):
+            lines.append(f"  it does not fit: {' and '.join(misfits)}")
     return lines
 
 
@@ -110,11 +112,8 @@ def _misfits(claim: Object, volume: Object) -> Iterator[str]:
     offered = volume["spec"]
     if (holder := offered.get("claimRef")) and holder.get("uid", meta.uid(claim)) != meta.uid(claim):
         is_released = (volume.get("status") or {}).get("phase") == "Released"
-        yield (
-            "its claimRef names a deleted claim (remove it to reuse the volume)"
-            if is_released
-            else "another claim has it"
-        )
+        released = "its claimRef names a deleted claim (remove it to reuse the volume)"
+        yield released if is_released else "another claim has it"
     elif holder and (holder.get("namespace"), holder.get("name")) != (meta.namespace(claim), meta.name(claim)):
         yield f"its claimRef reserves it for {holder.get('namespace')}/{holder.get('name')}"
     if quantity.compare(offered["capacity"]["storage"], wanted["resources"]["requests"]["storage"]) < 0:
@@ -155,8 +154,8 @@ class DeviceClaim(Vertex):
 
     def links(self) -> Iterator[Link]:
         for request in ((self.spec.get("spec") or self.spec).get("devices") or {}).get("requests") or ():
-            for each in request.get("firstAvailable") or [request.get("exactly") or request]:
-                ref = Ref("DeviceClass", each.get("deviceClassName", ""), api_version=self.ref.api_version)
+            for alternative in request.get("firstAvailable") or [request.get("exactly") or request]:
+                ref = Ref("DeviceClass", alternative.get("deviceClassName", ""), api_version=self.ref.api_version)
                 yield Link(ref, f"request {request['name']} names")
 
     def summary(self) -> str:

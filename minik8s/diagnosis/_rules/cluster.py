@@ -129,7 +129,7 @@ def warning_events(it: Vertex) -> Seen:
     events = it.facts.warnings(it.obj) if it.is_whole else []
     latest = {event.get("reason", ""): event for event in events if not oldest or event_time(event) > oldest}
     for reason, event in list(latest.items())[-_WARNINGS_SHOWN:]:
-        times = event.get("count", 1) > 1 and event["count"]
+        times = event["count"] if event.get("count", 1) > 1 else None
         yield seen(
             reason=reason, time=event_time(event) or "an unknown time", times=times, message=event.get("message")
         )
@@ -263,9 +263,8 @@ def _effect(it: Component) -> str:
 def component_stopped(it: Component) -> Seen:
     """A component is paused or down, or a node is partitioned."""
     if it.state in ("paused", "down", "partitioned"):
-        yield seen(
-            reason=it.state.title(), effect=it.state != "partitioned" and _effect(it), is_paused=it.state == "paused"
-        )
+        effect = "" if it.state == "partitioned" else _effect(it)
+        yield seen(reason=it.state.title(), effect=effect, is_paused=it.state == "paused")
 
 
 @cause("NotReady")

@@ -271,9 +271,8 @@ def missing_variable(it: Container) -> Seen:
         is_empty = name in it.variables and not it.variables[name].value and "ieldRef" not in entries.get(name, "")
         if is_optional or is_empty or (name not in it.variables and name not in entries):
             lowered = {each.lower(): variable for each, variable in it.variables.items()}
-            similar = (
-                None if is_empty else lowered.get(name.lower()) or lowered.get(_wording.closest(name.lower(), lowered))
-            )
+            alike = name.lower() if name.lower() in lowered else _wording.closest(name.lower(), lowered)
+            similar = None if is_empty else lowered.get(alike)
             is_link = name.endswith(("_SERVICE_HOST", "_SERVICE_PORT"))
             yield seen(
                 field=it.field("env"),

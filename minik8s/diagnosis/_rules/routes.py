@@ -144,9 +144,8 @@ def backend_port(it: Forward) -> Seen:
     """A route names a port that its Service does not have."""
     if it.service and not it.port and it.service["spec"].get("type") != "ExternalName":
         offered = [f"{port.name} {port.number}".strip() for port in network.ports_of(it.service)] or "none"
-        yield seen(
-            field=it.route.field, hop="route", edge=(it.ref, it.backend.service), service=it.service, offered=offered
-        )
+        edge = (it.ref, it.backend.service)
+        yield seen(field=it.route.field, hop="route", edge=edge, service=it.service, offered=offered)
 
 
 @cause("{reason}")
@@ -273,9 +272,8 @@ def no_such_listener(it: Request) -> Seen:
     listeners = [(each["protocol"], each["port"]) for _, _, each in it.listeners]
     if listeners and (scheme, it.url.port) not in listeners:
         shown = [f"{protocol} on {port}" for protocol, port in listeners]
-        yield seen(
-            it.listeners[0][0], field="spec.listeners", hop="route", reason="NoListener", scheme=scheme, listeners=shown
-        )
+        gateway, _, _ = it.listeners[0]
+        yield seen(gateway, field="spec.listeners", hop="route", reason="NoListener", scheme=scheme, listeners=shown)
     elif it.route and it.route.owner["kind"] == "Ingress" and it.addresses and not names.is_local(it.host):
         point = it.route.owner["status"]["loadBalancer"]["ingress"][0]
         if it.url.port not in (ports := [port["port"] for port in point.get("ports") or ()] or [80, 443]):
