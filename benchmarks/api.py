@@ -344,9 +344,10 @@ def compare(benches: dict[str, Bench], workload: Callable[[Bench], Figures], run
 
 def format_cell(side: str, figures: Figures) -> str:
     ratio = f" x{figures['ratio']:5.2f}" if "ratio" in figures and side != "real" else ""
-    closed = (
-        f" (closed a watch in {figures['repeated']:.0f} runs, which were repeated)" if figures.get("repeated") else ""
-    )
+    if figures.get("repeated"):
+        closed = f" (closed a watch in {figures['repeated']:.0f} runs, which were repeated)"
+    else:
+        closed = ""
     cpu = f"{figures['server_us']:.0f} + {figures['store_us']:.0f}"
     if "client_us" in figures:
         cpu += f" (client {figures['client_us']:.0f})"

@@ -192,6 +192,7 @@ async def check_server_slos(client: Client) -> list[bool]:
             if sample.name == "apiserver_request_duration_seconds_bucket" and labels["resource"]:
                 resource = f"{labels['resource']}/{labels['subresource']}".removesuffix("/")
                 buckets[labels["verb"], resource][float(labels["le"])] += sample.value
+
     calls = []
     lists = []
     for (verb, resource), counts in buckets.items():
@@ -200,6 +201,7 @@ async def check_server_slos(client: Client) -> list[bool]:
             lists.append((bound, f"{verb} {resource}"))
         elif verb in ("GET", "POST", "PUT", "PATCH", "APPLY", "DELETE") and counts[math.inf] >= MIN_CALLS:
             calls.append((bound, f"{verb} {resource}"))
+
     call_p99, slowest_call = max(calls)
     list_p99, slowest_list = max(lists)
     return [

@@ -158,9 +158,10 @@ async def kill_during_churn(cluster: Cluster, client: Client, report: Callable[[
 
     def advanced(activity: str, done: int, total: int) -> None:
         number = len(run.result.steps)
-        due = (
-            done >= KILL_AT if activity == "pods deleted" else activity == "pods gone"
-        )  # the latter on a very slow machine
+        if activity == "pods deleted":
+            due = done >= KILL_AT
+        else:
+            due = activity == "pods gone"
         if due and number not in killed:
             killed[number] = VICTIMS[len(killed)]
             cluster.kill(killed[number])

@@ -148,6 +148,7 @@ def main() -> int:
         if not options.json:
             line = "  ".join(f"{stage} {runs[-1]['times'][stage]:.2f}" for stage in STAGES)
             print(f"run {number + 1}: {line}", file=sys.stderr, flush=True)
+
     results = summary(runs)
     if options.json:
         print(json.dumps(results, indent=2))

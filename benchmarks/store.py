@@ -284,6 +284,7 @@ async def rates(table: Table, clusters: list[Cluster], flags: argparse.Namespace
                 }
                 table.add(row, cluster.kind, **figures)
         table.show(row)
+
     for _ in range(flags.rounds):
         for cluster in clusters:
             rate = await loaders[cluster.kind][0].run(job="fan_out", watchers=100, writes=100)

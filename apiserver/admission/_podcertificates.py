@@ -59,9 +59,13 @@ def _get_with_uid(context: Context, plural: str, namespace: str, name: str, uid:
 
 
 def _signers(pod: Object) -> set[str]:
-    projected = (volume.get("projected") or {} for volume in pod["spec"].get("volumes") or ())
-    sources = (source for volume in projected for source in volume.get("sources") or ())
-    return {source["podCertificate"]["signerName"] for source in sources if "podCertificate" in source}
+    """Return the signers that the pod's projected volumes request certificates from."""
+    signers = set()
+    for volume in pod["spec"].get("volumes") or ():
+        for source in (volume.get("projected") or {}).get("sources") or ():
+            if "podCertificate" in source:
+                signers.add(source["podCertificate"]["signerName"])
+    return signers
 
 
 async def _is_granted(context: Context, attributes: Attributes, signer: str, account: str) -> bool:

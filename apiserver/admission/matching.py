@@ -64,7 +64,11 @@ class Criteria:
         if not self._equivalent:
             return None
         others = [row for row in rows if _equivalent(row, requested, attributes.subresource)]
-        return next((row for rule in rules for row in others if _rule_matches(rule, attributes, row)), None)
+        for rule in rules:
+            for row in others:
+                if _rule_matches(rule, attributes, row):
+                    return row
+        return None
 
     def _selects_object(self, attributes: Attributes) -> bool:
         """Return whether the object selector matches the new or the old object. Objects without metadata match only an

@@ -54,6 +54,7 @@ class NamespaceLifecycle(Plugin):
         return False
 
     async def _require_active_namespace(self, attributes: Attributes) -> None:
+        """Raise 404 if the request's namespace does not exist, and 403 if it is terminating."""
         name = attributes.namespace
         entry = self._cache.get(name)
         if entry is None or self._was_recently_deleted(name):
@@ -69,6 +70,7 @@ class NamespaceLifecycle(Plugin):
             namespace = self._cache.codec.decode_body(entry.body)
         if (namespace.get("status") or {}).get("phase") != "Terminating":
             return
+
         text = f"unable to create new content in namespace {name} because it is being terminated"
         error = errors.forbidden(attributes.resource, attributes.name, text)
         assert error.details is not None

@@ -160,6 +160,7 @@ def _claims(pod: Object) -> Any:
 
 
 def _check_node(node: str, attributes: Attributes) -> str | None:
+    """Allow a kubelet to write only its own Node, without changing taints, owners or restricted labels."""
     name = _name(attributes)
     if name != node:
         return f"node {quote(node)} is not allowed to modify node {quote(name)}"
@@ -171,6 +172,7 @@ def _check_node(node: str, attributes: Attributes) -> str | None:
     if attributes.operation == "UPDATE" and _owners(attributes.obj) != _owners(old):
         # With a missing owner the Node would be garbage collected, and could register again without its taints.
         return f"node {quote(node)} is not allowed to modify ownerReferences"
+
     labels = _labels(attributes.obj)
     old_labels = _labels(old)
     changed = sorted(

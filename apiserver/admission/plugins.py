@@ -88,15 +88,16 @@ def enabled(wanted: tuple[str, ...], unwanted: tuple[str, ...], default: frozens
     for flag, names in (("enable", wanted), ("disable", unwanted)):
         for name in names:
             if name not in ORDER:
-                known = ", ".join(sorted(ORDER))
-                raise ValueError(f'--{flag}-admission-plugins: plugin "{name}" is unknown; known plugins: {known}')
-    both = sorted(set(wanted) & set(unwanted))
-    if both:
-        raise ValueError(f"[{' '.join(both)}] in enable-admission-plugins and disable-admission-plugins overlapped")
+                all_names = ", ".join(sorted(ORDER))
+                raise ValueError(f'--{flag}-admission-plugins: plugin "{name}" is unknown; known plugins: {all_names}')
+    overlap = sorted(set(wanted) & set(unwanted))
+    if overlap:
+        raise ValueError(f"[{' '.join(overlap)}] in enable-admission-plugins and disable-admission-plugins overlapped")
     return [name for name in ORDER if name in wanted or (name in default and name not in unwanted)]
 
 
 def _factories(context: Context, configured: dict[str, Object]) -> dict[str, Callable[[], Plugin]]:
+    """Return a function that builds each plugin, by name. Plugins share their listers."""
     listers: dict[tuple[str, str], Lister] = {}
 
     def lister(group: str, plural: str) -> Lister:

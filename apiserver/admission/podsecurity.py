@@ -118,6 +118,7 @@ def policy_of(labels: dict[str, str], defaults: Policy) -> tuple[Policy, list[Fi
             if not match and version != "latest":
                 label_errors.append(_invalid_label(f"{mode}-version", version, 'must be "latest" or "v1.x"'))
         standards[mode] = Standard(level, minor)
+
     enforce = standards["enforce"]
     warn = standards["warn"]
     warn_follows_enforce = _PREFIX + "warn" not in labels and "enforce" in valid_level
@@ -178,6 +179,7 @@ class PodSecurity(Plugin):
         return policy if label_errors or policy.levels != {PRIVILEGED} else None
 
     def _evaluate(self, attributes: Attributes, policy: Policy, path: tuple[str, ...]) -> None:
+        """Check the pod, or the template at ``path``. Only a pod is rejected; both may get a warning."""
         pod: Object | None = attributes.obj
         for step in path:
             pod = (pod or {}).get(step)
@@ -201,6 +203,7 @@ class PodSecurity(Plugin):
     # --- namespaces
 
     def _validate_namespace(self, attributes: Attributes) -> None:
+        """Validate a namespace's Pod Security labels, and warn of existing pods that violate a new level."""
         assert attributes.obj is not None, "an object is created or updated"
         labels = attributes.obj["metadata"].get("labels") or {}
         policy, label_errors = policy_of(labels, self._settings.defaults)
@@ -210,6 +213,7 @@ class PodSecurity(Plugin):
                 raise errors.invalid(attributes.resource, name, label_errors)
             self._warn_of_exemption(attributes, name, policy, labels)
             return
+
         old_labels = (attributes.old or {}).get("metadata", {}).get("labels") or {}
         if old_labels == labels:
             return

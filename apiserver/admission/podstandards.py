@@ -95,6 +95,7 @@ _APPARMOR_ANNOTATION = "container.apparmor.security.beta.kubernetes.io/"
 
 
 def _apparmor(metadata: Object, spec: Object) -> Violation | None:
+    """Forbid AppArmor profiles other than the runtime's default or a local one, in fields and annotations."""
     pod_type = _forbidden_apparmor_type(spec)
     by_container = {c.get("name", ""): _forbidden_apparmor_type(c) for c in _containers(spec)}
     containers = [name for name, kind in by_container.items() if kind is not None]
@@ -176,11 +177,9 @@ def _host_ports(metadata: Object, spec: Object) -> Violation | None:
 
 def _privileged(metadata: Object, spec: Object) -> Violation | None:
     offenders = [c.get("name", "") for c in _containers(spec) if _security_context(c).get("privileged")]
-    return (
-        Violation("privileged", f"{_name_containers(offenders)} must not set securityContext.privileged=true")
-        if offenders
-        else None
-    )
+    if offenders:
+        return Violation("privileged", f"{_name_containers(offenders)} must not set securityContext.privileged=true")
+    return None
 
 
 def _proc_mount(metadata: Object, spec: Object) -> Violation | None:
@@ -199,6 +198,8 @@ _SELINUX_1_31 = _SELINUX_1_0 | {"container_engine_t"}
 
 
 def _selinux(allowed: frozenset[str]) -> CheckPod:
+    """Return the check that forbids an SELinux user or role, and any type outside ``allowed``."""
+
     def check(metadata: Object, spec: Object) -> Violation | None:
         types: set[str] = set()
         fields: set[str] = set()
@@ -239,11 +240,9 @@ def _seccomp_annotations(metadata: Object, spec: Object) -> Violation | None:
         and annotations[key] not in ("runtime/default", "docker/default")
         and not annotations[key].startswith("localhost/")
     })  # fmt: skip
-    return (
-        Violation("seccompProfile", f"forbidden {_plural('annotation', offenders)} {', '.join(offenders)}")
-        if offenders
-        else None
-    )
+    if offenders:
+        return Violation("seccompProfile", f"forbidden {_plural('annotation', offenders)} {', '.join(offenders)}")
+    return None
 
 
 def _seccomp_type(holder: Object) -> str | None:
@@ -257,6 +256,7 @@ def _is_forbidden_seccomp(kind: str | None) -> bool:
 
 
 def _seccomp_baseline(metadata: Object, spec: Object) -> Violation | None:
+    """Forbid seccomp profiles other than the runtime's default or a local one."""
     by_container = {c.get("name", ""): _seccomp_type(c) for c in _containers(spec)}
     setters = _setters(
         _is_forbidden_seccomp(_seccomp_type(spec)),
@@ -377,12 +377,16 @@ _RESTRICTED_VOLUMES = (
 )  # fmt: skip
 
 
+def _restricted_volume_type(volume: Object) -> str:
+    return next((kind for kind in _RESTRICTED_VOLUMES if volume.get(kind) is not None), "unknown")
+
+
 def _restricted_volumes(metadata: Object, spec: Object) -> Violation | None:
     offenders = [v for v in spec.get("volumes") or () if all(v.get(kind) is None for kind in _VOLUMES)]
     if not offenders:
         return None
     names = [v.get("name", "") for v in offenders]
-    kinds = sorted({next((k for k in _RESTRICTED_VOLUMES if v.get(k) is not None), "unknown") for v in offenders})
+    kinds = sorted(set(map(_restricted_volume_type, offenders)))
     detail = (
         f"{_plural('volume', names)} {_quoted(names)} {_plural('uses', names, 'use')} "
         f"{_plural('restricted volume type', kinds)} {_quoted(kinds)}"

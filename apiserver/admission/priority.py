@@ -24,6 +24,7 @@ class Priority(Plugin):
                 if field in old_spec:
                     spec.setdefault(field, old_spec[field])
             return
+
         name, value, policy = self._resolve(attributes, spec.get("priorityClassName") or "")
         text = (
             "the {} ({}) must not be provided in pod spec; priority admission controller computed {} from the given "

@@ -72,6 +72,7 @@ class ResourceQuota(Plugin):
         key = (resource.group, resource.plural)
         if key in IGNORED or not resource.stored:
             return
+
         evaluator = self._evaluators.get(key)
         if evaluator is None:
             evaluator = Evaluator(*key)
@@ -79,6 +80,7 @@ class ResourceQuota(Plugin):
         affects_usage = evaluator.handles(attributes.operation, attributes.subresource)
         if not affects_usage and not _changes_scope(evaluator, attributes):
             return
+
         waiter = AdmissionWaiter(attributes, evaluator)
         queue = self._waiting.get(namespace)
         if queue is not None:
@@ -149,6 +151,7 @@ class ResourceQuota(Plugin):
                     waiter.finish()
                 else:
                     used = after
+
             conflicted = []
             for quota, new_usage, old_usage in zip(quotas, used, initial_usage, strict=True):
                 if new_usage == old_usage:

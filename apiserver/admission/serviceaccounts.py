@@ -4,6 +4,7 @@ Upstream: ``plugin/pkg/admission/serviceaccount``.
 """
 
 import asyncio
+from collections.abc import Iterator
 
 from minik8s.apimachinery import errors, meta
 from minik8s.apimachinery.meta import Object
@@ -104,13 +105,15 @@ def _references_secret(volume: Object) -> bool:
     return any("secretRef" in source or "nodePublishSecretRef" in source for source in sources)
 
 
-def _containers(spec: Object) -> list[tuple[str, Object]]:
-    kinds = (
+def _containers(spec: Object) -> Iterator[tuple[str, Object]]:
+    """Yield each container of a pod, after the words for its kind in error messages."""
+    for kind, field in (
         ("init container", "initContainers"),
         ("container", "containers"),
         ("ephemeral container", "ephemeralContainers"),
-    )
-    return [(kind, c) for kind, field in kinds for c in spec.get(field) or ()]
+    ):
+        for container in spec.get(field) or ():
+            yield kind, container
 
 
 def _secrets_of(container: Object) -> list[tuple[str, str]]:
@@ -160,7 +163,7 @@ def _mount_token(spec: Object) -> None:
     path is free.
     """
     containers = [*(spec.get("initContainers") or ()), *(spec.get("containers") or ())]
-    unmounted = [c for c in containers if all(m.get("mountPath") != MOUNT_PATH for m in c.get("volumeMounts") or ())]
+    unmounted = [container for container in containers if not _uses_mount_path(container)]
     if not unmounted:
         return
     volumes = spec.setdefault("volumes", [])
@@ -171,6 +174,10 @@ def _mount_token(spec: Object) -> None:
         container.setdefault("volumeMounts", []).append(mount)
     if existing is None:
         volumes.append({"name": name, "projected": _projection()})
+
+
+def _uses_mount_path(container: Object) -> bool:
+    return any(mount.get("mountPath") == MOUNT_PATH for mount in container.get("volumeMounts") or ())
 
 
 def _projection() -> Object:

@@ -31,6 +31,7 @@ def accept(crd: Object, others: Iterable[Object]) -> tuple[Object, Object]:
     for names in others:
         resources.update((names.get("plural"), names.get("singular")), names.get("shortNames") or ())
         kinds.update((names.get("kind"), names.get("listKind")))
+
     new = dict(accepted)
     names_accepted = condition("NamesAccepted", True, "NoConflicts", "no conflicts found")
     for fields, taken in ((_NAMES, resources), (_KINDS, kinds)):

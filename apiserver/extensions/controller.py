@@ -65,6 +65,7 @@ class CRDController:
             self._worker = None
 
     async def _reconcile(self, name: str) -> None:
+        """Bring a CRD's status up to date, or start to finalize it if it is being deleted."""
         entry = self._definitions.cache.get(name)
         if entry is None:
             self._reconciled.pop(name, None)

@@ -179,6 +179,7 @@ class CustomKinds:
             self.names.pop(name, None)
         else:
             self.names[name] = kind.accepted_names
+
         if served is not None:
             if kind is None or kind.uid != served.kind.uid:
                 served.create_gate.closed = True
@@ -189,6 +190,7 @@ class CustomKinds:
                 served = None
         if kind is None:
             return
+
         if served is not None:
             if kind.state != served.kind.state:
                 self._update(served, kind)
@@ -315,9 +317,9 @@ def _with_schemas(convert: Convert, kind: Kind) -> Convert:
         version = versions.get(obj["apiVersion"])
         return obj if version is None else version.read(dict(obj))
 
-    async def converted(objects: list[Object], wanted: str) -> list[Object]:
-        results = await convert([read(obj) for obj in objects], wanted)
-        return [versions[wanted]._pruned(obj) for obj in results]
+    async def converted(objects: list[Object], api_version: str) -> list[Object]:
+        results = await convert([read(obj) for obj in objects], api_version)
+        return [versions[api_version]._pruned(obj) for obj in results]
 
     return converted
 

@@ -96,6 +96,7 @@ class CustomStrategy(Strategy):
         return [] if kind == expected else [invalid_value("kind", kind, f"must be {expected}")]
 
     def _scale_rules(self, obj: Object) -> list[FieldError]:
+        """Validate the fields that the ``scale`` subresource reads: two replica counts and a selector."""
         scaling = self.scaling
         field_errors = []
         if not isinstance(scaling, CustomScaling):
@@ -110,6 +111,7 @@ class CustomStrategy(Strategy):
                 field_errors.append(invalid_value(path, value, "should be a non-negative integer"))
             elif value > MAX_REPLICAS:
                 field_errors.append(invalid_value(path, value, f"should be less than or equal to {MAX_REPLICAS}"))
+
         selector = at(obj, scaling.selector_path, "") if scaling.selector_path else ""
         if not isinstance(selector, str):
             path = scaling.selector_path

@@ -76,6 +76,7 @@ def _validate_spec(spec: Object, old: Object | None) -> list[FieldError]:
     if sum(bool(v.get("storage")) for v in versions) != 1:
         detail = "must have exactly one version marked as storage version"
         field_errors.append(invalid_value("spec.versions", versions, detail))
+
     for f in ("plural", "singular", "kind", "listKind"):
         if not crd_names.get(f):
             field_errors.append(required(f"spec.names.{f}"))
@@ -139,6 +140,7 @@ def _validate_versions(spec: Object, versions: list[Object], old: Object | None)
         field_errors += _validate_deprecation(version, f"spec.versions[{i}].deprecationWarning")
         if "openAPIV3Schema" not in (version.get("schema") or {}):
             field_errors.append(required(f"spec.versions[{i}].schema.openAPIV3Schema"))
+
     old_versions = {v["name"]: v for v in old["spec"]["versions"]} if old is not None else {}
     for field, path, version in _version_fields(versions):
         value = version.get(field)
@@ -309,6 +311,7 @@ def _validate_immutable(spec: Object, old: Object) -> list[FieldError]:
 
 
 def _validate_stored_versions(stored: list[str], versions: list[Object]) -> list[FieldError]:
+    """Validate that ``storedVersions`` has the storage version, and only versions that the spec defines."""
     path = "status.storedVersions"
     if not stored:
         return [invalid_value(path, None, "must have at least one stored version")]

@@ -61,6 +61,7 @@ async def apply(
         except StatusError as error:
             if error.code != 404 or check_create is None:
                 raise
+
         new = _merge(request, endpoint, None, config, options)
         if uid := new["metadata"].get("uid"):
             why = f"uid mismatch: the provided object specified uid {uid}, and no existing object was found"
@@ -69,6 +70,7 @@ async def apply(
             await check
         if not options.dry_run:
             new["metadata"].pop("resourceVersion", None)
+
         try:
             created = await create_object(request, endpoint, chain, new, options, lease=lease, applied=True)
             return object_response(request, endpoint, created, 201)

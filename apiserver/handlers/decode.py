@@ -78,6 +78,7 @@ def options(request: Request, *, applying: bool = False) -> Options:
     field_errors = []
     if not applying and request.method == "PATCH" and query.force is not None:
         field_errors.append(errors.forbidden_field("force", "may not be specified for non-apply patch"))
+
     manager = query.field_manager
     if applying and not manager:
         field_errors.append(errors.required("fieldManager", "is required for apply patch"))
@@ -85,6 +86,7 @@ def options(request: Request, *, applying: bool = False) -> Options:
     dry_run = list(query.dry_run)
     if any(value != "All" for value in dry_run):
         field_errors.append(errors.not_supported("dryRun", dry_run, ["All"]))
+
     validation = query.field_validation
     if validation not in ("", "Ignore", "Warn", "Strict"):
         field_errors.append(errors.not_supported("fieldValidation", validation, ["", "Ignore", "Strict", "Warn"]))

@@ -141,6 +141,7 @@ def _parse_options(raw: bytes, media: str) -> Any:
 
 
 def check_options(options: Object) -> None:
+    """Validate ``DeleteOptions``, and drop their null fields. Raises 400 or 422."""
     _check_type(options, "gracePeriodSeconds", int)
     _check_type(options, "propagationPolicy", str)
     _check_type(options, "orphanDependents", bool)
@@ -186,9 +187,12 @@ async def delete_object(
     """Delete one object or mark it for deletion; return its last state and whether it was removed."""
     key = endpoint.key(namespace, name)
     entry = endpoint.cache.get(key)
-    stored = (
-        (endpoint.decode_entry(entry), entry.revision) if entry is not None else await endpoint.read_from_store(key)
-    )
+    stored: tuple[Object, int] | None
+    if entry is not None:
+        stored = endpoint.decode_entry(entry), entry.revision
+    else:
+        stored = await endpoint.read_from_store(key)
+
     is_from_store = entry is None
     for _ in range(commit.MAX_RACES):
         if stored is None:
@@ -197,6 +201,7 @@ async def delete_object(
         try:
             new, removed = await _plan_deletion(request, endpoint, chain, current, options, dry_run=dry_run)
         except StatusError:
+            # A stale cache may have caused the error; try again if the store has another revision.
             if is_from_store:
                 raise
             stored = await endpoint.read_from_store(key)
@@ -204,6 +209,7 @@ async def delete_object(
             if stored is not None and stored[1] == revision:
                 raise
             continue
+
         if dry_run or (not removed and await _is_noop(endpoint, key, new, current)):
             if not is_from_store:  # no swap will show whether the cache was stale
                 stored = await endpoint.read_from_store(key)
@@ -211,6 +217,7 @@ async def delete_object(
                 if stored is None or stored[1] != revision:
                     continue
             return new, removed
+
         try:
             storage_key = endpoint.storage_key(key)
             if removed and _grace_period(new) != _grace_period(current):
@@ -275,6 +282,7 @@ async def _plan_deletion(
             return _terminate_namespace(endpoint, new, options), False
         if (new.get("spec") or {}).get("finalizers"):
             return current, False
+
     if endpoint.resource.group_resource == _DEFINITIONS and not metadata.get("deletionTimestamp"):
         # As upstream, its generation stays. A new one could end the watches before they see its objects deleted.
         new["metadata"]["deletionTimestamp"] = meta.now_rfc3339()
@@ -283,6 +291,7 @@ async def _plan_deletion(
     graceful, pending = _start_grace_period(endpoint, new, options)
     if pending:
         return current, False
+
     finalizers = _finalizers(endpoint, new, options)
     if not graceful and not finalizers:
         return new, True
@@ -300,6 +309,7 @@ def _set_finalizers(obj: Object, finalizers: list[str]) -> None:
 
 
 def _check_preconditions(endpoint: Endpoint, metadata: Object, preconditions: Object) -> None:
+    """Raise 409 if the object's UID or resourceVersion differs from a precondition."""
     if endpoint.resource.group_resource in _OWN_PRECONDITIONS:
         for field, label in (("uid", "UID"), ("resourceVersion", "ResourceVersion")):
             expected = preconditions.get(field)
@@ -314,6 +324,7 @@ def _check_preconditions(endpoint: Endpoint, metadata: Object, preconditions: Ob
             "The object might have been deleted and then recreated"
         )
         raise _precondition_conflict(endpoint, metadata["name"], why)
+
     if version is not None and version != metadata["resourceVersion"]:
         why = (
             f"the ResourceVersion in the precondition ({version}) does not match the ResourceVersion in record "
@@ -350,6 +361,7 @@ def _start_grace_period(endpoint: Endpoint, obj: Object, options: Object) -> tup
     period = endpoint.strategy.grace_period(obj, requested)
     if period is None:
         return False, False
+
     if metadata.get("deletionTimestamp"):
         current_period = metadata.get("deletionGracePeriodSeconds")
         if not current_period:
@@ -403,7 +415,9 @@ def _finalizers(endpoint: Endpoint, obj: Object, options: Object) -> list[str]:
     policy_finalizer = {"Orphan": meta.ORPHAN_FINALIZER, "Foreground": meta.FOREGROUND_FINALIZER}.get(policy)
     if policy_finalizer in current:
         return current
-    return [*others, policy_finalizer] if policy_finalizer else others
+    if policy_finalizer:
+        others.append(policy_finalizer)
+    return others
 
 
 def _terminate_namespace(endpoint: Endpoint, obj: Object, options: Object) -> Object:

@@ -49,6 +49,7 @@ class Continue(NamedTuple):
 
     @classmethod
     def decode(cls, text: str) -> "Continue":
+        """Parse a client's continue token. Raises upstream's 400 if it is invalid."""
         token = _decode_token(text)
         version = token.get("v", "")
         revision = token.get("rv", 0)

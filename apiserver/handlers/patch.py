@@ -102,6 +102,7 @@ class Patch:
             raise self._invalid_patch_error(
                 current, document, "json: cannot unmarshal into Go value: the patched document is not an object"
             )
+
         try:
             decoded = decode_typed(document, resource, kind=kind)
         except DecodeError as error:
@@ -111,6 +112,7 @@ class Patch:
             raise self._invalid_patch_error(current, document, error.detail) from None
         except StatusError as error:
             raise self._invalid_patch_error(current, document, error.message) from None
+
         strict = self._strict + decoded.strict
         if strict and self._validation == "Strict":
             raise self._invalid_patch_error(current, document, "strict decoding error: " + ", ".join(strict))

@@ -73,6 +73,7 @@ async def _access_review(request: Request, context: Context, review: Object) -> 
 
 
 async def _local_access_review(request: Request, context: Context, review: Object) -> Object:
+    """Evaluate a LocalSubjectAccessReview, which may ask only about the URL's namespace."""
     spec = review.get("spec") or {}
     namespace = request.info.namespace
     field_errors = _attribute_errors(review) + _subject_errors(review)
@@ -83,6 +84,7 @@ async def _local_access_review(request: Request, context: Context, review: Objec
         raise errors.bad_request(
             "the namespace of the provided object does not match the namespace sent on the request"
         )
+
     if resource is not None and resource.get("namespace", "") != namespace:
         review_namespace = resource.get("namespace", "")
         field_errors.append(

@@ -108,6 +108,7 @@ async def admitted_update(
     await chain.validate(attributes)
     if info.subresource in ("", "scale"):
         request.warnings += strategy.warnings(new, current)
+
     # A PUT or an apply states the whole object. A patch or a subresource's write sets only what it changes.
     partial = bool(info.subresource) or (info.verb == "patch" and not owned)
     request.warnings += unsupported.warnings(

@@ -36,6 +36,7 @@ def validate(metadata: Metadata, namespaced: bool, validate_name: Callable[[str,
     else:
         problems = validate_name(name, False) or names.path_segment_name(name)
         errors += [invalid_value("metadata.name", name, problem) for problem in problems]
+
     namespace = metadata.get("namespace")
     if not namespaced:
         if namespace:
@@ -82,6 +83,7 @@ def validate_update(new: Metadata, old: Metadata) -> list[FieldError]:
         errors.append(invalid_value("metadata.resourceVersion", "", "must be specified for an update"))
     if new.get("generation", 0) < old.get("generation", 0):
         errors.append(invalid_value("metadata.generation", new.get("generation", 0), "must not be decremented"))
+
     for field in ("name", "namespace", "uid", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds"):
         if new.get(field) != old.get(field):
             errors.append(invalid_value(f"metadata.{field}", new.get(field, ""), IMMUTABLE))
@@ -159,6 +161,7 @@ def validate_annotations(annotations: dict[str, str], path: str) -> list[FieldEr
 
 
 def _validate_owner_references(owners: list[dict[str, Any]]) -> list[FieldError]:
+    """Validate the owner references, of which at most one may be the controller."""
     errors: list[FieldError] = []
     path = "metadata.ownerReferences"
     controller = ""
@@ -170,6 +173,7 @@ def _validate_owner_references(owners: list[dict[str, Any]]) -> list[FieldError]
             errors.append(
                 invalid_value(f"{path}[{i}].apiVersion", api_version, "must be <group>/<version> or <version>")
             )
+
         for field in ("apiVersion", "kind", "name", "uid"):
             if not owner.get(field):
                 errors.append(required(f"{path}[{i}].{field}", "must not be empty"))

@@ -150,8 +150,8 @@ def struct(holder: Object, **fields: Any) -> Literal:
     """Format an object for an error message as upstream prints the Go struct. Each keyword names a field to show,
     capitalised, and gives the zero value to show if ``holder`` lacks it.
     """
-    shown = {name[0].upper() + name[1:]: holder.get(name, zero) for name, zero in fields.items()}
-    return Literal(render_value(shown, sort=False))
+    go_fields = {name[0].upper() + name[1:]: holder.get(name, zero) for name, zero in fields.items()}
+    return Literal(render_value(go_fields, sort=False))
 
 
 def _child_path(path: str, name: str) -> str:

@@ -146,6 +146,7 @@ class WebhookDispatcher:
         return response
 
     async def _call(self, hook: Hook, attributes: Attributes, row: Resource) -> AdmissionResponse:
+        """Send an AdmissionReview and return the validated response. Raises CallFailed."""
         if attributes.dry_run and not hook.supports_dry_run:
             raise errors.bad_request(f"admission webhook {quote(hook.name)} does not support dry run")
         if not hook.version:
@@ -159,6 +160,7 @@ class WebhookDispatcher:
                 response_review = await self._client.ask(hook.client, request_review, hook.seconds)
         except CallFailed as failure:
             raise CallFailed(f"failed to call webhook: {failure}", failure.code) from None
+
         try:
             response = review.parse_response(response_review, hook.version, uid, mutating=self._step == "admit")
         except InvalidReview as error:

@@ -76,6 +76,7 @@ async def to_storage_version(
         scaled = copy_of(old)
         context.endpoints[attributes.resource].strategy.scaling.write(scaled, new)
         return scaled
+
     endpoint = context.endpoints.get(row)
     if endpoint is None or kind[2] != row.kind:
         return new
@@ -83,6 +84,7 @@ async def to_storage_version(
         endpoint.strategy.default(new)
         new = await _converted(context, attributes.resource, new)
         endpoint = context.endpoints.get(attributes.resource, endpoint)
+
     new = {**endpoint.to_stored(new), "apiVersion": old["apiVersion"]}
     endpoint.strategy.default(new)
     _restore_identity(attributes, new)

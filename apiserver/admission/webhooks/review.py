@@ -107,6 +107,7 @@ def parse_response(answer: Any, version: str, uid: str, *, mutating: bool) -> Ad
         _check_patch(patch, patch_type, mutating=mutating)
         if patch and patch_type != "JSONPatch":
             raise InvalidReview(f"unsupported patch type {quote(patch_type or '')}")
+
     warnings = _typed_field(response, "warnings", list, [])
     annotations = _typed_field(response, "auditAnnotations", dict, {})
     return AdmissionResponse(

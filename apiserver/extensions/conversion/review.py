@@ -41,6 +41,7 @@ def parse_response(answer: Any, review: Object) -> list[Object]:
 
 
 def _converted_objects(answer: Any, api_version: str, uid: str) -> list[Any]:
+    """Check a response's envelope and result, and return its objects, which are not validated yet."""
     answer = answer if isinstance(answer, dict) else {}
     response = answer.get("response")
     version = answer.get("apiVersion")
@@ -74,6 +75,7 @@ def _check_converted(original: Object, converted: Any, api_version: str, index: 
     old = original["metadata"]
     if not isinstance(metadata, dict):
         raise _InvalidObjects(f"{prefix}missing metadata in converted object")
+
     for field, label in _IDENTITY_FIELDS:
         if metadata.get(field, "") != old.get(field, ""):
             raise _InvalidObjects(

@@ -34,10 +34,12 @@ class WebhookConverter:
         converted = iter(results)
         return [obj if obj["apiVersion"] == wanted else next(converted) for obj in objects]
 
-    async def _call_webhook(self, objects: list[Object], wanted: str) -> list[Object]:
+    async def _call_webhook(self, objects: list[Object], api_version: str) -> list[Object]:
         webhook = f"conversion webhook for {objects[0]['apiVersion']}, Kind={objects[0]['kind']}"
         try:
-            review = build_review(self._config.get("conversionReviewVersions") or [], meta.new_uid(), wanted, objects)
+            review = build_review(
+                self._config.get("conversionReviewVersions") or [], meta.new_uid(), api_version, objects
+            )
             answer: Any = await self._client.ask(self._config["clientConfig"], review, _TIMEOUT_SECONDS)
             return parse_response(answer, review)
         except _InvalidObjects as error:

@@ -54,6 +54,7 @@ def _validate_node(
         yield from _validate_node(
             node.extra, schema["additionalProperties"], field_path, uncorrelated, child_count, costs
         )
+
     if node.items is not None:
         items_uncorrelated = uncorrelated or ("" if schema.get("x-kubernetes-list-type") == "map" else str(path))
         yield from _validate_node(

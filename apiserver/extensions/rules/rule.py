@@ -95,11 +95,9 @@ class Rule:
             return forbidden_field(field_path, detail)
         if reason == "FieldValueRequired":
             return required(field_path, detail)
-        return (
-            duplicate(field_path, bad_value)
-            if reason == "FieldValueDuplicate"
-            else invalid_value(field_path, bad_value, detail)
-        )
+        if reason == "FieldValueDuplicate":
+            return duplicate(field_path, bad_value)
+        return invalid_value(field_path, bad_value, detail)
 
 
 def declared(rule: Object, kind: str) -> dict[str, str]:

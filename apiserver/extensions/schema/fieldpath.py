@@ -26,6 +26,7 @@ def find_field(schema: Object, path: str, *, brackets: bool = True) -> tuple[str
             name = _unquoted(_next(tokens))
         else:
             raise ValueError(f"expected [ or . but got: {token}")
+
         if "properties" in schema:
             if name not in schema["properties"]:
                 raise ValueError("does not refer to a valid field")

@@ -70,6 +70,7 @@ def _structure_errors(schema: Object, path: Path, level: int) -> Iterator[FieldE
         yield required(str(path.field("items")), "must be specified")
     if schema.get("items") is not None:
         yield from _structure_errors(schema["items"], path.field("items"), _ITEM)
+
     for name, child in fields.items():
         yield from _structure_errors(child, path.field("properties").key(name), _FIELD)
     if extra is not None:
@@ -77,6 +78,7 @@ def _structure_errors(schema: Object, path: Path, level: int) -> Iterator[FieldE
             yield forbidden_field(str(path.field("additionalProperties")), "must not be used at the root")
         if isinstance(extra, dict):
             yield from _structure_errors(extra, path.field("additionalProperties"), _FIELD)
+
     for name in (_PRESERVE, _EMBEDDED):
         if schema.get(_INT_OR_STRING_KEY) and schema.get(name):
             yield invalid_value(str(path.field(name)), True, f"must be false if {_INT_OR_STRING_KEY} is true")
@@ -159,6 +161,7 @@ def _junctor_errors(
 
 
 def _nested_value_validation(schema: Object, path: Path, skip_any: bool = False) -> Iterator[FieldError]:
+    """Yield errors for keywords that define structure inside ``anyOf``, ``allOf``, ``oneOf`` or ``not``."""
     yield from _junctor_errors(schema, path, skip_any)
     if schema.get("items") is not None:
         yield from _nested_value_validation(schema["items"], path.field("items"))

@@ -48,6 +48,7 @@ def validate_keywords(schema: Any, path: Path, place: SchemaContext) -> Iterator
         reason = "inside additionalProperties applying to object metadata"
         child_context = nested._replace(no_default=reason) if place.in_metadata else nested
         yield from validate_keywords(extra, path.field("additionalProperties"), child_context)
+
     for name, field in fields.items():
         child_context = nested
         if name in META and (place.root or schema.get(_EMBEDDED)):
@@ -125,6 +126,7 @@ def _validate_list_type(schema: Object, path: Path) -> Iterator[FieldError]:
         yield required(list_type_path, detail) if topology is None else invalid_value(list_type_path, topology, detail)
     if topology == "map":
         yield from _validate_map_list(keys, items, path)
+
     if topology in ("set", "map") and isinstance(items, dict):
         if items.get("nullable"):
             yield forbidden_field(str(items_path.field("nullable")), f"cannot be nullable when {_LIST} is {topology}")
@@ -201,6 +203,7 @@ def _validate_rule(schema: Object, rule: Object, path: Path) -> Iterator[FieldEr
         yield invalid_value(str(path.field("message")), message, "must not contain line breaks")
     elif _has_line_break(text) and not message:
         yield required(str(path.field("message")), "message must be specified if rule contains line breaks")
+
     expression = rule.get("messageExpression") or ""
     if expression and not expression.strip():
         yield required(str(path.field("messageExpression")), "messageExpression must be non-empty if specified")
@@ -209,6 +212,7 @@ def _validate_rule(schema: Object, rule: Object, path: Path) -> Iterator[FieldEr
     field = rule.get("fieldPath") or ""
     if not field:
         return
+
     field_path = str(path.field("fieldPath"))
     if not field.strip():
         yield invalid_value(field_path, field, "must be non-empty if specified")

@@ -34,9 +34,10 @@ class CorrelatedObject:
         if name not in self._children:
             child = self._node.fields.get(name, self._node.extra)
             is_correlated = child is not FREE and isinstance(self.old, dict) and name in self.old
-            self._children[name] = (
-                CorrelatedObject(child, new, self.old[name]) if is_correlated and child is not None else None
-            )
+            if is_correlated and child is not None:
+                self._children[name] = CorrelatedObject(child, new, self.old[name])
+            else:
+                self._children[name] = None
         return self._children[name]
 
     def item(self, index: int, new: Any) -> "CorrelatedObject | None":

@@ -219,6 +219,7 @@ def _validate_junctors(node: Node, value: Any, path: Path, result: _Result) -> N
         if not valid_count:
             result.add(path, _junctor_problem("validate at least one schema (anyOf)"))
         result.merge(best)
+
     if limits.one_of:
         best, valid_count = _best_alternative(limits.one_of, value, path, len(limits.one_of))
         if valid_count != 1:
@@ -226,6 +227,7 @@ def _validate_junctors(node: Node, value: Any, path: Path, result: _Result) -> N
             result.add(path, _junctor_problem(f"validate one and only one schema (oneOf). {outcome}"))
         if valid_count < 2:
             result.merge(best)
+
     if limits.all_of:
         results = [_validate(branch, value, path, None) for branch in limits.all_of]
         for branch in results:

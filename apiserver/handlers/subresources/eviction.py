@@ -29,6 +29,7 @@ _ADMITTED = Chain([])
 
 
 async def create(request: Request, endpoint: Endpoint, context: Context) -> Response:
+    """Charge the pod's disruption budget, mark the pod as disrupted, and delete it."""
     info = request.info
     write_options = decode.options(request)
     eviction = await decode.read(request, endpoint.resource, write_options.validation, kind=_KIND)

@@ -52,6 +52,7 @@ def _kubelet_query(request: Request, query: PodLogOptions) -> dict[str, str]:
             detail = "must be greater than 0" if minimum else "must be greater than or equal to 0"
             field_errors.append(errors.invalid_value(name, number, detail))
         options[name] = str(number)
+
     if query.since_time:
         if "sinceSeconds" in options:
             text = "at most one of `sinceTime` or `sinceSeconds` may be specified"

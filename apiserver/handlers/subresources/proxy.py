@@ -216,6 +216,7 @@ def headers_for(request: Request, uri: str) -> list[tuple[str, str]]:
             continue
         text = value.decode("latin-1")
         forwarded.append((name, without_token(text) if name == "sec-websocket-protocol" else text))
+
     client = request.scope.get("client")
     forwarded_for = request.header(b"x-forwarded-for")
     if client:
@@ -233,6 +234,7 @@ def headers_for(request: Request, uri: str) -> list[tuple[str, str]]:
 async def _exchange(
     request: Request, location: Location, target: str, headers: list[tuple[str, str]], prefix: str
 ) -> Response | Stream | None:
+    """Send the request to the backend. Return its response, or None once an upgraded connection has ended."""
     upgrade = upgrading(request)
     links = Links(prefix, location.authority, request.header(b"host"))
     try:

@@ -103,6 +103,7 @@ def _validate(resource: Resource, scale: Object, metadata: Object) -> None:
 async def _write(
     request: Request, endpoint: Endpoint, context: Context, change_scale: ChangeScale, options: Options
 ) -> Response:
+    """Update the workload from the Scale that ``change_scale`` computes, and respond with its new Scale."""
     info = request.info
     scaling = endpoint.strategy.scaling
     api_version = endpoint.resource.api_version

@@ -22,6 +22,7 @@ _BINDABLE_RESOURCES = {"Pod": "pods", "Secret": "secrets", "Node": "nodes"}
 
 
 async def create(request: Request, endpoint: Endpoint, context: Context) -> Response:
+    """Issue a token for the service account, optionally bound to a pod, Secret or node."""
     info = request.info
     options = decode.options(request)
     token_request = await decode.read(request, endpoint.resource, options.validation, kind=_KIND)
@@ -31,6 +32,7 @@ async def create(request: Request, endpoint: Endpoint, context: Context) -> Resp
     if sent_metadata.get("name") and sent_metadata["name"] != info.name:
         why = "must match the service account name if specified"
         raise errors.invalid(_RESOURCE, info.name, [errors.invalid_value("metadata.name", sent_metadata["name"], why)])
+
     account = await _lookup(endpoint, endpoint.key(info.namespace, info.name))
     if account is None:
         raise endpoint.not_found(info.name)
@@ -43,6 +45,7 @@ async def create(request: Request, endpoint: Endpoint, context: Context) -> Resp
     if max_seconds and seconds > max_seconds:
         request.warnings.append(f"requested expiration of {seconds} seconds shortened to {max_seconds} seconds")
         seconds = max_seconds
+
     bound, node = await _resolve_bound_object(context, account, spec.get("boundObjectRef"))
     if context.authorizer.restricts_nodes:
         check_token(request.user, endpoint.resource, info.name, spec.get("boundObjectRef"), bound)
@@ -108,6 +111,7 @@ async def _resolve_bound_object(
         raise errors.bad_request("Name parameter required.")
     if problems := names.path_segment_name(name):
         raise errors.bad_request(f"Name parameter invalid: {errors.quote(name)}: {';'.join(problems)}")
+
     endpoint = context.endpoint("", plural)
     namespace = account["metadata"]["namespace"]
     key = endpoint.key(namespace if endpoint.resource.namespaced else "", name)
@@ -120,6 +124,7 @@ async def _resolve_bound_object(
             "different serviceaccount name."
         )
         raise errors.bad_request(text)
+
     uid = bound["metadata"]["uid"]
     if reference.get("uid") and reference["uid"] != uid:
         text = (
@@ -128,6 +133,7 @@ async def _resolve_bound_object(
             "The object might have been deleted and then recreated"
         )
         raise StatusError(409, "Conflict", text, {"name": name, "kind": kind})
+
     bound["kind"] = kind
     node_name = bound["spec"].get("nodeName") if kind == "Pod" else None
     if not node_name:

@@ -103,6 +103,7 @@ class _StatusUpdate:
                 seen.add(uid)
 
     def conditions(self) -> Iterator[FieldError]:
+        """Yield errors for terminal conditions that contradict each other or lack their precursor."""
         true_conditions = self.true_conditions
         for other in (_FAILED, _FAILURE_TARGET):
             if {_COMPLETE, other} <= true_conditions and self._changed(_COMPLETE, other):
@@ -193,6 +194,7 @@ class _StatusUpdate:
             yield _invalid_conditions("cannot disable the SuccessCriteriaMet=True condition")
         if _COMPLETE in self.old_true_conditions and _CRITERIA_MET in self.true_conditions - self.old_true_conditions:
             yield _invalid_conditions("cannot set SuccessCriteriaMet=True for Job already has Complete=true conditions")
+
         spec = self.spec
         # Scaling an elastic Job down drops the removed indexes from the succeeded count.
         is_elastic = spec.get("completionMode") == "Indexed" and spec.get("completions") == spec.get("parallelism")

@@ -154,6 +154,7 @@ def _validate_qualified_webhook_name(name: str, path: str) -> list[FieldError]:
 
 
 def _validate_url(url: str, path: str) -> list[FieldError]:
+    """Validate a webhook's URL: HTTPS, with a host, and without user, query or fragment."""
     try:
         parts = urlsplit(url)
     except ValueError as error:
@@ -175,6 +176,7 @@ def _validate_url(url: str, path: str) -> list[FieldError]:
 
 
 def _validate_service(service: Object, path: str) -> list[FieldError]:
+    """Validate a webhook's Service reference. Each segment of its path must be a DNS subdomain."""
     errors = [
         required(f"{path}.{field}", f"service {field} is required")
         for field in ("name", "namespace")
@@ -186,6 +188,7 @@ def _validate_service(service: Object, path: str) -> list[FieldError]:
         errors.append(invalid_value(f"{path}.port", port, f"port is not valid: {', '.join(problems)}"))
     if url_path in ("", "/"):
         return errors
+
     path_path = f"{path}.path"
     if not url_path.startswith("/"):
         errors.append(invalid_value(path_path, url_path, "must start with a '/'"))
@@ -201,9 +204,9 @@ def _validate_service(service: Object, path: str) -> list[FieldError]:
 
 def _validate_review_versions(versions: list[str], path: str, require_known_version: bool) -> list[FieldError]:
     field_path = f"{path}.admissionReviewVersions"
-    known = ", ".join(_VERSIONS)
+    supported = ", ".join(_VERSIONS)
     if not versions:
-        return [required(field_path, f"must specify one of {known}")]
+        return [required(field_path, f"must specify one of {supported}")]
     errors: list[FieldError] = []
     for i, (version, is_duplicate) in enumerate(zip(versions, repeated(versions), strict=True)):
         if is_duplicate:
@@ -212,7 +215,7 @@ def _validate_review_versions(versions: list[str], path: str, require_known_vers
             for problem in names.dns1035_label(version):
                 errors.append(invalid_value(f"{field_path}[{i}]", version, problem))
     if require_known_version and not set(versions) & set(_VERSIONS):
-        errors.append(invalid_value(field_path, versions, f"must include at least one of {known}"))
+        errors.append(invalid_value(field_path, versions, f"must include at least one of {supported}"))
     return errors
 
 
@@ -220,11 +223,9 @@ def validate_client(client: Object, path: str) -> list[FieldError]:
     """Validate a webhook's ``clientConfig``, which has either a URL or a Service reference."""
     if ("url" in client) == ("service" in client):
         return [required(path, "exactly one of url or service is required")]
-    return (
-        _validate_url(client["url"], f"{path}.url")
-        if "url" in client
-        else _validate_service(client["service"], f"{path}.service")
-    )
+    if "url" in client:
+        return _validate_url(client["url"], f"{path}.url")
+    return _validate_service(client["service"], f"{path}.service")
 
 
 def _side_effects_rule(choices: tuple[str, ...]) -> Rule:
@@ -269,6 +270,7 @@ _NOTHING_TO_EVALUATE = "validations or auditAnnotations must contain at least on
 
 
 def validate_policy(spec: Object, name: str, path: str) -> list[FieldError]:
+    """Validate the spec of the ValidatingAdmissionPolicy called ``name``."""
     errors = POLICY(spec, path)
     annotations = spec.get("auditAnnotations") or []
     if not spec.get("validations") and not annotations:
@@ -290,7 +292,9 @@ def validate_policy(spec: Object, name: str, path: str) -> list[FieldError]:
 
 def _validate_constraints(match: Object, path: str) -> list[FieldError]:
     errors = MATCH_RESOURCES(match, path)
-    return errors if match.get("resourceRules") else [*errors, required(f"{path}.resourceRules")]
+    if not match.get("resourceRules"):
+        errors.append(required(f"{path}.resourceRules"))
+    return errors
 
 
 def _validate_param_kind(kind: Object, path: str) -> list[FieldError]:
@@ -310,6 +314,7 @@ def _validate_param_kind(kind: Object, path: str) -> list[FieldError]:
             errors.append(invalid_value(api_version_path, api_version, "version must be specified"))
         elif problems := names.dns1035_label(version):
             errors.append(invalid_value(api_version_path, version, ",".join(problems)))
+
     if not name:
         errors.append(required(f"{path}.kind"))
     elif problems := names.dns1035_label(name.lower()):
@@ -362,6 +367,7 @@ def _validate_audit_annotation(annotation: Object, policy: str, path: str) -> li
 
 
 def validate_param_ref(reference: Object, path: str) -> list[FieldError]:
+    """Validate a binding's ``paramRef``, which has either a name or a selector."""
     name = reference.get("name", "")
     selector = reference.get("selector")
     detail = "name and selector are mutually exclusive"

@@ -106,6 +106,7 @@ class APIServiceStrategy(Strategy):
 
 
 def _validate_service(spec: Object) -> list[FieldError]:
+    """Validate an APIService's Service reference and TLS settings. A local APIService has neither."""
     service = spec.get("service")
     bundle = spec.get("caBundle")
     skip_tls_verify = spec.get("insecureSkipTLSVerify")
@@ -119,6 +120,7 @@ def _validate_service(spec: Object) -> list[FieldError]:
             detail = "local APIServices may not have insecureSkipTLSVerify"
             field_errors.append(errors.invalid_value("spec.insecureSkipTLSVerify", True, detail))
         return field_errors
+
     for field in ("namespace", "name"):
         if not service.get(field):
             field_errors.append(errors.required(f"spec.service.{field}"))

@@ -170,6 +170,7 @@ _SCALING_RULES = Table(
 
 
 def _validate_metric(metric: Object, path: str) -> list[FieldError]:
+    """Validate that a metric has exactly the source that its ``type`` names, and validate that source."""
     kind = metric.get("type", "")
     errors: list[FieldError] = []
     if not kind:
@@ -256,9 +257,9 @@ def _validate_target_values(target: Object, path: str) -> list[FieldError]:
 def _targets_cell(metrics: list[Object], current: list[Object]) -> str:
     if not metrics:
         return "<none>"
-    shown = [_format_metric(m, current[i] if i < len(current) else {}) for i, m in enumerate(metrics)]
-    text = ", ".join(shown[:2])
-    return f"{text} + {len(shown) - 2} more..." if len(shown) > 2 else text
+    targets = [_format_metric(m, current[i] if i < len(current) else {}) for i, m in enumerate(metrics)]
+    text = ", ".join(targets[:2])
+    return f"{text} + {len(targets) - 2} more..." if len(targets) > 2 else text
 
 
 def _format_metric(metric: Object, current: Object) -> str:
@@ -337,6 +338,7 @@ def to_v2(hpa: Object) -> Object:
     if used is not None:
         current = {"averageUtilization": used}
         status["currentMetrics"] = [{"type": "Resource", "resource": {"name": "cpu", "current": current}}]
+
     metrics = annotated["metrics"] if isinstance(annotated["metrics"], list) else []
     if percent is not None:
         target = {"type": "Utilization", "averageUtilization": percent}
@@ -345,6 +347,7 @@ def to_v2(hpa: Object) -> Object:
         spec["metrics"] = metrics
     if isinstance(annotated["behavior"], dict):
         spec["behavior"] = annotated["behavior"]
+
     for field in ("conditions", "currentMetrics"):
         if isinstance(annotated[field], list):
             status[field] = annotated[field]

@@ -84,20 +84,18 @@ class JobStrategy(Workload):
         spec = obj["spec"]
         selector = spec.get("selector")
         labels = (spec["template"].get("metadata") or {}).get("labels") or {}
-        errors = (
-            []
-            if selector is None or spec.get("manualSelector")
-            else _validate_generated_selector(obj, selector, labels)
-        )
+        if selector is None or spec.get("manualSelector"):
+            errors = []
+        else:
+            errors = _validate_generated_selector(obj, selector, labels)
         errors += validate_job_spec(spec, "spec")
-        errors += (
-            [required("spec.selector")] if selector is None else validate_label_selector(selector, "spec.selector")
-        )
-        return (
-            errors
-            if selects(selector, labels)
-            else [*errors, selector_mismatch_error(labels, "spec.template.metadata.labels")]
-        )
+        if selector is None:
+            errors += [required("spec.selector")]
+        else:
+            errors += validate_label_selector(selector, "spec.selector")
+        if not selects(selector, labels):
+            errors.append(selector_mismatch_error(labels, "spec.template.metadata.labels"))
+        return errors
 
     def validate(self, obj: Object) -> list[FieldError]:
         """Validate a new Job. An indexed Job's name must leave room for the index in its pods' host names."""
@@ -330,6 +328,7 @@ def _validate_schedule(spec: Object, old_spec: Object | None) -> list[FieldError
 
 
 def _validate_time_zone(spec: Object, old_spec: Object | None) -> list[FieldError]:
+    """Validate a CronJob's ``timeZone`` against the IANA database, unless it is unchanged."""
     zone = spec.get("timeZone")
     path = "spec.timeZone"
     if zone is None or (old_spec is not None and old_spec.get("timeZone") == zone):

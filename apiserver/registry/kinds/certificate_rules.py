@@ -162,6 +162,7 @@ def pem_blocks(data: bytes) -> Iterator[Block]:
 
 
 def _request_problem(data: bytes) -> str | None:
+    """Return Go's error message if the data is not a correctly signed PEM certificate request."""
     block = next(pem_blocks(data), None)
     if block is None or block.kind != "CERTIFICATE REQUEST":
         return "PEM block type must be CERTIFICATE REQUEST"
@@ -216,6 +217,7 @@ def _conditions_of_type(csr: Object, kind: str) -> list[Object]:
 
 
 def _validate_conditions(csr: Object, old: Object | None) -> list[FieldError]:
+    """Validate a request's conditions, tolerating the kinds of violation that ``old`` already had."""
     old_types = [condition.get("type", "") for condition in _conditions_of(old or {})]
     allow_both_decisions = all(decision in old_types for decision in _DECISIONS)
     allow_duplicates = any(repeated(old_types))
@@ -262,6 +264,7 @@ def validate_request_update(new: Object, old: Object, *, decides: bool, signs: b
         elif len(new_conditions) == len(old_conditions) and new_conditions != old_conditions:
             detail = f"updates may not modify a condition of type {quote(kind)}\n"
             errors.append(forbidden_field(conditions_path, detail))
+
     old_certificate = _issued_certificate(old)
     if _issued_certificate(new) != old_certificate:
         if not signs:

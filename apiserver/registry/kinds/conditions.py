@@ -22,7 +22,9 @@ _MAX_MESSAGE = 32 * 1024
 
 def _validate_reason(reason: str, path: str) -> list[FieldError]:
     errors = [] if _REASON.fullmatch(reason) else [invalid_value(path, reason, _BAD_REASON)]
-    return [*errors, too_long(path, _MAX_REASON)] if len(reason) > _MAX_REASON else errors
+    if len(reason) > _MAX_REASON:
+        errors.append(too_long(path, _MAX_REASON))
+    return errors
 
 
 _CONDITION = Table(

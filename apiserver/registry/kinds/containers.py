@@ -139,7 +139,9 @@ def _validate_restart_policy(container: Object, path: str) -> list[FieldError]:
 
 def _validate_restart_rules(rules: list[Object], path: str) -> list[FieldError]:
     errors = [too_many(path, len(rules), _MAX_RESTART_RULES)] if len(rules) > _MAX_RESTART_RULES else []
-    return errors + [error for i, rule in enumerate(rules) for error in _RESTART_RULE(rule, f"{path}[{i}]")]
+    for i, rule in enumerate(rules):
+        errors += _RESTART_RULE(rule, f"{path}[{i}]")
+    return errors
 
 
 _RESTART_RULE = Table(
@@ -181,7 +183,8 @@ def validate_ephemeral_containers(spec: Object, volumes: Volumes, path: str) -> 
     if not spec.get("ephemeralContainers"):
         return []
     pod = PodContext(spec, volumes)
-    targets = {c.get("name", "") for f in ("containers", "initContainers") for c in spec.get(f) or ()}
+    containers = (*(spec.get("containers") or ()), *(spec.get("initContainers") or ()))
+    targets = {container.get("name", "") for container in containers}
     seen = set(targets)
     errors: list[FieldError] = []
     for i, container in enumerate(spec["ephemeralContainers"]):

@@ -219,15 +219,15 @@ class ServiceAccountStrategy(Strategy):
 
 
 def _endpoints_cell(subsets: Sequence[Object]) -> str:
-    shown: list[str] = []
+    first_endpoints: list[str] = []
     count = 0
     for subset in subsets:
         addresses = subset.get("addresses") or ()
         ports = subset.get("ports") or ()
         count += len(addresses) * max(len(ports), 1)
         # Of all address and port combinations, only those that are shown are built.
-        shown += itertools.islice(_endpoints(addresses, ports), _MAX_CELL_ITEMS)
-    return summarize_list(shown, "<none>", count=count)
+        first_endpoints += itertools.islice(_endpoints(addresses, ports), _MAX_CELL_ITEMS)
+    return summarize_list(first_endpoints, "<none>", count=count)
 
 
 class EndpointsStrategy(Strategy):
@@ -285,9 +285,12 @@ _ADDRESS = Table(
 
 
 def _endpoints(addresses: Sequence[Object], ports: Sequence[Object]) -> Iterator[str]:
+    """Yield each address with each port, or the bare addresses if there are no ports."""
     if not ports:
-        return (a.get("ip", "") for a in addresses)
-    return (_host_port(a.get("ip", ""), p.get("port", 0)) for p in ports for a in addresses)
+        yield from (address.get("ip", "") for address in addresses)
+    for port in ports:
+        for address in addresses:
+            yield _host_port(address.get("ip", ""), port.get("port", 0))
 
 
 def _host_port(host: str, port: int) -> str:
@@ -298,6 +301,6 @@ def summarize_list(items: list[str], none: str, count: int | None = None) -> str
     """Join and shorten a list for a table cell, as in ``a,b,c + 2 more...``; an empty list gives ``none``. ``count`` is
     the full length if ``items`` holds only the first few.
     """
-    shown = ",".join(items[:_MAX_CELL_ITEMS]) or none
+    text = ",".join(items[:_MAX_CELL_ITEMS]) or none
     more = (len(items) if count is None else count) - _MAX_CELL_ITEMS
-    return f"{shown} + {more} more..." if more > 0 else shown
+    return f"{text} + {more} more..." if more > 0 else text

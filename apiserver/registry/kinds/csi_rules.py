@@ -32,6 +32,7 @@ _ONE_SOURCE = "must specify exactly one of inlineVolumeSpec and persistentVolume
 
 
 def validate_attachment(obj: Object) -> list[FieldError]:
+    """Validate the spec and status of a VolumeAttachment."""
     spec = obj.get("spec") or {}
     status = obj.get("status") or {}
     errors = [] if spec.get("attacher") else [required("spec.attacher")]
@@ -42,6 +43,7 @@ def validate_attachment(obj: Object) -> list[FieldError]:
     elif source.get("persistentVolumeName") == "":
         detail = "must specify non empty persistentVolumeName"
         errors.append(required("spec.source.persistentVolumeName", detail))
+
     node = spec.get("nodeName", "")
     errors += [invalid_value("spec.nodeName", node, problem) for problem in names.dns1123_subdomain(node)]
     metadata = status.get("attachmentMetadata") or {}
@@ -118,6 +120,7 @@ def validate_driver_update(spec: Object, before: Object, path: str) -> list[Fiel
 
 
 def validate_csi_node(drivers: list[Object], path: str) -> list[FieldError]:
+    """Validate the driver entries of a CSINode."""
     errors: list[FieldError] = []
     seen: set[str] = set()
     for i, driver in enumerate(drivers):

@@ -75,7 +75,9 @@ class CustomResourceDefinitionStrategy(Strategy):
 
         def validate_name(name: str, prefix: bool) -> list[str]:
             problems = names.dns1123_subdomain(names.mask_trailing_dash(name) if prefix else name)
-            return problems if name == expected else [*problems, 'must be spec.names.plural+"."+spec.group']
+            if name != expected:
+                return [*problems, 'must be spec.names.plural+"."+spec.group']
+            return problems
 
         return objectmeta.validate(obj["metadata"], False, validate_name) + self.rules(obj)
 

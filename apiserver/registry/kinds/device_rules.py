@@ -57,13 +57,15 @@ def validate_list(
 ) -> list[FieldError]:
     """Validate each item of the list ``holder[name]`` with ``rule``, and reject items with the same ``key``.
 
-    A list with more than ``most`` items gets a single error, and its items are not checked.
+    A list with more than ``max_items`` items gets a single error, and its items are not checked.
     """
     items = holder.get(name) or []
     field_path = f"{path}.{name}"
     if max_items is not None and len(items) > max_items:
         return [too_many(field_path, len(items), max_items)]
-    errors = [error for i, item in enumerate(items) for error in rule(item, f"{field_path}[{i}]")]
+    errors: list[FieldError] = []
+    for i, item in enumerate(items):
+        errors += rule(item, f"{field_path}[{i}]")
     if key is not None:
         keys = [key(item) for item in items]
         for i, is_duplicate in enumerate(repeated(keys)):
@@ -95,16 +97,17 @@ def validate_qualified_name(name: str, path: str) -> list[FieldError]:
     domain, slash, identifier = name.rpartition("/")
     errors: list[FieldError] = []
     if slash:
-        errors += (
-            validate_csi_driver_name(domain, path)
-            if domain
-            else [invalid_value(path, "", "the domain must not be empty")]
-        )
+        if domain:
+            errors += validate_csi_driver_name(domain, path)
+        else:
+            errors += [invalid_value(path, "", "the domain must not be empty")]
         if not identifier:
             return [*errors, invalid_value(path, "", "the name must not be empty")]
     if len(identifier) > _MAX_ID:
         errors.append(too_long(path, _MAX_ID))
-    return errors if _IDENTIFIER.fullmatch(identifier) else [*errors, invalid_value(path, identifier, _NO_IDENTIFIER)]
+    if not _IDENTIFIER.fullmatch(identifier):
+        errors.append(invalid_value(path, identifier, _NO_IDENTIFIER))
+    return errors
 
 
 def _validate_fully_qualified_name(name: str, path: str) -> list[FieldError]:
@@ -210,12 +213,11 @@ def _is_extended_resource(name: str) -> bool:
 
 
 def request_names(devices: Object) -> Names:
-    return {
-        request.get("name", ""): frozenset(
-            subrequest.get("name", "") for subrequest in request.get("firstAvailable") or ()
-        )
-        for request in devices.get("requests") or ()
-    }
+    known_requests = {}
+    for request in devices.get("requests") or ():
+        subrequests = request.get("firstAvailable") or ()
+        known_requests[request.get("name", "")] = frozenset(map(_name, subrequests))
+    return known_requests
 
 
 def request_reference(known_requests: Names) -> Rule:
@@ -246,9 +248,8 @@ def validate_claim(spec: Object, path: str) -> list[FieldError]:
     known_requests = request_names(devices)
 
     def validate_constraint(constraint: Object, path: str) -> list[FieldError]:
-        return validate_request_names(constraint, path, known_requests) + _validate_constraint_attribute(
-            constraint, path
-        )
+        errors = validate_request_names(constraint, path, known_requests)
+        return errors + _validate_constraint_attribute(constraint, path)
 
     def validate_config(config: Object, path: str) -> list[FieldError]:
         return validate_configuration(config, path, known_requests)
@@ -291,13 +292,13 @@ def _validate_subrequest(request: Object, path: str) -> list[FieldError]:
 
 
 def _validate_device_request(request: Object, path: str) -> list[FieldError]:
+    """Validate what a request or subrequest asks for: a class, selectors, a count and tolerations."""
     name = request.get("deviceClassName", "")
     field_path = f"{path}.deviceClassName"
-    errors = (
-        [invalid_value(field_path, name, problem) for problem in names.dns1123_subdomain(name)]
-        if name
-        else [required(field_path)]
-    )
+    if name:
+        errors = [invalid_value(field_path, name, problem) for problem in names.dns1123_subdomain(name)]
+    else:
+        errors = [required(field_path)]
     errors += validate_selectors(request, path)
     mode = request.get("allocationMode", "")
     count = request.get("count", 0)

@@ -85,6 +85,7 @@ def _validate_endpoint(endpoint: Object, address_type: str, path: str) -> list[F
     if endpoint.get("nodeName"):
         problems = names.dns1123_subdomain(endpoint["nodeName"])
         errors += [invalid_value(f"{path}.nodeName", endpoint["nodeName"], problem) for problem in problems]
+
     topology = endpoint.get("deprecatedTopology") or {}
     if len(topology) > _MAX_TOPOLOGY:
         errors.append(too_many(f"{path}.deprecatedTopology", len(topology), _MAX_TOPOLOGY))

@@ -39,6 +39,7 @@ ENV_VARIABLE = Table(
 
 
 def _validate_value_from(variable: Object, path: str) -> list[FieldError]:
+    """Validate a variable's ``valueFrom``, which has exactly one source and excludes ``value``."""
     source = variable["valueFrom"]
     present = [kind for kind in _VALUE_SOURCES if kind in source]
     errors: list[FieldError] = []
@@ -46,6 +47,7 @@ def _validate_value_from(variable: Object, path: str) -> list[FieldError]:
         errors += validate_field_ref(source["fieldRef"], ENV_FIELDS, f"{path}.fieldRef")
     if "resourceFieldRef" in present:
         errors += validate_resource_field_ref(source["resourceFieldRef"], f"{path}.resourceFieldRef", volume=False)
+
     for kind in ("configMapKeyRef", "secretKeyRef"):
         if kind in present:
             errors += _KEY_REF(source[kind], f"{path}.{kind}")
@@ -71,6 +73,7 @@ def validate_field_ref(ref: Object, allowed: Iterable[str], path: str) -> list[F
         return [required(f"{path}.apiVersion")]
     if not field:
         return [required(f"{path}.fieldPath")]
+
     # A label or annotation is named by a subscript, as in metadata.labels['app'].
     holder, bracket, key = field.removesuffix("']").rpartition("['")
     subscripted = bool(bracket) and field.endswith("']")
@@ -126,6 +129,7 @@ _KEY_REF = Table(
 
 
 def validate_env_from(sources: list[Object], path: str) -> list[FieldError]:
+    """Validate a container's ``envFrom``. Each entry names either a ConfigMap or a Secret."""
     errors: list[FieldError] = []
     for i, source in enumerate(sources):
         item_path = f"{path}[{i}]"

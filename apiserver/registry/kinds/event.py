@@ -111,6 +111,7 @@ class EventStrategy(Strategy):
         if series := event.get("series"):
             last = duration.age(series.get("lastObservedTime"), now)
             count = series.get("count", 0)
+
         involved = event.get("involvedObject") or {}
         kind = involved.get("kind", "").lower()
         name = involved.get("name", "")

@@ -37,6 +37,7 @@ def validate_flow_schema(spec: Object, name: str, path: str) -> list[FieldError]
     if precedence == 1 and name != "exempt":
         detail = "only the schema named 'exempt' may have matchingPrecedence 1"
         errors.append(invalid_value(field_path, precedence, detail))
+
     method = spec.get("distinguisherMethod")
     if method is not None and method.get("type") not in ("ByNamespace", "ByUser"):
         bad_value = struct(method, type="")
@@ -68,6 +69,7 @@ def _validate_rule(rule: Object, path: str) -> list[FieldError]:
 
 
 def _validate_subject(subject: Object, path: str) -> list[FieldError]:
+    """Validate a rule's subject, which must set only the field that its ``kind`` names."""
     kind = subject.get("kind", "")
     if kind not in _SUBJECTS:
         return [not_supported(f"{path}.kind", kind, tuple(_SUBJECTS))]
@@ -165,6 +167,7 @@ def _url_problem(url: str) -> str:
 
 
 def validate_priority_level(spec: Object, name: str, path: str) -> list[FieldError]:
+    """Validate a priority level's spec. Only the level named ``exempt`` has the type Exempt."""
     kind = spec.get("type", "")
     errors: list[FieldError] = []
     if (name == "exempt") != (kind == "Exempt"):
@@ -214,6 +217,7 @@ def _validate_limited(limited: Object, path: str) -> list[FieldError]:
 
 
 def _validate_queuing(queuing: Object, path: str) -> list[FieldError]:
+    """Validate the shuffle sharding parameters. Dealing a hand must not need more bits than the hash has."""
     queues = queuing.get("queues", 0)
     hand_size = queuing.get("handSize", 0)
     limit = queuing.get("queueLengthLimit", 0)
@@ -224,6 +228,7 @@ def _validate_queuing(queuing: Object, path: str) -> list[FieldError]:
         errors.append(invalid_value(f"{path}.queues", queues, "must be positive"))
     elif queues > _MAX_QUEUES:
         errors.append(invalid_value(f"{path}.queues", queues, f"must not be greater than {_MAX_QUEUES}"))
+
     hand_size_path = f"{path}.handSize"
     if hand_size <= 0:
         errors.append(invalid_value(hand_size_path, hand_size, "must be positive"))

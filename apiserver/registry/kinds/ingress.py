@@ -122,6 +122,7 @@ def _validate_http_path(entry: Object, path: str) -> list[FieldError]:
 
 
 def _validate_backend(backend: Object, path: str) -> list[FieldError]:
+    """Validate a backend: either a resource, or a Service with a port's name or number."""
     service = backend.get("service")
     resource = backend.get("resource")
     if service is None and resource is None:
@@ -130,6 +131,7 @@ def _validate_backend(backend: Object, path: str) -> list[FieldError]:
         return [invalid_value(path, "", "cannot set both resource and service backends")]
     if service is None:
         return _REFERENCE(resource or {}, f"{path}.resource")
+
     errors = _SERVICE(service, f"{path}.service")
     port = service.get("port") or {}
     if port.get("name") and port.get("number"):

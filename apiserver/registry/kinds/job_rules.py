@@ -46,6 +46,7 @@ _PATH = re.compile(r"[A-Za-z0-9/\-._~%!$&'()*+,;=:]+")
 
 
 def validate_job_spec(spec: Object, path: str) -> list[FieldError]:
+    """Validate the spec of a Job, or of a CronJob's template. The caller validates the selector."""
     errors = validate_non_negative(spec, path, *_NON_NEGATIVE_FIELDS)
     if "maxFailedIndexes" in spec and "backoffLimitPerIndex" not in spec:
         errors.append(required(f"{path}.backoffLimitPerIndex", "when maxFailedIndexes is specified"))
@@ -53,6 +54,7 @@ def validate_job_spec(spec: Object, path: str) -> list[FieldError]:
         errors += validate_domain_prefixed_path(spec["managedBy"], f"{path}.managedBy")
         if len(spec["managedBy"]) > _MANAGED_BY_LENGTH:
             errors.append(too_long(f"{path}.managedBy", _MANAGED_BY_LENGTH))
+
     mode = spec.get("completionMode", "NonIndexed")
     if mode not in ("NonIndexed", "Indexed"):
         errors.append(not_supported(f"{path}.completionMode", mode, ("NonIndexed", "Indexed")))
@@ -62,6 +64,7 @@ def validate_job_spec(spec: Object, path: str) -> list[FieldError]:
         for field in ("backoffLimitPerIndex", "maxFailedIndexes"):
             if field in spec:
                 errors.append(invalid_value(f"{path}.{field}", spec[field], "requires indexed completion mode"))
+
     template = spec.get("template") or {}
     if "podFailurePolicy" in spec:
         errors += _validate_failure_policy(spec, template.get("spec") or {}, f"{path}.podFailurePolicy")
@@ -105,6 +108,7 @@ def validate_domain_prefixed_path(value: str, path: str) -> list[FieldError]:
 
 
 def _validate_indexed_job(spec: Object, path: str) -> list[FieldError]:
+    """Validate the bounds on an indexed Job's completions, parallelism and failed indexes."""
     completions = spec.get("completions")
     parallelism = spec.get("parallelism")
     max_failed = spec.get("maxFailedIndexes")
@@ -122,6 +126,7 @@ def _validate_indexed_job(spec: Object, path: str) -> list[FieldError]:
         errors.append(invalid_value(f"{path}.maxFailedIndexes", max_failed, detail))
     if completions is None or completions <= _MANY_COMPLETIONS or "backoffLimitPerIndex" not in spec:
         return errors
+
     when = f"when completions are above {_MANY_COMPLETIONS} and used with backoff limit per index"
     if max_failed is None:
         detail = f"must be specified when completions is above {_MANY_COMPLETIONS}"
@@ -143,9 +148,11 @@ def _valid_values(values: tuple[str, ...]) -> str:
 
 
 def _validate_failure_policy(spec: Object, pod: Object, path: str) -> list[FieldError]:
+    """Validate a ``podFailurePolicy``. Each rule matches either exit codes or pod conditions."""
     rules = spec["podFailurePolicy"].get("rules") or []
     errors = [too_many(f"{path}.rules", len(rules), _MAX_RULES)] if len(rules) > _MAX_RULES else []
-    container_names = {c.get("name") for f in ("containers", "initContainers") for c in pod.get(f) or ()}
+    containers = (*(pod.get("containers") or ()), *(pod.get("initContainers") or ()))
+    container_names = {container.get("name") for container in containers}
     for i, rule in enumerate(rules):
         item_path = f"{path}.rules[{i}]"
         action = rule.get("action", "")
@@ -157,6 +164,7 @@ def _validate_failure_policy(spec: Object, pod: Object, path: str) -> list[Field
             errors.append(not_supported(f"{item_path}.action", action, _ACTIONS))
         if "onExitCodes" in rule:
             errors += _validate_exit_codes(rule["onExitCodes"], container_names, f"{item_path}.onExitCodes")
+
         conditions = rule.get("onPodConditions") or []
         if len(conditions) > _MAX_CONDITIONS:
             errors.append(too_many(f"{item_path}.onPodConditions", len(conditions), _MAX_CONDITIONS))
@@ -181,6 +189,7 @@ _OPERATOR = Table(Field("operator", need=_valid_values(_OPERATORS), choices=_OPE
 
 
 def _validate_exit_codes(requirement: Object, container_names: set[str | None], path: str) -> list[FieldError]:
+    """Validate an ``onExitCodes`` requirement, whose values must be distinct and sorted."""
     operator = requirement.get("operator", "")
     values = requirement.get("values") or []
     errors = _OPERATOR(requirement, path)
@@ -224,6 +233,7 @@ def _validate_success_policy(spec: Object, mode: str, path: str) -> list[FieldEr
 
 
 def _validate_success_rule(rule: Object, completions: int, path: str) -> list[FieldError]:
+    """Validate one rule of a ``successPolicy``, whose count must be reachable with its indexes."""
     count = rule.get("succeededCount")
     indexes = rule.get("succeededIndexes")
     errors: list[FieldError] = []
@@ -238,6 +248,7 @@ def _validate_success_rule(rule: Object, completions: int, path: str) -> list[Fi
         except ValueError as error:
             detail = f"error parsing succeededIndexes: {error}"
             errors.append(invalid_value(f"{path}.succeededIndexes", indexes, detail))
+
     if count is not None:
         errors += validate_non_negative(rule, path, "succeededCount")
         if count > completions:

@@ -41,6 +41,7 @@ class StorageVersionMigrationStrategy(Strategy):
         return [invalid_value(name, resource.get(name, ""), IMMUTABLE) for name in changed]
 
     def status_rules(self, new: Object, old: Object) -> list[FieldError]:
+        """Validate a status update. The resource version is set once, and a final condition stays true."""
         status = new.get("status") or {}
         old_version = (old.get("status") or {}).get("resourceVersion")
         version = status.get("resourceVersion", "")

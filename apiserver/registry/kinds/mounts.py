@@ -87,6 +87,7 @@ def _validate_recursive_read_only(mount: Object, path: str) -> list[FieldError]:
 
 
 def validate_devices(container: Object, volumes: Volumes, path: str) -> list[FieldError]:
+    """Validate a container's raw block devices, which must be claims that it does not also mount."""
     mounts = {m.get("name", ""): m.get("mountPath", "") for m in container.get("volumeMounts") or ()}
     mount_paths = set(mounts.values())
     errors: list[FieldError] = []
@@ -100,6 +101,7 @@ def validate_devices(container: Object, volumes: Volumes, path: str) -> list[Fie
             errors.append(required(f"{item_path}.name"))
         if name in seen_names:
             errors.append(invalid_value(f"{item_path}.name", name, "must be unique"))
+
         if name not in volumes:
             errors.append(not_found_value(f"{item_path}.name", name))
         elif not {"persistentVolumeClaim", "ephemeral"} & volumes[name].keys():

@@ -91,6 +91,7 @@ def _validate_policy_rule(rule: Object, peers_field: str, path: str) -> list[Fie
 
 
 def _validate_policy_port(port: Object, path: str) -> list[FieldError]:
+    """Validate a rule's port: a name, a number, or a range from ``port`` to ``endPort``."""
     errors: list[FieldError] = []
     number = port.get("port")
     end_port = port.get("endPort")

@@ -123,7 +123,9 @@ def _validate_resources(node: Object) -> list[FieldError]:
 
 def _validate_pod_cidrs(spec: Object) -> list[FieldError]:
     cidrs = spec.get("podCIDRs") or []
-    errors = [error for i, cidr in enumerate(cidrs) for error in validate_cidr(cidr, f"spec.podCIDRs[{i}]")]
+    errors: list[FieldError] = []
+    for i, cidr in enumerate(cidrs):
+        errors += validate_cidr(cidr, f"spec.podCIDRs[{i}]")
     families = {":" in cidr for cidr in cidrs}
     if len(cidrs) > len(families):
         detail = "may specify no more than one CIDR for each IP family"

@@ -106,6 +106,7 @@ _PROFILE_FIELDS = {"seccomp": "seccompProfile", "apparmor": "appArmorProfile"}
 def _validate_profile_match(
     annotation: str | None, profile: Object | None, feature: str, path: str
 ) -> list[FieldError]:
+    """Validate that an annotation and a field name the same profile. ``feature`` is seccomp or apparmor."""
     if annotation is None or profile is None:
         return []
     field_path = f"{path}.{_PROFILE_FIELDS[feature]}"

@@ -108,6 +108,7 @@ _READINESS_GATES = Items("readinessGates", rule=Table(Field("conditionType", for
 def validate_pod_spec(
     spec: Object, path: str = "spec", pod_name: str = "", *, is_pod: bool = False
 ) -> list[FieldError]:
+    """Validate a pod spec. ``is_pod`` is false for a template, which may leave host ports unset."""
     volumes, errors = validate_volumes(spec.get("volumes") or [], f"{path}.volumes", pod_name)
     if claims := spec.get("resourceClaims"):
         errors += _validate_resource_claims(claims, f"{path}.resourceClaims")
@@ -155,6 +156,7 @@ def _validate_preemption(policy: str, path: str) -> list[FieldError]:
 
 
 def _validate_resource_claims(claims: list[Object], path: str) -> list[FieldError]:
+    """Validate a pod's ``resourceClaims``. Each names either a claim or a template."""
     errors: list[FieldError] = []
     seen: set[str] = set()
     sources = ("resourceClaimName", "resourceClaimTemplateName")
@@ -206,6 +208,7 @@ def _validate_dns_config(spec: Object, path: str) -> list[FieldError]:
             return [required(f"{path}.nameservers", detail)]
     if not config:
         return []
+
     servers = config.get("nameservers") or []
     searches = config.get("searches") or []
     errors: list[FieldError] = []
@@ -220,6 +223,7 @@ def _validate_dns_config(spec: Object, path: str) -> list[FieldError]:
     if len(" ".join(searches)) > _MAX_SEARCH_LENGTH:
         detail = f"must not have more than {_MAX_SEARCH_LENGTH} characters (including spaces) in the search list"
         errors.append(invalid_value(f"{path}.searches", searches, detail))
+
     for i, search in enumerate(searches):
         if search != ".":
             errors += _validate_search_domain(search.removesuffix("."), f"{path}.searches[{i}]")

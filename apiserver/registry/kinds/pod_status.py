@@ -12,6 +12,7 @@ _BUILT_IN_CONDITIONS = ("PodScheduled", "Ready", "Initialized")
 
 
 def validate_pod_status(new: Object, old: Object) -> list[FieldError]:
+    """Validate the new status of a pod against its old status and spec."""
     status = new.get("status") or {}
     old_status = old.get("status") or {}
     spec = old.get("spec") or {}
@@ -22,6 +23,7 @@ def validate_pod_status(new: Object, old: Object) -> list[FieldError]:
         errors += [invalid_value("status.nominatedNodeName", nominated, problem) for problem in problems]
     if status.get("qosClass") != old_status.get("qosClass") and old_status.get("qosClass"):
         errors.append(invalid_value("status.qosClass", status.get("qosClass", ""), IMMUTABLE))
+
     policy = spec.get("restartPolicy", "Always")
     if not could_restart_all(spec):
         errors += _validate_state_transitions(

@@ -24,6 +24,7 @@ _REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
 def validate_pod_update(new: Object, old: Object) -> list[FieldError]:
+    """Validate the changes that an update makes to a pod's spec and annotations."""
     spec = new.get("spec") or {}
     old_spec = old.get("spec") or {}
     annotations = new["metadata"].get("annotations") or {}
@@ -38,6 +39,7 @@ def validate_pod_update(new: Object, old: Object) -> list[FieldError]:
             if not container.get("image"):
                 errors.append(required(f"spec.{field}[{i}].image"))
             errors += validate_image_whitespace(container, f"spec.{field}[{i}]")
+
     deadline_errors = _validate_deadline(spec, old_spec)
     errors += deadline_errors
     if deadline_errors and spec.get("activeDeadlineSeconds") is not None:
@@ -48,6 +50,7 @@ def validate_pod_update(new: Object, old: Object) -> list[FieldError]:
     if old_spec.get("schedulingGates"):
         errors += _validate_node_selector(spec.get("nodeSelector") or {}, old_spec.get("nodeSelector") or {})
         errors += _validate_node_affinity(_node_affinity_of(spec), _node_affinity_of(old_spec))
+
     reverted = _revert_mutable_fields(spec, old_spec)
     if reverted != old_spec:
         detail = f"{_IMMUTABLE}\n{diff(old_spec, reverted, 'spec')}"

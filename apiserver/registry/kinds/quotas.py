@@ -225,6 +225,7 @@ def _validate_scoped_resources(
 def _validate_scope_expression(
     expression: Object, hard: dict[str, str], selector: Object, path: str
 ) -> list[FieldError]:
+    """Validate one expression of a quota's ``scopeSelector`` against the resources in ``hard``."""
     scope = expression.get("scopeName", "")
     operator = expression.get("operator", "")
     values = expression.get("values") or []
@@ -234,6 +235,7 @@ def _validate_scope_expression(
         errors = [invalid_value(f"{path}.scopeName", scope, "unsupported scope")]
     if scope in _SCOPES - _SCOPES_WITH_VALUES and operator != "Exists":
         errors.append(invalid_value(f"{path}.operator", operator, _ONLY_EXISTS))
+
     if operator in ("In", "NotIn"):
         if not values:
             detail = "must be at least one value when `operator` is 'In' or 'NotIn' for scope selector"

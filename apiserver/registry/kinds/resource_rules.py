@@ -104,6 +104,7 @@ def validate_resources(resources: Object, path: str, claims: frozenset[str] = fr
         elif not overcommits(name):
             errors.append(required(f"{path}.limits", "Limit must be set for non overcommitable resources"))
         errors += _validate_huge_pages(name, amount, item_path)
+
     resource_names = {*limits, *requests}
     if any(map(is_huge_pages, resource_names)) and not resource_names & {"cpu", "memory"}:
         errors.append(forbidden_field(path, "HugePages require cpu or memory"))
@@ -129,6 +130,7 @@ def validate_pod_resources(spec: Object, path: str) -> list[FieldError]:
         ]
     if errors:
         return errors
+
     errors = validate_resources({"limits": limits, "requests": requests}, path)
     for name, amount in podresources.of_containers(spec, "requests").items():
         if name in requests and quantity.parse(requests[name]) < amount:
@@ -177,6 +179,7 @@ def _validate_claims(claims: list[Object], declared: frozenset[str], path: str) 
         if request:
             for problem in names.dns1123_label(request):
                 errors.append(invalid_value(f"{item_path}.request", request, problem))
+
         key = f"{name}/{request}" if request else name
         # A reference to a whole claim overlaps with a reference to any of its requests.
         if name in seen or (not request and name in used_by_request):

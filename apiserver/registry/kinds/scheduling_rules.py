@@ -145,6 +145,7 @@ def _validate_label_keys(term: Object, path: str) -> list[FieldError]:
             continue
         for i, key in enumerate(keys):
             errors += [invalid_value(f"{path}.{field}[{i}]", key, problem) for problem in names.qualified_name(key)]
+
     first_index = {key: i for i, key in reversed(list(enumerate(match)))}
     seen = set(selector.get("matchLabels") or ())
     for expression in selector.get("matchExpressions") or ():
@@ -153,6 +154,7 @@ def _validate_label_keys(term: Object, path: str) -> list[FieldError]:
             detail = "exists in both matchLabelKeys and labelSelector"
             errors.append(invalid_value(f"{path}[{first_index[key]}]", key, detail))
         seen.add(key)
+
     excluded = set(mismatch)
     for i, key in enumerate(match):
         if key in excluded:
@@ -178,6 +180,7 @@ def validate_tolerations(tolerations: list[Object], path: str) -> list[FieldErro
         if "tolerationSeconds" in toleration and toleration.get("effect") != "NoExecute":
             detail = "effect must be 'NoExecute' when `tolerationSeconds` is set"
             errors.append(invalid_value(f"{item_path}.effect", toleration.get("effect", ""), detail))
+
         value = toleration.get("value", "")
         if operator in ("", "Equal"):
             if problems := names.label_value(value):

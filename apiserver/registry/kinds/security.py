@@ -179,11 +179,10 @@ def _validate_apparmor(profile: Object | None, path: str) -> list[FieldError]:
         return [] if local_profile is None else [invalid_value(field_path, local_profile, detail)]
     if not local_profile:
         return [required(field_path, "must be set when AppArmor type is Localhost")]
-    errors = (
-        []
-        if local_profile.strip() == local_profile
-        else [invalid_value(field_path, local_profile, "must not be padded with whitespace")]
-    )
+    if local_profile.strip() == local_profile:
+        errors = []
+    else:
+        errors = [invalid_value(field_path, local_profile, "must not be padded with whitespace")]
     if len(local_profile) > _MAX_PROFILE_LENGTH:
         errors.append(too_long(field_path, _MAX_PROFILE_LENGTH))
     return errors
@@ -229,6 +228,7 @@ def _user_problems(name: str) -> list[str]:
         return [" cannot contain control characters"]
     if len(parts) > 2:
         return [" cannot contain more than one backslash"]
+
     domain = parts[0] if len(parts) == 2 else None
     user = parts[-1]
     problems = []

@@ -79,6 +79,7 @@ class ServiceStrategy(Strategy):
             config.setdefault("timeoutSeconds", _DEFAULT_AFFINITY_SECONDS)
         if not spec.get("type"):
             spec["type"] = "ClusterIP"
+
         for port in spec.get("ports") or ():
             port.setdefault("protocol", "TCP")
             if port.get("targetPort", 0) in (0, ""):
@@ -87,6 +88,7 @@ class ServiceStrategy(Strategy):
             spec["externalTrafficPolicy"] = "Cluster"
         if spec["type"] in ("ClusterIP", "NodePort", "LoadBalancer"):
             spec.setdefault("internalTrafficPolicy", "Cluster")
+
         if spec["type"] == "LoadBalancer":
             spec.setdefault("allocateLoadBalancerNodePorts", True)
             for ingress in ((obj.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ():

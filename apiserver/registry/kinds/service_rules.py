@@ -104,6 +104,7 @@ def _validate_for_type(kind: str, spec: Object) -> list[FieldError]:
 
 
 def _validate_distinct_ports(kind: str, ports: list[Object]) -> list[FieldError]:
+    """Reject ports and node ports that repeat with the same protocol, and node ports of a ClusterIP Service."""
     errors: list[FieldError] = []
     if kind == "ClusterIP":
         for i, port in enumerate(ports):
@@ -117,6 +118,7 @@ def _validate_distinct_ports(kind: str, ports: list[Object]) -> list[FieldError]
         if number and (protocol, number) in node_ports:
             errors.append(duplicate(f"spec.ports[{i}].nodePort", number))
         node_ports.add((protocol, number))
+
     seen: set[tuple[str, int]] = set()
     for i, port in enumerate(ports):
         protocol = port.get("protocol", "")
@@ -165,15 +167,14 @@ def _validate_affinity(spec: Object) -> list[FieldError]:
         return [required(path, "when session affinity type is ClientIP")]
     if "clientIP" not in config:
         return [required(f"{path}.clientIP", "when session affinity type is ClientIP")]
+
     seconds = config["clientIP"].get("timeoutSeconds")
     if seconds is None:
         return [required(f"{path}.clientIP.timeoutSeconds", "when session affinity type is ClientIP")]
     detail = f"must be greater than 0 and less than {_MAX_AFFINITY_SECONDS}"
-    return (
-        []
-        if 0 < seconds <= _MAX_AFFINITY_SECONDS
-        else [invalid_value(f"{path}.clientIP.timeoutSeconds", seconds, detail)]
-    )
+    if 0 < seconds <= _MAX_AFFINITY_SECONDS:
+        return []
+    return [invalid_value(f"{path}.clientIP.timeoutSeconds", seconds, detail)]
 
 
 def validate_external_ip(address: str, path: str) -> list[FieldError]:
@@ -290,6 +291,7 @@ def _validate_traffic_policies(kind: str, spec: Object) -> list[FieldError]:
     elif policy:
         detail = "may only be set for externally-accessible services"
         errors.append(invalid_value("spec.externalTrafficPolicy", policy, detail))
+
     if port and not wants_health_check_port(spec):
         detail = "may only be set when `type` is 'LoadBalancer' and `externalTrafficPolicy` is 'Local'"
         errors.append(invalid_value("spec.healthCheckNodePort", port, detail))
@@ -349,6 +351,7 @@ def _validate_set_once(spec: Object, old_spec: Object, field: str, singular: str
 
 
 def validate_balancer(status: Object, spec: Object) -> list[FieldError]:
+    """Validate the ``status.loadBalancer`` of a Service with this spec."""
     path = "status.loadBalancer.ingress"
     entries = status.get("ingress") or ()
     if entries and spec.get("type") != "LoadBalancer":

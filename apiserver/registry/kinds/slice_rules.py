@@ -143,6 +143,7 @@ def _validate_device(device: Object, path: str, *, per_device_nodes: bool) -> li
     if count > _MAX_ATTRIBUTES_AND_CAPACITIES:
         detail = f"the total number of attributes and capacities must not exceed {_MAX_ATTRIBUTES_AND_CAPACITIES}"
         errors.append(invalid_value(path, count, detail))
+
     for name, attribute in attributes.items():
         errors += validate_qualified_name(name, f"{path}.attributes") + _validate_attribute(
             attribute, f"{path}.attributes[{name}]"
@@ -191,7 +192,9 @@ def _validate_attribute(attribute: Object, path: str) -> list[FieldError]:
     for kind in ("string", "version"):
         if len(attribute.get(kind, "")) > _MAX_TEXT:
             errors.append(too_long(f"{path}.{kind}", _MAX_TEXT))
-    return errors if len(attribute) == 1 else [*errors, invalid_value(path, "", "exactly one value must be specified")]
+    if len(attribute) != 1:
+        errors.append(invalid_value(path, "", "exactly one value must be specified"))
+    return errors
 
 
 def _validate_counters(holder: Object, path: str, name_field: str) -> list[FieldError]:
@@ -204,7 +207,9 @@ def _validate_counters(holder: Object, path: str, name_field: str) -> list[Field
         return [*errors, required(counters_path)]
     if len(counters) > _MAX_COUNTERS:
         return [*errors, too_many(counters_path, len(counters), _MAX_COUNTERS)]
-    return errors + [error for counter in counters for error in validate_dns_label(counter, counters_path)]
+    for counter in counters:
+        errors += validate_dns_label(counter, counters_path)
+    return errors
 
 
 def _validate_capacity(capacity: Object, path: str, *, shared: bool) -> list[FieldError]:
@@ -246,6 +251,7 @@ def _valid_values_errors(default: str, capacity: str, values: list[str], path: s
 
 
 def _valid_range_errors(default: str, capacity: str, valid_range: Object, path: str) -> Iterator[FieldError]:
+    """Yield the errors in a request policy's ``validRange``, given its default and the device's capacity."""
     low = valid_range.get("min")
     high = valid_range.get("max")
     step = valid_range.get("step")
@@ -256,6 +262,7 @@ def _valid_range_errors(default: str, capacity: str, valid_range: Object, path: 
         yield invalid_value(f"{path}.min", low, f"min is larger than capacity value: {capacity}")
     if quantity.compare(default, low) < 0:
         yield invalid_value(f"{path}.default", default, f"default is less than min: {low}")
+
     if high is not None:
         if quantity.compare(low, high) > 0:
             yield invalid_value(f"{path}.max", low, f"min is larger than max: {high}")
@@ -265,6 +272,7 @@ def _valid_range_errors(default: str, capacity: str, valid_range: Object, path: 
             yield invalid_value(f"{path}.default", default, f"default is more than max: {high}")
     if step is None:
         return
+
     step_milli = quantity.milli(step)
     if step_milli <= 0:
         yield invalid_value(f"{path}.step", step, "must be greater than zero")
@@ -298,6 +306,7 @@ def _validate_binding_conditions(holder: Object, path: str) -> list[FieldError]:
 
 
 def validate_claim_status(new: Object, old: Object) -> list[FieldError]:
+    """Validate a ResourceClaim's status update. An allocation may be set or cleared, but not changed."""
     status = new.get("status") or {}
     old_status = old.get("status") or {}
     path = "status"
@@ -311,20 +320,26 @@ def validate_claim_status(new: Object, old: Object) -> list[FieldError]:
     if status.get("reservedFor") and allocation is None:
         detail = "may not be specified when `allocated` is not set"
         errors.append(forbidden_field(f"{path}.reservedFor", detail))
-    elif new["metadata"].get("deletionTimestamp") and any(
-        consumer not in (old_status.get("reservedFor") or ()) for consumer in status.get("reservedFor") or ()
-    ):
+    elif new["metadata"].get("deletionTimestamp") and _adds_consumer(status, old_status):
         detail = "new entries may not be added while `deallocationRequested` or `deletionTimestamp` are set"
         errors.append(forbidden_field(f"{path}.reservedFor", detail))
     if allocation is None:
         return errors
+
     if "allocation" in old_status:
         same = allocation == old_status["allocation"]
-        return errors if same else [*errors, invalid_value(f"{path}.allocation", allocation, IMMUTABLE)]
+        if not same:
+            errors.append(invalid_value(f"{path}.allocation", allocation, IMMUTABLE))
+        return errors
     return errors + _validate_allocation(allocation, f"{path}.allocation", (new.get("spec") or {}).get("devices") or {})
 
 
 _CONSUMER = Table(Field("resource", need=True), Field("name", need=True), Field("uid", need=True))
+
+
+def _adds_consumer(status: Object, old_status: Object) -> bool:
+    old_consumers = old_status.get("reservedFor") or ()
+    return any(consumer not in old_consumers for consumer in status.get("reservedFor") or ())
 
 
 def _device_id(device: Object) -> str:
@@ -353,15 +368,15 @@ _DEVICE_NAME = Table(
 def _validate_allocation(allocation: Object, path: str, claim_devices: Object) -> list[FieldError]:
     devices = allocation.get("devices") or {}
     devices_path = f"{path}.devices"
-    known = request_names(claim_devices)
-    validate_request = request_reference(known)
+    known_requests = request_names(claim_devices)
+    validate_request = request_reference(known_requests)
 
     def validate_result(entry: Object, entry_path: str) -> list[FieldError]:
         errors = validate_request(entry.get("request", ""), f"{entry_path}.request") + _DEVICE_NAME(entry, entry_path)
         return errors + _validate_binding_conditions(entry, entry_path) + validate_tolerations(entry, entry_path)
 
     def validate_config(entry: Object, entry_path: str) -> list[FieldError]:
-        return _SOURCE(entry, entry_path) + validate_configuration(entry, entry_path, known)
+        return _SOURCE(entry, entry_path) + validate_configuration(entry, entry_path, known_requests)
 
     errors = validate_list(devices, "results", devices_path, MAX_RESULTS, validate_result)
     errors += validate_list(devices, "config", devices_path, 2 * MAX_RESULTS, validate_config)

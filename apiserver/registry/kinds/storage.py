@@ -141,6 +141,7 @@ class PersistentVolumeClaimStrategy(Strategy):
             spec.pop("volumeName")
         if "storageClassName" not in old_spec:
             spec.pop("storageClassName", None)
+
         size = _requested_storage(spec)
         old_size = _requested_storage(old_spec)
         status = old.get("status") or {}
@@ -148,6 +149,7 @@ class PersistentVolumeClaimStrategy(Strategy):
             spec["resources"] = _with_storage(spec["resources"], old_size)
             spec.pop("volumeAttributesClassName", None)
             old_spec.pop("volumeAttributesClassName", None)
+
         if spec != old_spec:
             detail = (
                 "spec is immutable after creation except resources.requests "
@@ -299,6 +301,7 @@ class PersistentVolumeStrategy(Strategy):
             errors.append(required("spec.capacity"))
         if set(capacity) != {"storage"}:
             errors.append(not_supported("spec.capacity", capacity or None, ("storage",)))
+
         for name, amount in capacity.items():
             if quantity.parse(amount).sign <= 0:
                 errors.append(invalid_value(f"spec.capacity[{name}]", amount, "must be greater than zero"))

@@ -52,7 +52,7 @@ def validate_non_negative(spec: Object, path: str, *fields: str) -> list[FieldEr
 
 
 def validate_selector(spec: Object, path: str, *, what: str) -> list[FieldError]:
-    """Validate that a workload's selector is present, non-empty and well-formed."""
+    """Validate that a workload's selector is present, non-empty and well-formed. ``what`` names the kind in errors."""
     selector = spec.get("selector")
     if selector is None:
         return [required(f"{path}.selector")]

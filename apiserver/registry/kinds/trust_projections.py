@@ -20,6 +20,7 @@ TRUST_FILES = {
 
 
 def validate_trust_bundle(source: Object, path: str) -> list[FieldError]:
+    """Validate a ``clusterTrustBundle`` source, which selects bundles either by name or by signer."""
     name = source.get("name")
     signer = source.get("signerName")
     if name is not None and signer is not None:
@@ -39,7 +40,9 @@ def validate_trust_bundle(source: Object, path: str) -> list[FieldError]:
         errors += validate_label_selector(source.get("labelSelector") or {}, f"{path}.labelSelector")
     else:
         errors = [required(path, "either name or signerName must be specified")]
-    return errors if source.get("path") else [*errors, required(f"{path}.path")]
+    if not source.get("path"):
+        errors.append(required(f"{path}.path"))
+    return errors
 
 
 def _validate_lifetime(source: Object, path: str) -> list[FieldError]:

@@ -215,6 +215,7 @@ def _issue_problems(status: Object, spec: Object) -> Iterator[FieldError]:
 
 
 def _time_problems(status: Object, leaf: "Certificate", max_seconds: int) -> Iterator[FieldError]:
+    """Yield errors where the status' times contradict the leaf certificate, the clock or the request."""
     must_match = "must be present and consistent with the issued certificate"
     for field, detail in (
         ("notBefore", must_match),
@@ -224,6 +225,7 @@ def _time_problems(status: Object, leaf: "Certificate", max_seconds: int) -> Ite
         if not status.get(field):
             yield required(f"status.{field}", detail)
             return
+
     begin, end, refresh = (_parse_utc(status[field]) for field in ("notBefore", "notAfter", "beginRefreshAt"))
     if begin != leaf.not_valid_before_utc:
         detail = "must be set to the NotBefore time encoded in the leaf certificate"
@@ -234,6 +236,7 @@ def _time_problems(status: Object, leaf: "Certificate", max_seconds: int) -> Ite
     if end != leaf.not_valid_after_utc:
         detail = "must be set to the NotAfter time encoded in the leaf certificate"
         yield invalid_value("status.notAfter", status["notAfter"], detail)
+
     seconds = int((end - begin).total_seconds())
     if seconds < _MIN_LIFETIME_SECONDS:
         yield invalid_value(_CHAIN_PATH, seconds, "leaf certificate lifetime must be >= 1 hour")

@@ -64,6 +64,7 @@ def validate_volumes(
         if name in by_name:
             errors.append(duplicate(f"{item_path}.name", name))
         by_name.setdefault(name, volume)
+
     ephemeral_claims = {f"{pod_name}-{v.get('name', '')}" for v in volumes if "ephemeral" in v and pod_name}
     for i, volume in enumerate(volumes):
         claim = (volume.get("persistentVolumeClaim") or {}).get("claimName", "")
@@ -74,6 +75,7 @@ def validate_volumes(
 
 
 def _validate_volume_source(volume: Object, path: str, pod_name: str) -> list[FieldError]:
+    """Validate that a volume has exactly one source, and the names that are derived from the volume's."""
     kinds = sorted(_ORDER.keys() & volume.keys(), key=_ORDER.__getitem__)
     if not kinds:
         return [required(path, "must specify a volume type")]
@@ -81,6 +83,7 @@ def _validate_volume_source(volume: Object, path: str, pod_name: str) -> list[Fi
     errors = validate_source(kind, volume[kind], path)
     for extra in extra_kinds:
         errors.append(forbidden_field(f"{path}.{_REPORTED_NAMES_IF_EXTRA.get(extra, extra)}", ONE_TYPE))
+
     name = volume.get("name", "")
     if kind == "ephemeral" and pod_name and name:
         claim = f"{pod_name}-{name}"
@@ -161,7 +164,10 @@ _DOWNWARD_FILE = Table(_FILE, _validate_downward_source, _mode("mode"))
 
 def _validate_downward_items(source: Object, path: str) -> list[FieldError]:
     """Validate the items of a downward API source. As upstream, errors name the source rather than the item."""
-    return [error for item in source.get("items") or () for error in _DOWNWARD_FILE(item, path)]
+    errors: list[FieldError] = []
+    for item in source.get("items") or ():
+        errors += _DOWNWARD_FILE(item, path)
+    return errors
 
 
 _PROJECTIONS = ("secret", "configMap", "downwardAPI", "serviceAccountToken", "clusterTrustBundle", "podCertificate")
@@ -176,6 +182,7 @@ _PROJECTED: dict[str, Rule] = {
 
 
 def _validate_projected(source: Object, path: str) -> list[FieldError]:
+    """Validate the sources of a projected volume, whose files must have distinct paths."""
     errors = _DEFAULT_MODE(source, path)
     paths: set[str] = set()
     for i, projection in enumerate(source.get("sources") or []):

@@ -266,6 +266,7 @@ class StatefulSetStrategy(Workload):
             strategy["type"] = "RollingUpdate"
         if strategy["type"] == "RollingUpdate":
             strategy.setdefault("rollingUpdate", {}).setdefault("partition", 0)
+
         retention = spec.setdefault("persistentVolumeClaimRetentionPolicy", {})
         for field in ("whenDeleted", "whenScaled"):
             if not retention.get(field):
