@@ -77,16 +77,16 @@ class Undecided(BaseException):
 
 async def settled(step: Callable[[], Awaitable[T]]) -> T:
     """Await ``step`` until it no longer raises ``Undecided``."""
-    asked: set[Any] = set()
+    seen_keys: set[Any] = set()
     while True:
         try:
             return await step()
-        except Undecided as found:
-            question = found
-        if question.key in asked:
+        except Undecided as undecided:
+            question = undecided
+        if question.key in seen_keys:
             question.refuse()
         else:
-            asked.add(question.key)
+            seen_keys.add(question.key)
             await question.ask()
 
 

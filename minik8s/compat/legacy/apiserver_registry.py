@@ -1,4 +1,4 @@
-"""Released functions of the API server's registry, admission and OpenAPI packages that minik8s itself no longer uses."""
+"""Released functions of the API server's registry, admission and OpenAPI packages that minik8s no longer uses."""
 
 from minik8s.apiserver.openapi.operations import load_descriptions
 
